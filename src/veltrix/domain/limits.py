@@ -459,6 +459,7 @@ WITHDRAWAL_TOLERANCE_MS: Final = 10_000
 DOOR_RETURN_RULES: Final = 13
 """From this version on, a return at the box office costs the same as online."""
 BOX_OFFICE_RULES: Final = 12  # from which money has a device, and may come from a card terminal
+TABLE_RULES: Final = 13
 DISPUTE_RULES: Final = 12  # from which accounts have chargebacks
 MAILBOX_COUNT_RULES: Final = 12  # `Fix.COUNT_MAILBOX_REFUSALS`, for `evolve`, which cannot import the rules
 BASE_RULES: Final = 11  # the first version that domain/rules decides; earlier ones are in its legacy

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 
 from veltrix.domain.event import EventSpec
-from veltrix.domain.spots.hall import hall_of, split_spot
+from veltrix.domain.spots.hall import TABLE_MARK, hall_of, split_spot
 from veltrix.texts import texts
 
 
@@ -14,10 +14,12 @@ def spots_label(keys: Iterable[str], language: str) -> str:
     rows: dict[tuple[str, str], list[str]] = {}
     for section, row, number in map(split_spot, keys):
         rows.setdefault((section, row), []).append(number)
-    text = texts(language, "formats")["row_seats"]
+    formats = texts(language, "formats")
     return "; ".join(
         (f"{section} · " if section else "")
-        + text.format(row=row, count=len(numbers), seats=_listed(numbers))
+        + formats["table_seats" if row.startswith(TABLE_MARK) else "row_seats"].format(
+            row=row.removeprefix(TABLE_MARK), count=len(numbers), seats=_listed(numbers)
+        )
         for (section, row), numbers in rows.items()
     )
 

@@ -13,6 +13,7 @@ from veltrix.console.common.pages import Fields
 from veltrix.domain import limits
 from veltrix.domain.spots.hall import (
     DEFAULT_POOL,
+    TABLE_MARK,
     WHEELCHAIR_POOL,
     Hall,
     HallError,
@@ -59,7 +60,8 @@ def with_rows(hall: Hall | None, fields: Fields) -> str:
     """The plan with the form's rows behind their section, in its last price area. Raises `Problem`."""
     count = _count("seats", fields.get("seats", ""), limits.ROW_CELLS_MAX)
     numbers = NUMBERINGS.get(fields.get("numbering", ""), NUMBERINGS["left"])(range(1, count + 1))
-    aisles = {_count("aisles", text, count) for text in re.findall(r"[^\s,;]+", fields.get("aisles", ""))}
+    typed_aisles = "" if fields.get("tables") else fields.get("aisles", "")
+    aisles = {_count("aisles", text, count) for text in re.findall(r"[^\s,;]+", typed_aisles)}
     seats = " ".join(
         f"{number} _" if place in aisles else str(number) for place, number in enumerate(numbers, 1)
     )
@@ -74,6 +76,8 @@ def with_rows(hall: Hall | None, fields: Fields) -> str:
     pools = [DEFAULT_POOL, *(spot.pool for spot in spots + in_front if spot.pool != WHEELCHAIR_POOL)]
     if rows.isdecimal() and not in_front:  # how many, since no section begins with a single row "12"
         rows = f"1-{rows}"
+    if fields.get("tables"):
+        rows = ",".join(TABLE_MARK + names.strip().removeprefix(TABLE_MARK) for names in rows.split(","))
     before = write_hall(hall.sections).splitlines() if hall else []
     with hall_errors_at("rows"):
         return write_hall(parse_sections([*before, f"= {name}", f"[{pools[-1]}]", f"{rows}: {seats}"]))

@@ -18,9 +18,11 @@ from veltrix.domain.events.faults import Fault
 
 DEFAULT_POOL: Final = "seats"
 WHEELCHAIR_POOL: Final = "wheelchair"
+TABLE_MARK: Final = "#"
+"""Begins the name of a row that is a table. Plans have tables since `limits.TABLE_RULES`."""
 
 _POOL: Final = re.compile(r"\[([a-z0-9](?:[a-z0-9_-]{0,62}[a-z0-9])?)\]")
-_ROW_NAME: Final = re.compile(r"\w[\w .]{0,15}")
+_ROW_NAME: Final = re.compile(r"#?\w[\w .]{0,15}")
 _NUMBERS: Final = re.compile(r"([0-9]{1,4})-([0-9]{1,4})(/2)?")
 _LETTERS: Final = re.compile(r"[A-Z]-[A-Z]|[a-z]-[a-z]")
 _SEATS: Final = re.compile(rf"(?P<numbers>{_NUMBERS.pattern}|[0-9]{{1,4}}[abAB]?)(?P<kind>[wcxWCX]?)")
@@ -65,6 +67,10 @@ class Row:
     name: str
     cells: tuple[Spot | None, ...]
 
+    @property
+    def is_table(self) -> bool:
+        return self.name.startswith(TABLE_MARK)
+
     def companions(self) -> dict[Spot, Spot]:
         """The companion seats by their wheelchair space, which is the left one if there is a choice."""
         found: dict[Spot, Spot] = {}
@@ -93,6 +99,7 @@ class Hall:
     def __init__(self, sections: Iterable[Section]) -> None:
         self.sections = tuple(sections)
         self.rows = [row for section in self.sections for row in section.rows]
+        self.tables = [index for index, row in enumerate(self.rows) if row.is_table]
         self.spots: dict[str, Spot] = {}
         self.places: dict[str, tuple[int, int]] = {}
         """Each spot's index in `rows`, and in the cells of that row."""
@@ -128,11 +135,13 @@ class Hall:
         return 0 < companions == self.capacities.get(WHEELCHAIR_POOL)
 
     def groups(self, keys: Iterable[str]) -> list[list[Spot]]:
-        """The known spots among these, in groups that sit side by side. Companion seats separate nobody."""
+        """The known spots among these, in groups that sit side by side or at one table. Companion seats
+        separate nobody."""
         groups: list[list[Spot]] = []
         last_index = last_position = -1
         for (index, position), key in sorted((self.places[key], key) for key in keys if key in self.places):
-            between = self.rows[index].cells[last_position + 1 : position]
+            row = self.rows[index]
+            between = () if row.is_table else row.cells[last_position + 1 : position]
             if index != last_index or not all(cell and cell.kind is SpotKind.COMPANION for cell in between):
                 groups.append([])
             groups[-1].append(self.spots[key])
@@ -161,6 +170,14 @@ def split_spot(key: str) -> tuple[str, str, str]:
 
 def hall_of(spec: EventSpec) -> Hall | None:
     return None if spec.hall is None else parse_hall(spec.hall)
+
+
+def has_tables(spec: EventSpec) -> bool:
+    try:
+        hall = hall_of(spec)
+    except HallError:
+        return False  # every rules version refuses the plan
+    return hall is not None and bool(hall.tables)
 
 
 @lru_cache(maxsize=limits.HALLS_CACHED)
@@ -201,8 +218,9 @@ class _Parser:
         elif ":" in line:
             names, _, seats = _DASH.sub("-", line).partition(":")
             for names_range in names.split(","):
-                for name in _expand(names_range.strip()):
-                    self._add_row(name, seats)
+                mark = TABLE_MARK if names_range.lstrip().startswith(TABLE_MARK) else ""
+                for name in _expand(names_range.strip().removeprefix(mark)):
+                    self._add_row(mark + name, seats)
         elif line.lower().startswith("best "):
             self._best[self._section] = line.partition(" ")[2], self._line
             self._rows.setdefault(self._section, {})

@@ -96,6 +96,9 @@ class Occupancy:
                         free[row] &= ~(1 << position)
             size = len(tickets)
             while tickets:
+                if at_table := self._at_one_table(free, len(tickets), anchor):
+                    chosen.update(zip(tickets, at_table, strict=False))
+                    break
                 if party and (beside := self._beside(free, party, len(tickets))):
                     anchor = beside
                 else:
@@ -104,6 +107,20 @@ class Occupancy:
                 cells = self.hall.rows[anchor.row].cells[anchor.start : anchor.start + anchor.size]
                 chosen.update({tickets.pop(0): spot.key for spot in cells if spot})
         return [chosen[ticket] for ticket in range(len(pools))]
+
+    def _at_one_table(self, free: dict[int, int], size: int, anchor: _Group | None) -> list[str]:
+        """The free spots of a table with room: the party's own, or else the fullest one, so that whole tables
+        stay free for groups."""
+        tables = [row for row in self.hall.tables if free.get(row, 0).bit_count() >= size]
+        if not tables:
+            return []
+        table = (
+            anchor.row
+            if anchor and anchor.row in tables
+            else min(tables, key=lambda row: free[row].bit_count())
+        )
+        cells = enumerate(self.hall.rows[table].cells)
+        return [spot.key for position, spot in cells if spot and free[table] >> position & 1]
 
     def _beside(self, free: dict[int, int], party: list[str], size: int) -> _Group | None:
         """Free spots that adjoin the party or its companion seats. They win at any cost."""

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Iterator
 from itertools import groupby
 
-from veltrix.domain.spots.hall import DEFAULT_POOL, WHEELCHAIR_KINDS, Row, Section
+from veltrix.domain.spots.hall import DEFAULT_POOL, TABLE_MARK, WHEELCHAIR_KINDS, Row, Section
 
 
 def write_hall(sections: Iterable[Section]) -> str:
@@ -16,11 +16,15 @@ def write_hall(sections: Iterable[Section]) -> str:
             lines += ["", f"= {section.name}"]
         if section.best is not None:
             lines.append(f"best {section.best}")
-        for (pool, seats), rows in groupby(section.rows, _write_cells):
+        for (pool, seats, is_table), rows in groupby(
+            section.rows, lambda row: (*_write_cells(row), row.is_table)
+        ):
             if pool and pool != current_pool:
                 lines.append(f"[{pool}]")
                 current_pool = pool
-            lines.append(f"{', '.join(_ranges([row.name for row in rows], (1, -1)))}: {seats}")
+            mark = TABLE_MARK if is_table else ""
+            names = _ranges([row.name.removeprefix(mark) for row in rows], (1, -1))
+            lines.append(f"{', '.join(mark + name for name in names)}: {seats}")
     return "\n".join(lines).lstrip() + "\n"
 
 

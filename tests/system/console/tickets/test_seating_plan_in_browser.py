@@ -30,7 +30,7 @@ async def test_a_hall_is_set_up(tab, width):
         await tab.open(link)
         await tab.follow(texts("en", "console")["sign_in"]["button"])
         await tab.open(f"{base}/seating")
-        await tab.open_dialog("Add rows")
+        await tab.open_dialog("Add rows or tables")
         await tab.fill({"Rows": ""})
         await tab.focus("Rows")
         await tab.type("A-H, J-K")

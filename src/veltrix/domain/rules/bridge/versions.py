@@ -25,10 +25,11 @@ from veltrix.domain.commands import (
     Withdraw,
 )
 from veltrix.domain.event import SETTINGS, Event, EventSpec, EventStatus, QuestionKind
-from veltrix.domain.limits import BASE_RULES, BOX_OFFICE_RULES, NEWEST_RULES
+from veltrix.domain.limits import BASE_RULES, BOX_OFFICE_RULES, NEWEST_RULES, TABLE_RULES
 from veltrix.domain.rules.bridge.commands import JOURNAL_RULES, for_old_rules, needs_translation
 from veltrix.domain.rules.changes import NEW_COMMANDS, NEW_QUESTION_KINDS, Fix, as_read_by
 from veltrix.domain.rules.legacy.table import LEGACY_RULES
+from veltrix.domain.spots.hall import has_tables
 
 # Changes that no command shows: they depend on the state, or on how personal data is encrypted.
 HOLDS_END_WITH_EVENT_RULES: Final = 3
@@ -92,6 +93,12 @@ def required_rules(command: Command) -> int:
 def oldest_rules_for(command: Command) -> int:
     """The oldest rules version that can decide the command as it is."""
     for version in range(NEWEST_RULES, BASE_RULES, -1):
+        if (
+            version == TABLE_RULES
+            and isinstance(command, CreateEvent | ChangeEvent)
+            and has_tables(command.spec)
+        ):
+            return version
         if NEW_COMMANDS.get(type(command)) == version or as_read_by(version - 1, command) != command:
             return version
     if getattr(command, "source", None) is MoneySource.TERMINAL:

@@ -1,0 +1,41 @@
+"""Rows that are tables."""
+
+from __future__ import annotations
+
+from hypothesis import given
+from hypothesis import strategies as st
+
+from veltrix.domain.spots.hall import parse_hall
+from veltrix.domain.spots.occupancy import Occupancy
+from veltrix.domain.spots.writing import write_hall
+from veltrix.formatting.spot_labels import spots_label
+
+GALA = parse_hall("#1-3: 1-8")
+
+
+def test_tables_beside_rows_are_written_as_they_were_read():
+    """Ranges of tables keep their mark, and do not merge with rows."""
+    text = "#1-3, #Rose: 1-8\n4-5: 1-8\n"
+    assert write_hall(parse_hall(text).sections) == text
+
+
+def test_a_table_is_named_in_the_language_of_the_reader():
+    """The mark is never shown."""
+    assert spots_label(["/#3/4", "/A/1"], "de") == "Tisch 3, Platz 4; Reihe A, Platz 1"
+
+
+def test_small_parties_leave_whole_tables_for_groups():
+    """Eight people in five orders fill one table."""
+    occupancy = Occupancy(GALA)
+    for size in (1, 2, 1, 3, 1):
+        occupancy.take(occupancy.choose(["seats"] * size))
+    assert {GALA.spots[key].row for key in occupancy.taken} == {"#1"}
+
+
+@given(st.sets(st.sampled_from(sorted(GALA.spots)), max_size=16), st.integers(1, 8))
+def test_a_party_sits_together_whenever_a_table_has_room(taken: set[str], size: int):
+    """The free seats of a table need not be side by side."""
+    chosen = Occupancy(GALA, taken).choose(["seats"] * size)
+    has_room = any(sum(spot.key not in taken for spot in table.cells) >= size for table in GALA.rows)
+    assert len(set(chosen) - taken) == size
+    assert (len(GALA.groups(chosen)) == 1) == has_room
