@@ -1,8 +1,8 @@
 """Normalizes names for comparison: one rule for search, the door, sorted lists and duplicate detection.
 
 `fold_name` ignores case, accents, quotes and dashes. `phonetic_key` also ignores spellings that sound alike:
-Müller and Mueller, Schmitt and Schmidt. The door's `console/door/assets/names.js` does the same;
-`tests/support/names.json` has examples for both.
+Müller and Mueller, Schmitt and Schmidt. `search_key` adds the variants of other scripts. The door's
+`console/door/assets/names.js` does the same; `tests/support/names.json` has examples for both.
 """
 
 from __future__ import annotations
@@ -43,6 +43,13 @@ _SOUNDS: Final = tuple(
         (r"([a-z])\1+", r"\1"),
     )
 )
+_SCRIPT_VARIANTS: Final = str.maketrans(
+    {chr(hiragana + 0x60): chr(hiragana) for hiragana in range(0x3041, 0x3097)}  # katakana
+    | {chr(zero + digit): str(digit) for zero in (0x660, 0x6F0) for digit in range(10)}  # Arabic and Persian
+    | {"\u0629": "\u0647", "\u0649": "\u064a"}  # Arabic final letters, with or without dots
+)
+_OPTIONAL_GAPS: Final = re.compile("[\u0640\u30fb]|(?<=[0-9\u0600-\uffff]) (?=[0-9\u0600-\uffff])")
+"""Arabic and Asian names and phone numbers are written with or without spaces, tatweels and middle dots."""
 
 
 def fold_name(text: str) -> str:
@@ -61,8 +68,16 @@ def phonetic_key(text: str) -> str:
     return text
 
 
+def search_key(text: str) -> str:
+    """Like `phonetic_key`, without optional spaces and with one form of each kana and digit."""
+    return _OPTIONAL_GAPS.sub("", phonetic_key(text).translate(_SCRIPT_VARIANTS))
+
+
 def name_key(name: str) -> str:
-    """A key that is the same for a name in all its spellings: `Wolf, Sarah` and `sarah wolf`."""
+    """A key that is the same for a name in all its spellings: `Wolf, Sarah` and `sarah wolf`.
+
+    Imported bank payments are recognized by its digest, so a name keeps its key in every release.
+    """
     return " ".join(sorted(phonetic_key(name).split()))
 
 
@@ -94,6 +109,12 @@ def last_name_sort_key(name: str) -> tuple[str, str]:
 
 
 def search_words(text: str) -> list[tuple[str, str]]:
-    """The words of a search query, each folded and as its phonetic key. A text matches a word if it has
+    """The words of a search query, each folded and as its search key. A text matches a word if it has
     either form."""
-    return [(word, phonetic_key(word)) for word in fold_name(text).split()]
+    return [(word, search_key(word) or word) for word in fold_name(text).split()]
+
+
+def matches_search(text: str, query: str) -> bool:
+    """Whether the text contains each word of the query, in any spelling."""
+    spellings = f"{fold_name(text)}\n{search_key(text)}"
+    return all(word in spellings or key in spellings for word, key in search_words(query))

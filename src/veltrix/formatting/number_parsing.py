@@ -29,6 +29,8 @@ _DIGITS: Final = re.compile(r"(?:(?<![^\W\d_])[.,])?\d[\d.,' ]*")
 _NO_CENTS: Final = re.compile(r"(?<=\d)[.,:] ?(?:--?|=)(?=\D*$)")
 """The end of `219,-`, which is no minus."""
 _FRACTION_OF_THREE: Final = 3
+_WHOLE_DIGITS_MAX: Final = 18
+_ANSWER: Final = re.compile(r"[-+]?\d{1,15}(?:[.,]\d{1,6})?", re.ASCII)
 
 
 def _pattern(point: str) -> re.Pattern[str]:
@@ -174,10 +176,35 @@ def _parsed(text: str) -> ParsedNumber | None:
         reading = pattern.fullmatch(digits)
         if reading is not None:
             whole, fraction = re.sub(r"\D", "", reading["whole"] or ""), reading["rest"] or ""
-            value = Decimal(f"{whole or '0'}.{fraction or '0'}")
+            value = Decimal(f"{whole or '0'}.{fraction}")
             readings[point] = -value if negative else value
     other_words = [word.strip(".:") for word in re.split(r"[-+() ]+", words)]
     return ParsedNumber(readings, tuple(filter(None, other_words))) if readings else None
+
+
+def whole_number(text: str) -> int | None:
+    """The value of a text with only digits, of any script, such as a hidden field; otherwise None."""
+    text = text.strip()
+    return int(text) if text.isdecimal() and len(text) <= _WHOLE_DIGITS_MAX else None
+
+
+def parse_decimal(text: str, language: str) -> Decimal | None:
+    """A number that was typed on a page in this language, which decides whether `1,000` is a thousand."""
+    number = parse_number(text)
+    if number is None or number.words:
+        return None
+    return number.readings[number.point or decimal_point(language)]
+
+
+def answer_number(text: str) -> Decimal | None:
+    """The value of an answer in the API or in storage, where a comma and a point both begin the decimals."""
+    return Decimal(text.replace(",", ".")) if _ANSWER.fullmatch(text.strip()) else None
+
+
+def unambiguous(text: str) -> str:
+    """A stored number for an input field: `1.125` becomes `1.1250`, which no language takes for thousands."""
+    number = parse_number(text)
+    return text if number is None or number.sure else f"{text.strip()}0"
 
 
 def parse_count(text: str) -> int | ParseFailure:

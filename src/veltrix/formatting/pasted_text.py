@@ -16,15 +16,17 @@ _TO_ASCII: Final = str.maketrans(
     | dict.fromkeys("\u2010\u2011\u2012\u2013\u2014\u2015\u2043\u2212\ufe58\ufe63", "-")
     | dict.fromkeys("\u2018\u2019\u201a\u201b\u2039\u203a`\u00b4\u02bc\u02b9\u2032\u066c", "'")
     | dict.fromkeys("\u201c\u201d\u201e\u201f\u00ab\u00bb\u2033\u300c\u300d\u300e\u300f", '"')
-    | {"\u066b": ",", "\u060c": ",", "\u3001": ",", "\u3002": ".", "\u2800": " "}
+    | {"\u066b": ".", "\u060c": ",", "\u3001": ",", "\u3002": ".", "\u2800": " "}
 )
 _OTHER_DIGIT: Final = re.compile(r"(?![0-9])\d")
+_KANA_DASH: Final = re.compile(r"(?<=\d)[\u30fc\uff70]")
+"""Japanese keyboards type the long vowel mark with the key of the hyphen."""
 _AROUND: Final = " \"'()[]<>*.,;:!?\u2022"
 
 
 def plain_text(text: str) -> str:
     """The text without invisible characters, with ASCII digits, dashes and quotes, and single spaces."""
-    text = remove_invisible(text).translate(_TO_ASCII)
+    text = _KANA_DASH.sub("-", remove_invisible(text)).translate(_TO_ASCII)
     return " ".join(_OTHER_DIGIT.sub(lambda digit: str(unicodedata.decimal(digit[0])), text).split())
 
 

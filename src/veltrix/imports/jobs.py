@@ -24,6 +24,7 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event, QuestionKind
 from veltrix.domain.registration import Arrangement, RegistrationStatus
 from veltrix.events.operations import load_own_event
+from veltrix.formatting.date_parsing import DayMonth
 from veltrix.imports.file_reader import (
     ImportList,
     build_read_options,
@@ -45,7 +46,6 @@ from veltrix.ports.isolation import Isolation
 from veltrix.ports.registration import Ports
 from veltrix.records.store import RecordStore
 from veltrix.spreadsheets.column_mapping import present_fields
-from veltrix.spreadsheets.date_parsing import DayMonth
 from veltrix.spreadsheets.reader_protocol import ChosenStatus, FileOverview, SeenColumn
 from veltrix.web.disconnects import cancel_on_disconnect
 from veltrix.web.operations import ORGANIZER, BodySchema, Operation

@@ -16,6 +16,7 @@ from veltrix.commands.submitter import CommandSubmitter
 from veltrix.domain import limits
 from veltrix.domain.registration import Arrangement
 from veltrix.events.operations import load_own_event
+from veltrix.formatting.date_parsing import DayMonth
 from veltrix.imports.file_reader import (
     ImportList,
     build_read_options,
@@ -27,7 +28,6 @@ from veltrix.imports.report import RowReport
 from veltrix.imports.run import Importer, ImportOptions, ImportSpec
 from veltrix.ports.access import Scope
 from veltrix.ports.isolation import Isolation
-from veltrix.spreadsheets.date_parsing import DayMonth
 from veltrix.spreadsheets.reader_protocol import Guess
 from veltrix.spreadsheets.xlsx_export import XLSX
 from veltrix.web.disconnects import cancel_on_disconnect

@@ -28,6 +28,7 @@ _REPEATED_LINK: Final = re.compile(r"(?<![\w.+-])([\w.+-]+@[\w.-]+)\]? ?[<(\[]ma
 _MAY_BE_HEADINGS: Final = re.compile("mail|courriel|name|nom", re.IGNORECASE)
 _SECOND_ADDRESS: Final = re.compile(r"(?:secondary|sekundare|other)?e?mail[23]?(?:add?resse?|value)?[23]?")
 _TRAILING_REMARK: Final = re.compile(r" \([^()@]*\)$")
+_CELL_END: Final = re.compile(r"[\t;]|,(?! )")
 _SAMPLE_ROWS: Final = 20
 
 
@@ -68,7 +69,7 @@ def _read_lines(lines: Sequence[str]) -> Iterator[PastedPerson]:
     """A name on a line of its own belongs to a single address on the next, unless the one before lacks a
     name: then names may follow their addresses."""
     name, lacks_name = "", False
-    for line in filter(str.strip, lines):
+    for line in filter(str.strip, _with_whole_names(lines)):
         is_single = line.count("@") == 1 and "," not in line.strip(", ")
         for person in read_line(line):
             is_bare = is_single and "@" in person.address and not person.name
@@ -84,6 +85,24 @@ def _read_lines(lines: Sequence[str]) -> Iterator[PastedPerson]:
                 yield person
     if name:
         yield PastedPerson("", name)
+
+
+def _with_whole_names(lines: Sequence[str]) -> Iterator[str]:
+    """Join the cells `Juan Carlos` and `Ortega` if other lines show that their columns make up a name."""
+    given_name_columns = {}
+    for line in lines[:_SAMPLE_ROWS]:
+        cells, name = _CELL_END.split(line), next(read_line(line), PastedPerson("", "")).name
+        for column, pair in enumerate(pairwise(cells)):
+            if " ".join(pair) == name:
+                given_name_columns[len(cells)] = column
+    for line in lines:
+        cells = _CELL_END.split(line)
+        first = given_name_columns.get(len(cells), len(cells))
+        parts = cells[first : first + 2]
+        if " " in "".join(parts) and all(map(is_name, parts)):
+            yield "\t".join([*cells[:first], " ".join(parts), *cells[first + 2 :]])
+        else:
+            yield line
 
 
 def _read_table(lines: Sequence[str], matcher: HeadingMatcher) -> Iterator[PastedPerson]:

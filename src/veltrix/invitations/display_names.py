@@ -47,11 +47,15 @@ def display_name(text: str, address: str, *, is_last_first: bool = False) -> str
     return name if is_name(name) and not has_encoding_error(name) else ""
 
 
-def name_among(cells: Sequence[str], address: str) -> str:
-    """The name in a row without headings. The address tells it from a company or a town."""
+def name_among(cells: Sequence[str], address: str, leading: int) -> str:
+    """The name in a row without headings, whose first `leading` cells stand before the address. The address
+    tells a name from a company or a town."""
     names = [name for cell in cells[: limits.PASTED_COLUMNS_MAX] if (name := display_name(cell, address))]
     names = [name for name in names if not any(map(str.isdigit, name))]
     matching = [name for name in names if occurs_in(name, address)]
+    if leading > 1 and len(names) > 1 and matching in ([], names[:1]) and " " in names[0]:
+        is_whole = occurs_in(names[0].split()[-1], address)  # otherwise these may be two given names
+        return names[0] if is_whole else ""
     if len(names) == 1 or (len(matching) == 1 and " " in matching[0]):
         return (matching or names)[0]
     if names and not matching and [name for name in names if " " in name] == names[:1]:

@@ -2,12 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncGenerator, Callable, Sequence
+from collections.abc import AsyncGenerator, Callable
 from typing import Final
 
 from veltrix.domain import limits
 from veltrix.domain.event import Event
-from veltrix.formatting.name_matching import fold_name
+from veltrix.formatting.name_matching import matches_search
 from veltrix.invitations.answers import InvitationAnswers, answer_of, has_expired, may_remind, registration_of
 from veltrix.invitations.delivery import deliveries_of
 from veltrix.invitations.removal import InvitationRemoval
@@ -47,10 +47,8 @@ _SEARCH: Final = QueryParam(
 _COLUMNS: Final = tuple(name for name in InvitationOut.__struct_fields__ if name != "url")
 
 
-def matches_words(invitation: Invitation, words: Sequence[str]) -> bool:
-    """Whether the name and address contain all of these folded words."""
-    text = fold_name(f"{invitation.name} {invitation.email}") if words else ""
-    return all(word in text for word in words)
+def matches_words(invitation: Invitation, words: str) -> bool:
+    return not words or matches_search(f"{invitation.name} {invitation.email}", words)
 
 
 async def count_invitations(
@@ -111,7 +109,7 @@ class InvitationListOperations:
         problems=("unknown_event", "bad_cursor"),
     )
     async def list_invitations(self, key: ApiKey, query: Query, event: Event) -> InvitationPage:
-        limit, wanted, words = page_size(query), query.get("answer"), fold_name(query.get("q", "")).split()
+        limit, wanted, words = page_size(query), query.get("answer"), query.get("q", "")
         for name, values in (("answer", _ANSWERS), ("delivery", _DELIVERIES)):
             if query.get(name) not in (None, *values):
                 raise invalid_query(name, "wrong_value", expected=", ".join(values))

@@ -47,11 +47,11 @@ def read_line(line: str) -> Iterator[PastedPerson]:
         yield PastedPerson("", line)
 
 
-def named(person: PastedPerson, cells: Sequence[str]) -> PastedPerson:
+def named(person: PastedPerson, before: Sequence[str], after: Sequence[str] = ()) -> PastedPerson:
     """With the name that stands beside the address."""
-    if person.name or person.is_doubtful or not cells:
+    if person.name or person.is_doubtful or not (before or after):
         return person
-    name = name_among(cells, person.address)
+    name = name_among([*before, *after], person.address, len(before))
     return person._replace(name=name, is_doubtful=not occurs_in(name, person.address))
 
 
@@ -76,7 +76,7 @@ def _recipients(text: str, separators: str) -> Iterator[PastedPerson]:
             entry, before = separator.join([*before, cell]), []
         for position, person in enumerate(_recipients(entry, others)):
             if position == 0 and not person.name and (is_row or (is_alternating and before)):
-                yield named(person, before + cells[index + 1 :] if is_row else before)
+                yield named(person, before, cells[index + 1 :] if is_row else ())
                 before = []
             elif separator == "\t" and is_alternating and not person.name:
                 yield person._replace(left_out=LeftOutReason.FURTHER)

@@ -9,11 +9,11 @@ from typing import Annotated, Final, NamedTuple, TypeVar
 import msgspec
 from msgspec import Meta
 from msgspec.structs import asdict
-from stdnum.util import clean
 
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.outcomes import Refusal
+from veltrix.formatting.phone_numbers import parse_phone_number
 from veltrix.formatting.postal_addresses import PostalAddress, normalize_postcode
 from veltrix.invoices.content import InvoiceParty, Profile
 from veltrix.invoices.profiles import missing_for
@@ -23,7 +23,7 @@ from veltrix.ports.system import Clock, Entropy
 from veltrix.records.brandings import INVOICE_DETAILS, INVOICE_DETAILS_ID, BrandingStore
 from veltrix.records.cache import RecordCache
 from veltrix.records.store import RecordStore
-from veltrix.schemas.registration_requests import CountryCode, Line, check_postal_address, is_phone_number
+from veltrix.schemas.registration_requests import CountryCode, Line, check_postal_address
 from veltrix.schemas.vat_ids import parse_tax_number, parse_vat_id
 from veltrix.web.operations import ORGANIZER, Operation
 from veltrix.web.problems import FieldFault, Problem, invalid_body
@@ -189,10 +189,10 @@ class InvoiceDetailsOperations:
     )
     async def save(self, organizer: str, body: InvoiceDetails) -> InvoiceDetails:
         """Replace the details."""
-        body.phone = " ".join(clean(body.phone).split())  # pasted numbers have other spaces and dashes
+        body.phone = parse_phone_number(body.phone) or body.phone.strip()
         body.tax_number = parse_tax_number(body.tax_number)
         faults = [*check_postal_address("", body), *_missing(body)]
-        if body.phone and not is_phone_number(body.phone):
+        if body.phone and not parse_phone_number(body.phone):
             faults.append(FieldFault("/phone", "answer_phone"))
         if faults:
             raise invalid_body(*faults)

@@ -29,7 +29,7 @@ from veltrix.domain.statement import Statement, statement_of
 from veltrix.encoding.encryption import Answer, Person
 from veltrix.encoding.file_answers import file_name
 from veltrix.formatting.email_addresses import mailbox_of
-from veltrix.formatting.name_matching import fold_name, phonetic_key, search_words
+from veltrix.formatting.name_matching import fold_name, search_key, search_words
 from veltrix.ports.paging import read_pages, registration_pages
 from veltrix.ports.people_search import (
     Counts,
@@ -450,7 +450,7 @@ def _search_codes(registration: Registration) -> str:
 
 def _spellings(parts: Iterable[str]) -> set[str]:
     """Each text in its folded and its phonetic form."""
-    return {spelling for part in parts for spelling in (fold_name(part), phonetic_key(part))}
+    return {spelling for part in parts for spelling in (fold_name(part), search_key(part))}
 
 
 def _searchable_texts(person: Person) -> Iterable[str]:

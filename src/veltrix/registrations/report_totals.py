@@ -27,6 +27,7 @@ from veltrix.domain.registration import (
 )
 from veltrix.encoding.encryption import Answer
 from veltrix.encoding.file_answers import shown_answers
+from veltrix.formatting.number_parsing import answer_number
 from veltrix.ports.people_search import Answered, Counts, ReportQuery, Sales, Standing
 from veltrix.schemas.personal_data import PersonalData
 
@@ -186,8 +187,16 @@ def _top_answers(values: dict[AnswerValue, Standing]) -> Answered:
         respondents,
         len(ranked),
         ranked[: limits.ANSWERS_LISTED_MAX],
-        sum(value * standing.places for value, standing in ranked if not isinstance(value, str)),
+        sum(_number(value) * standing.places for value, standing in ranked),
     )
+
+
+def _number(answer: AnswerValue) -> float:
+    """Pages and imports store numbers as text. Any other text counts as zero."""
+    if not isinstance(answer, str):
+        return answer
+    number = answer_number(answer) or 0
+    return int(number) if number == int(number) else float(number)
 
 
 def _seat_state(registration: Registration, seat: Seat) -> int | None:

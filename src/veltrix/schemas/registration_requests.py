@@ -32,6 +32,8 @@ from veltrix.formatting.email_addresses import (
     cleaned_email,
     stored_email_forms,
 )
+from veltrix.formatting.number_parsing import answer_number
+from veltrix.formatting.phone_numbers import parse_phone_number
 from veltrix.formatting.sanitizing import has_encoding_error, has_visible_text
 from veltrix.schemas.leitweg_ids import parse_leitweg_id
 from veltrix.schemas.vat_ids import example_vat_id, parse_national_number, parse_vat_id
@@ -40,11 +42,7 @@ from veltrix.web.problems import FieldFault, Problem
 UNANSWERED: Final = ("no_answer", "answer_yes")
 """The fault codes of missing answers."""
 NOT_ASKED: Final = "not_asked"
-_NUMBER: Final = re.compile(r"[-+]?\d{1,15}(?:[.,]\d{1,6})?", re.ASCII)
-_PHONE: Final = re.compile(r"\+?[0-9 ()/.-]+", re.ASCII)
 _DATE_CHARS: Final = 10
-_DIGITS_MIN: Final = 4
-_DIGITS_MAX: Final = 15  # ITU-T E.164
 
 Name = Annotated[str, Meta(max_length=limits.NAME_MAX_CHARS, examples=["Ada Lovelace"])]
 Email = Annotated[str, Meta(max_length=limits.EMAIL_MAX_CHARS, examples=["ada@example.org"])]
@@ -243,11 +241,6 @@ def check_buyer(pointer: str, buyer: Buyer) -> Iterator[FieldFault]:
             yield FieldFault(f"{pointer}/{name}", "leitweg_address")
 
 
-def is_phone_number(text: str) -> bool:
-    digits = sum(char.isdigit() for char in text)
-    return _DIGITS_MIN <= digits <= _DIGITS_MAX and _PHONE.fullmatch(text) is not None
-
-
 def check_postal_address(pointer: str, body: msgspec.Struct) -> Iterator[FieldFault]:
     """Check the fields of a postal address, with its country code and VAT ID. Empty fields are valid."""
     for name in body.__struct_fields__:
@@ -403,7 +396,7 @@ def _answer_fault(question: Question, answer: Answer) -> str:
             return "no_answer"
         return "" if set(answer) <= question.choices.keys() else "answer_choice"
     if kind is QuestionKind.NUMBER:
-        is_numeric_text = isinstance(answer, str) and _NUMBER.fullmatch(answer.strip())
+        is_numeric_text = isinstance(answer, str) and answer_number(answer) is not None
         return "" if is_numeric_text or type(answer) in (int, float) else "answer_number"
     if not isinstance(answer, str):
         return "answer_text"
@@ -424,7 +417,7 @@ def _text_answer_fault(kind: QuestionKind, answer: str) -> str:
     if kind is QuestionKind.COUNTRY:
         return "" if answer.upper() in COUNTRIES else "answer_country"
     if kind is QuestionKind.PHONE:
-        return "" if is_phone_number(answer) else "answer_phone"
+        return "" if parse_phone_number(answer) else "answer_phone"
     if kind is QuestionKind.EMAIL:
         try:
             accepted_email(answer)

@@ -12,9 +12,11 @@ from collections.abc import Callable, Iterable, Mapping
 from typing import Any, Final
 
 from veltrix.domain import limits
+from veltrix.formatting.date_parsing import AmbiguousDate, DateColumn, DayMonth
 from veltrix.formatting.name_matching import fold_name, fold_with_umlauts
 from veltrix.formatting.number_parsing import DECIMAL_SEPARATORS, parse_number
-from veltrix.spreadsheets.date_parsing import AmbiguousDate, DateColumn, DayMonth
+from veltrix.formatting.pasted_text import plain_text
+from veltrix.formatting.phone_numbers import find_phone_number
 from veltrix.spreadsheets.reader_protocol import ImportQuestion
 
 CellAnswer = str | bool | list[str]
@@ -33,7 +35,6 @@ _NUMERIC: Final = re.compile(r"[\d .,:/+()%-]*\d[\d .,:/+()%-]*")
 """Text that a spreadsheet would convert to a number, a date or a time."""
 _CHOICE_SEPARATOR: Final = re.compile(r"(\s*[;,|/\n]\s*|\s+(?:and|und|[&+])\s+)")
 _SCIENTIFIC: Final = re.compile(r"(\d)(?:[.,](\d+))?E\+?(\d\d?)", re.IGNORECASE)
-_PHONE_CHARS: Final = re.compile(r"\+?\(?\d[\d ()/.-]*")
 _COUNTRY_ALIASES: Final = {
     "DE": ("D", "DEU", "GER", "BRD", "Deutschland (DE)"),
     "AT": ("A", "AUT"),
@@ -161,20 +162,18 @@ class AnswerColumn:
             if not number.sure:
                 raise AmbiguousCell("ambiguous_number")
             value = next(iter(number.readings.values()))
-        return text if text.isdigit() else f"{value.normalize():f}"
+        return plain_text(text) if text.isdigit() else f"{value.normalize():f}"
 
 
 def _parse_phone(text: str) -> str | None:
     """The phone number in a cell without surrounding text, also if a spreadsheet wrote it in scientific
     notation. Raises `AmbiguousCell` if that lost digits."""
-    text = re.sub("[\u2010-\u2013\u2212]", "-", " ".join(text.split()))
-    if match := _SCIENTIFIC.fullmatch(text):
+    if match := _SCIENTIFIC.fullmatch(text.strip()):
         whole, rest, exponent = match[1], match[2] or "", int(match[3])
         if len(rest) < exponent - 1:  # one zero at the end may be right, several are not
             raise AmbiguousCell("lost_digits")
         return whole + rest.ljust(exponent, "0")
-    numbers = _PHONE_CHARS.findall(text)
-    return str(numbers[0]).strip(" /.-") if len(numbers) == 1 else None
+    return find_phone_number(text)
 
 
 def extract_email(text: str) -> str:

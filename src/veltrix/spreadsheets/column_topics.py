@@ -10,6 +10,7 @@ from typing import Final
 
 from veltrix.domain import limits
 from veltrix.formatting.name_matching import fold_name
+from veltrix.formatting.number_parsing import whole_number
 from veltrix.spreadsheets.layouts import Meaning, layout_key, ordinary_layout
 
 _MAJORITY_SHARE: Final = 0.6
@@ -84,7 +85,7 @@ def is_varied(cells: Sequence[str]) -> bool:
 
 
 def is_count(cell: str) -> bool:
-    return re.fullmatch("[0-9]{1,3}", cell) is not None and int(cell) <= limits.SEATS_PER_REGISTRATION_MAX
+    return whole_number(cell) in range(limits.SEATS_PER_REGISTRATION_MAX + 1)
 
 
 def are_counts(cells: Sequence[str]) -> bool:

@@ -14,6 +14,7 @@ from typing import BinaryIO, Final
 import msgspec
 
 from veltrix.domain import limits
+from veltrix.formatting.date_parsing import DayMonth, is_ambiguous
 from veltrix.spreadsheets.column_mapping import (
     API_COLUMNS,
     REQUIRED_COLUMNS,
@@ -25,7 +26,6 @@ from veltrix.spreadsheets.column_mapping import (
     guess_fields,
 )
 from veltrix.spreadsheets.csv_reader import decode, read_delimited
-from veltrix.spreadsheets.date_parsing import DayMonth, is_ambiguous
 from veltrix.spreadsheets.layouts import Layout, recognize_layout
 from veltrix.spreadsheets.reader_protocol import (
     ChosenStatus,

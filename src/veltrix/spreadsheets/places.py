@@ -7,12 +7,14 @@ from collections import defaultdict
 from collections.abc import Mapping
 from typing import Final
 
+from veltrix.formatting.date_parsing import parse_clock
 from veltrix.formatting.name_matching import fold_name
+from veltrix.formatting.pasted_text import plain_text
 from veltrix.spreadsheets.reader_protocol import ReaderFault, ReadOptions
 from veltrix.spreadsheets.standing import SHOWN_CHARS
 
 _LABELS: Final = frozenset({"row", "seat", "reihe", "platz", "rang", "place"})
-_TIME: Final = re.compile(r"(?:(\d{4}-\d\d-\d\d)[t ])?(\d\d?)[:.h](\d\d)(?::00)?\s?([ap]m)?")
+_ISO_DAY: Final = re.compile(r"(\d{4}-\d\d-\d\d)[Tt ]")
 
 
 class PlaceNames:
@@ -57,13 +59,14 @@ def seat_cells(cells: Mapping[str, str], index: int, count: int) -> dict[str, st
 def _words(name: str) -> tuple[str, ...]:
     """`A9`, `/A/09` and `Row A, seat 9` have the same words."""
     return tuple(
-        word.lstrip("0") for word in re.findall(r"\d+|[^\W\d]+", fold_name(name)) if word not in _LABELS
+        word.lstrip("0")
+        for word in re.findall(r"\d+|[^\W\d]+", fold_name(plain_text(name)))
+        if word not in _LABELS
     )
 
 
 def _local_time(text: str) -> str | None:
     """`2031-10-04T14:00`, or `T14:00` if the text has no date."""
-    if (time := _TIME.fullmatch(text.lower())) is None:
-        return None
-    date, hour, minute, half = time.groups("")
-    return f"{date}T{int(hour) % 12 + 12 * (half == 'pm') if half else int(hour):02}:{minute}"
+    day = _ISO_DAY.match(text)
+    clock = None if text.isdecimal() else parse_clock(text[day.end() :] if day else text)
+    return None if clock is None else f"{day[1] if day else ''}T{clock:%H:%M}"

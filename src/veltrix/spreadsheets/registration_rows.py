@@ -10,6 +10,7 @@ from typing import Any, Final, NamedTuple
 
 from veltrix.domain import limits
 from veltrix.domain.registration import Arrangement
+from veltrix.formatting.date_parsing import DayMonth
 from veltrix.spreadsheets.answer_cells import (
     AmbiguousCell,
     AnswerColumn,
@@ -24,7 +25,6 @@ from veltrix.spreadsheets.column_topics import (
     mentions_cancellation,
     topics_in,
 )
-from veltrix.spreadsheets.date_parsing import DayMonth
 from veltrix.spreadsheets.form_columns import field_by_cells
 from veltrix.spreadsheets.layouts import Meaning, recognize_layout
 from veltrix.spreadsheets.places import PlaceNames, seat_cells

@@ -24,7 +24,7 @@ _DATE: Final = re.compile(
 _PREPOSITIONS: Final = re.compile(r"\b(?:on|by|in|via|am|per|le|par|en)\b", re.IGNORECASE)
 _DIGIT_MEANINGS: Final = {"0": Meaning.NO, "1": Meaning.YES}
 _PEOPLE: Final = re.compile(
-    r"\+? ?([0-9]{1,3}) ?(?:people|pers\w*\.?|guests?|adults?|tickets?|pax|\(.*\))?", re.IGNORECASE
+    r"\+? ?(\d{1,3}) ?(?:people|pers\w*\.?|guests?|adults?|tickets?|pax|\(.*\))?", re.IGNORECASE
 )
 _AS_CHOSEN: Final[dict[Meaning, ChosenStatus]] = {
     Meaning.PAID: "paid",

@@ -13,6 +13,7 @@ import msgspec
 import xlsxwriter
 
 from veltrix.domain.currencies import MINOR_DIGITS
+from veltrix.formatting.number_parsing import answer_number
 
 _WIDTHS: Final = {
     "name": 28,
@@ -113,10 +114,10 @@ class _SheetWriter:
             position = (self._row, index)
             if isinstance(value, bool):
                 self._sheet.write_boolean(*position, value)
-            elif column.kind is ColumnType.NUMBER or (
-                column.kind is ColumnType.TEXT and not isinstance(value, str)
-            ):
+            elif column.kind in (ColumnType.NUMBER, ColumnType.TEXT) and not isinstance(value, str):
                 self._sheet.write_number(*position, Decimal(str(value)))
+            elif column.kind is ColumnType.NUMBER and (number := answer_number(value)) is not None:
+                self._sheet.write_number(*position, number)
             elif column.kind is ColumnType.TIME:
                 self._sheet.write_datetime(*position, self._local_time(value), self._time_format)
             elif column.kind is ColumnType.DAY:

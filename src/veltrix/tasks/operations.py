@@ -14,7 +14,7 @@ from veltrix.domain.identifiers import EVENT, is_id
 from veltrix.domain.registration import RegistrationStatus
 from veltrix.encoding.change_webhooks import PublicTask
 from veltrix.formatting.formatter import Formatter
-from veltrix.formatting.name_matching import fold_name, search_words
+from veltrix.formatting.name_matching import search_words
 from veltrix.invitations.answers import answer_of
 from veltrix.invitations.lists import matches_words
 from veltrix.invitations.schemas import InvitationAnswer
@@ -170,10 +170,10 @@ class TaskOperations:
         ]
 
     async def _invited(self, event: Event, index: PeopleSearch, text: str) -> list[FoundInvitation]:
-        words, guests, found = fold_name(text).split(), None, []
+        guests, found = None, []
         async for block in self.invitations.blocks(event.organizer, event.id):
             for invitation in reversed(block.invitations):
-                if not matches_words(invitation, words):
+                if not matches_words(invitation, text):
                     continue
                 guests = guests or await index.guest_list(event.id)
                 if (answer := answer_of(invitation, guests)) is not InvitationAnswer.YES:

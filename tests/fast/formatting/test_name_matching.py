@@ -8,11 +8,9 @@ import pytest
 
 from tests.support.names import EXAMPLES
 from veltrix.formatting.name_matching import (
-    fold_name,
     last_name_sort_key,
+    matches_search,
     name_key,
-    phonetic_key,
-    search_words,
 )
 
 
@@ -32,9 +30,7 @@ def test_other_names_are_different():
 @pytest.mark.parametrize(("name", "text"), EXAMPLES["found"] + EXAMPLES["not found"])
 def test_a_search_finds_a_name_by_its_parts(name, text):
     """In any order, and in another spelling."""
-    written, sound = fold_name(name), phonetic_key(name)
-    found = all(word in written or heard in sound for word, heard in search_words(text))
-    assert found == ([name, text] in EXAMPLES["found"])
+    assert matches_search(name, text) == ([name, text] in EXAMPLES["found"])
 
 
 def test_names_are_sorted_by_the_last_one():

@@ -53,6 +53,13 @@ BARE = [("", "ada@example.org"), ("", "bob@example.org")]
         ("Name,Email,Email 2\nAda Lovelace,,ada@example.org\nBob King,bob@example.org (work),", [ADA, BOB]),
         ("Company,Email\nAcme Ltd,ada@example.org", BARE[:1]),
         ("Lovelace\tAda\tada@example.org", BARE[:1]),
+        ("Ada Augusta\tLovelace\tada@example.org", BARE[:1]),
+        ("Ada Lovelace\tAcme\tlovelace@example.org", [(ADA[0], "lovelace@example.org")]),
+        (
+            "Ada Augusta\tLovelace\tada@example.org\nBob\tKing\tbob@example.org",
+            [("Ada Augusta Lovelace", ADA[1]), BOB],
+        ),
+        ("ada@example.org;Ada;Byron King\nbob@example.org;Bob;King", [("Ada Byron King", ADA[1]), BOB]),
         ("Lovelace, Ada\tada@example.org", [ADA]),
         ("Firma;Name;Vorname;E-Mail\nAcme;Lovelace;Ada;ada@example.org", [ADA]),
         ("Email,Name\nada@example.org,Ada Lovelace", [ADA]),

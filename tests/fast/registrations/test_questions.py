@@ -135,3 +135,34 @@ async def test_the_console_keeps_and_clears_options():
         await member.open(f"{base}/questions")
         page = await member.send({"row": "allergies", "action": "remove"})
         assert "“Which?” depends on an answer" in page and len(await questions()) == len(QUESTIONS)
+
+
+@pytest.mark.parametrize(
+    ("language", "kind", "typed", "stored"),
+    [
+        ("en", "number", "1,000", "1000"),
+        ("de", "number", "1.000", "1000"),
+        ("de", "number", "1,125", "1,125"),
+        ("ar", "number", "٠٤٢", "042"),
+        ("ar", "phone", "٠٥٠١٢٣٤٥٦٧", "0501234567"),
+        ("de", "date", "3.10.1990", "1990-10-03"),
+    ],
+)
+async def test_the_checkout_reads_answers_in_its_language(language, kind, typed, stored):
+    """The answer survives a correction of the name on an English page, and can be exported and summed."""
+    async with a_house() as house:
+        form = {"questions": [{"key": "a", "label": "A", "kind": kind}]}
+        event = await house.open_event(form=form, languages=["en", "de", "ar"])
+        path = f"/e/{event}?lang={language}"
+        values = Outline((await house.public.get(f"{path}&step=details")).text).values
+        values |= {"name": "Ada", "email": "ada@example.org", "q.a": typed}
+        ordered = await house.public.post(path, data=values)
+        path = ordered.headers["location"].partition("?")[0] + "/change?lang=en"
+        values = Outline((await house.public.get(path)).text).values
+        assert (await house.public.post(path, data=values | {"name": "Ada King"})).status_code == 303
+        assert (await registrations(house, event))[0]["answers"] == {"a": stored}
+        export = await house.organizer.get(f"/v1/events/{event}/export?format=readable")
+        assert export.status_code == 200, export.text
+        if kind == "number":
+            (counted,) = (await house.organizer.get(f"/v1/events/{event}/report")).json()["questions"]
+            assert counted["sum"] == float(stored.replace(",", "."))

@@ -11,7 +11,7 @@ from tests.support.house import a_house
 from tests.support.imports.files import people, send
 from tests.support.imports.sheets import ODS, XLSX, delimited, ods
 from veltrix.domain.event import QuestionKind
-from veltrix.spreadsheets.date_parsing import AmbiguousDate, DateColumn
+from veltrix.formatting.date_parsing import AmbiguousDate, DateColumn
 from veltrix.spreadsheets.registration_rows import last_names_first
 
 ROOM = {"pools": [{"key": "main", "capacity": 100}]}

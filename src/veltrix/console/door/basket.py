@@ -21,6 +21,7 @@ from veltrix.domain.slots.timetable import Slot, event_slots
 from veltrix.domain.spots.occupancy import Occupancy
 from veltrix.door.rights import DoorRights
 from veltrix.door.sale_schemas import DoorAddOnIn, DoorSeatIn
+from veltrix.formatting.number_parsing import whole_number
 from veltrix.kit.seat_maps import MapTicket
 from veltrix.ports.queries import EventView
 
@@ -104,8 +105,8 @@ class Basket:
         ]
 
     def _count(self, category: Category) -> int:
-        text = self._fields.get(f"n.{category.key}", "").strip()[:4]
-        return min(int(text), limits.SEATS_PER_REGISTRATION_MAX + 1) if text.isdecimal() else 0
+        count = whole_number(self._fields.get(f"n.{category.key}", ""))
+        return min(count or 0, limits.SEATS_PER_REGISTRATION_MAX + 1)
 
     def _seats(self) -> list[DoorSeatIn]:
         """Add-ons are dealt to the tickets that allow them, and the rules refuse what does not fit."""

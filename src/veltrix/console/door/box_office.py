@@ -26,6 +26,7 @@ from veltrix.domain.spots.hall import hall_of
 from veltrix.domain.spots.occupancy import Occupancy
 from veltrix.door.sale_schemas import DoorRefundOut, DoorSaleOut, DoorSummaryOut
 from veltrix.door.sales import offered_sources
+from veltrix.formatting.number_parsing import whole_number
 from veltrix.formatting.schedules import list_days
 from veltrix.formatting.spot_labels import spots_label
 from veltrix.kit.seat_maps import SeatMap
@@ -309,8 +310,7 @@ def _likely_tendered(total_minor: int, currency: str) -> list[int]:
 
 
 def _amount(fields: Fields, name: str = "amount_minor") -> int:
-    text = fields.get(name, "")[:18]
-    return int(text) if text.isdecimal() else 0
+    return whole_number(fields.get(name, "")) or 0
 
 
 def _list_key(request: HttpRequest) -> str | None:

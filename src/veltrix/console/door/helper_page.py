@@ -25,6 +25,7 @@ from veltrix.domain.identifiers import REGISTRATION, is_id
 from veltrix.formatting.formats import language_of
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.locales import browser_locale
+from veltrix.formatting.name_matching import matches_search
 from veltrix.formatting.qr_codes import qr_code
 from veltrix.ports.queries import Queries
 from veltrix.registrations.lists import RegistrationPage
@@ -382,7 +383,7 @@ def _without_ticket(registration: RegistrationOut, words: list[str]) -> str:
     """The contact's name, if that or their address has all these words, and their tickets are all cancelled
     or passed on."""
     contact, tickets = registration.contact, registration.seats
-    if not contact or not all(word in f"{contact.name} {contact.email}".casefold() for word in words):
+    if not contact or not matches_search(f"{contact.name} {contact.email}", " ".join(words)):
         return ""
     own = [each for each in tickets if each.addon_to is UNSET]
     own = [each for each in own if (each.attendee or contact).name == contact.name]

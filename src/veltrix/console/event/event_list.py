@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from dataclasses import dataclass
 from datetime import datetime, timedelta
 from typing import Final
@@ -18,6 +17,7 @@ from veltrix.console.common.sale_status import Room, room_of
 from veltrix.console.event.tasks import task_line
 from veltrix.domain import limits
 from veltrix.formatting.name_matching import fold_name
+from veltrix.formatting.number_parsing import whole_number
 from veltrix.kit.parts import Badge, Link
 from veltrix.organizers.drafts import DraftList
 from veltrix.ports.access import Scope
@@ -80,7 +80,7 @@ class EventListPages:
         events = groups[shown]
         if words:
             events = [event for name in _FILTERS for event in groups[name] if _matches(event, words)]
-        number = int(query["page"]) if re.fullmatch(r"[1-9]\d{0,3}", query.get("page", "")) else 1
+        number = whole_number(query.get("page", "")) or 1
         end = number * limits.EVENTS_SHOWN
         cards, counted = await self._cards(visitor, events[end - limits.EVENTS_SHOWN : end])
         may_create = visitor.api.may(Scope.WRITE) and not visitor.member.events

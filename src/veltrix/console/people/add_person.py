@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import re
 from collections.abc import Container
 
 from veltrix.console.common.events import read_event
@@ -22,6 +21,7 @@ from veltrix.console.people.edit_form import answers_in, new_parts
 from veltrix.console.people.offered_prices import offered_prices
 from veltrix.domain.events.programme import row_key_of
 from veltrix.domain.registration import Arrangement
+from veltrix.formatting.number_parsing import whole_number
 from veltrix.ports.access import Scope
 from veltrix.ports.queries import Queries
 from veltrix.schemas.countries import country_names
@@ -75,8 +75,8 @@ class AddPersonPages:
                 if chosen == _PAID and fields.get("price", "").strip():
                     currency = event.categories[0].price.currency
                     seat["price_minor"] = price_of(fields | {"currency": currency}, "price")["amount_minor"]
-                elif chosen == _PAID and re.fullmatch("[0-9]{1,12}", fields.get("shown_minor", "")):
-                    seat["price_minor"] = int(fields["shown_minor"])
+                elif chosen == _PAID and (shown := whole_number(fields.get("shown_minor", ""))) is not None:
+                    seat["price_minor"] = shown
             elif event.holds:
                 body["arrangement"] = Arrangement.FREE
         with on_problem(self._form, visitor, fields):

@@ -19,7 +19,7 @@ from veltrix.domain.registration import Arrangement
 from veltrix.formatting.formats import written_languages
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.locales import regional
-from veltrix.formatting.number_parsing import ParseFailure, parse_amount
+from veltrix.formatting.number_parsing import ParseFailure, parse_amount, whole_number
 from veltrix.ports.access import Scope
 from veltrix.ports.queries import Queries
 from veltrix.registrations.note_operations import NoteOut
@@ -260,8 +260,8 @@ async def _act(visitor: Visitor, order: Order, fields: Fields) -> None:
 
 def _request(visitor: Visitor, order: Order, fields: Fields) -> tuple[str, dict[str, Any] | None] | None:
     """The path below the registration and the body, if the action is one POST request."""
-    action, seat = fields["action"], fields.get("seat", "")
-    of_seat: dict[str, Any] = {"seat": int(seat)} if seat.isdecimal() else {}
+    action, seat = fields["action"], whole_number(fields.get("seat", ""))
+    of_seat: dict[str, Any] = {} if seat is None else {"seat": seat}
     if action in ("paid", "paid_all"):
         return _payment_request(visitor, order, fields)
     if action == "give_back":
@@ -287,8 +287,8 @@ def _request(visitor: Visitor, order: Order, fields: Fields) -> tuple[str, dict[
 
 
 def _refunded_seat(fields: Fields) -> dict[str, int]:
-    number = fields.get("refund_for", "")
-    return {"seat": int(number)} if number.isdecimal() else {}
+    number = whole_number(fields.get("refund_for", ""))
+    return {} if number is None else {"seat": number}
 
 
 def _payment_request(visitor: Visitor, order: Order, fields: Fields) -> tuple[str, dict[str, Any]]:

@@ -11,7 +11,7 @@ from veltrix.console.common.events import titles_of
 from veltrix.console.common.pages import Fields, Visitor
 from veltrix.console.people.answers_view import unsent_refund_minor
 from veltrix.console.people.selection import ACTIVE
-from veltrix.formatting.name_matching import fold_name, phonetic_key, search_words
+from veltrix.formatting.name_matching import fold_name, matches_search
 from veltrix.formatting.spot_labels import spots_label
 from veltrix.kit.parts import Badge
 from veltrix.schemas.events import EventOut
@@ -169,9 +169,7 @@ def _holder(seat: SeatOut, buyer: _Holder) -> _Holder:
 
 
 def _is_named(holder: _Holder, query: str) -> bool:
-    text = f"{holder.name} {holder.email}"
-    spellings = f"{fold_name(text)}\n{phonetic_key(text)}"
-    return all(word in spellings or phonetic in spellings for word, phonetic in search_words(query))
+    return matches_search(f"{holder.name} {holder.email}", query)
 
 
 def _has_answer(seat: SeatOut, question: str, wanted: str) -> bool:

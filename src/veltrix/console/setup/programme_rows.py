@@ -9,6 +9,7 @@ from typing import Any, Final
 from veltrix.console.common.pages import Fields
 from veltrix.console.setup.question_rows import plain, worded
 from veltrix.domain.slots.timetable import MORNING
+from veltrix.formatting.number_parsing import whole_number
 from veltrix.web.form_merging import field_hashes
 
 _ROW: Final = re.compile(r"r(\d{1,4})\.title", re.ASCII)
@@ -40,7 +41,7 @@ def items(fields: Fields, event: Mapping[str, Any]) -> tuple[dict[str, Any], dic
             "time": typed["time"],
             "title": worded(before.get("title"), typed["title"], event) or "",
             "details": worded(before.get("details"), typed["details"], event),
-            "day": int(day) if re.fullmatch(r"\d{1,3}", day, re.ASCII) else 1,
+            "day": whole_number(day) or 1,
         }
     order = sorted(rows, key=lambda row: (rows[row]["day"], rows[row]["time"] < MORNING, rows[row]["time"]))
     places = {

@@ -13,14 +13,18 @@ from veltrix.console.common.forms import short_name, unique
 from veltrix.console.common.pages import Fields
 from veltrix.console.setup.event_presets import kept_translations
 from veltrix.domain.event import QuestionKind
-from veltrix.formatting.number_parsing import ParseFailure, parse_count
+from veltrix.formatting.number_parsing import (
+    ParseFailure,
+    parse_decimal,
+    unambiguous,
+    whole_number,
+)
 
 _ROW: Final = re.compile(r"q(\d{1,3})\.label", re.ASCII)
 _WITH_CHOICES: Final = (QuestionKind.CHOICE.value, QuestionKind.MULTIPLE.value)
 _LIMITS: Final = {"minimum": "number", "maximum": "number", "min_age": "date", "max_age": "date"}
 """The kind of question that has each limit."""
 _OPTIONS: Final = ("help", "only_if", "allow_later", *_LIMITS)
-_NUMBER: Final = re.compile(r"-?\d{1,15}(?:[.,]\d{1,15})?", re.ASCII)
 
 
 def fields_of(questions: list[dict[str, Any]]) -> Fields:
@@ -36,7 +40,11 @@ def fields_of(questions: list[dict[str, Any]]) -> Fields:
             f"q{row}.each": "1" if question["scope"] == "seat" else "",
             **{f"q{row}.choice.{key}": plain(text) for key, text in question["choices"].items()},
             **{f"q{row}.ticket.{key}": "1" for key in question["categories"]},
-            **{f"q{row}.{name}": f"{question[name]:.15g}" for name in _LIMITS if name in question},
+            **{
+                f"q{row}.{name}": unambiguous(f"{question[name]:.15g}")
+                for name in _LIMITS
+                if name in question
+            },
             f"q{row}.help": plain(question.get("help")),
             f"q{row}.allow_later": "1" if question.get("allow_later") else "",
         }
@@ -115,18 +123,18 @@ def _options(
         "only_if": {"question": parent, "answers": answers.split()} if parent else None,
         "allow_later": True if own.get("kind") == QuestionKind.FILE and own.get("allow_later") else None,
         **{
-            name: _limit(own.get(name, "")) if own.get("kind") == kind else None
+            name: _limit(own.get(name, ""), fields.get("lang", "en")) if own.get("kind") == kind else None
             for name, kind in _LIMITS.items()
         },
     }
 
 
-def _limit(text: str) -> float | ParseFailure | None:
+def _limit(text: str, language: str) -> float | ParseFailure | None:
     if not text:
         return None
-    if isinstance(count := parse_count(text), int):  # also with thousands separators
-        return count
-    return float(text.replace(",", ".")) if _NUMBER.fullmatch(text) else ParseFailure("answer_number")
+    if (number := parse_decimal(text, language)) is None:
+        return ParseFailure("answer_number")
+    return int(number) if number == int(number) else float(number)
 
 
 def plain(text: Mapping[str, Any] | None) -> str:
@@ -147,8 +155,8 @@ def worded(before: Mapping[str, Any] | None, text: str, event: Mapping[str, Any]
 
 
 def _place(fields: Fields, row: int) -> int:
-    text = fields.get(f"q{row}.place", "")
-    return int(text) if re.fullmatch(r"\d{1,3}", text, re.ASCII) else row
+    place = whole_number(fields.get(f"q{row}.place", ""))
+    return row if place is None else place
 
 
 def _choices(

@@ -20,6 +20,7 @@ from veltrix.domain.event import SETTINGS, QuestionKind
 from veltrix.domain.events.settings import Setting
 from veltrix.domain.money.refunds import promised_until
 from veltrix.domain.registration import PromisedRefund
+from veltrix.formatting.number_parsing import whole_number
 from veltrix.formatting.refund_terms import refund_terms
 from veltrix.registrations.summaries import EventSummary
 from veltrix.schemas.events import EventOut
@@ -30,7 +31,6 @@ _HOUR_MS: Final = 3_600_000
 _DEADLINE_HOURS: Final = (2, 12, 24, 48, 72, 168, 336, 720, 1440, 2160)
 _REMINDER_HOURS: Final = (2, 24, 72, 168)
 _HOLD_MINUTES: Final = (10, 15, 30, 60, 120, 720, 1440, 2880, 4320)
-_NUMBER: Final = re.compile(r"\d{1,6}", re.ASCII)
 
 Options = list[tuple[str, str]]
 
@@ -224,7 +224,7 @@ class DialogView:
 
 
 def _with_typed(usual: Iterable[int], typed: Iterable[str]) -> list[int]:
-    return sorted({*usual, *(int(text) for text in typed if _NUMBER.fullmatch(text))} - {0})
+    return sorted({*usual, *(whole_number(text[:6]) or 0 for text in typed)} - {0})
 
 
 @cache

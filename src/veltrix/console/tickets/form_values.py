@@ -12,7 +12,13 @@ from veltrix.console.common.pages import Fields
 from veltrix.console.setup.event_presets import kept_translations
 from veltrix.formatting.formats import format_amount_input
 from veltrix.formatting.formats import format_percent as written
-from veltrix.formatting.number_parsing import ParseFailure, parse_amount, parse_count, parse_percent
+from veltrix.formatting.number_parsing import (
+    ParseFailure,
+    parse_amount,
+    parse_count,
+    parse_percent,
+    whole_number,
+)
 from veltrix.schemas.payment_methods import TextOut
 
 
@@ -82,8 +88,8 @@ class Row:
 
     def place(self, number: int) -> int:
         """Where it stands among the others; its number if nobody says so."""
-        text = self.text("place")
-        return int(text) if re.fullmatch(r"\d{1,4}", text) else number
+        place = whole_number(self.text("place"))
+        return number if place is None else place
 
     def text(self, name: str) -> str:
         """What somebody typed."""

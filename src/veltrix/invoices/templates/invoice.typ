@@ -24,7 +24,7 @@
 #set par(leading: 0.5em, spacing: 0.9em)
 #let lines(texts) = texts.map(name).join(linebreak())
 // Numbers may go on in the next line, but without a hyphen that is not theirs.
-#let number(string) = text(hyphenate: false, string.replace(
+#let number(string) = text(hyphenate: false, isolated(string).replace(
   regex("[^\s-]{16,}"), word => word.text.clusters().chunks(4).map(part => part.join()).join("\u{200b}"),
 ))
 #let facts(rows) = grid(

@@ -12,7 +12,7 @@
 #counter(page).update(first)
 #set text(size: 10pt)
 #if first == 1 {
-  text(size: 16pt, weight: "bold", data.title)
+  text(size: 16pt, weight: "bold", isolated(data.title))
   parbreak()
   text(size: 9pt, data.when)
 }

@@ -19,6 +19,6 @@
   place(bottom + center, dy: -6mm, grid(
     columns: (70mm, 70mm), column-gutter: 15mm, row-gutter: 2mm,
     line(length: 100%, stroke: 0.5pt), line(length: 100%, stroke: 0.5pt),
-    text(size: 10pt, data.place), text(size: 10pt, fitted(data.signer, 70mm, 10mm, 10pt)),
+    text(size: 10pt, isolated(data.place)), text(size: 10pt, fitted(data.signer, 70mm, 10mm, 10pt)),
   ))
 }

@@ -7,10 +7,16 @@
   lang: data.language.split("-").first(), // also sets the direction
 )
 
+// Text whose lines keep their own direction, such as a Latin address on an Arabic page (Unicode Annex 9).
+#let right-to-left = regex("[\p{Arabic}\p{Hebrew}]")
+#let isolated(string) = if data.language.split("-").first() in ("ar", "fa", "he", "ur") or right-to-left in string {
+  string.replace(regex(".+"), line => "\u{2068}" + line.text + "\u{2069}")
+} else { string }
+
 // Text whose words of this length may be divided anywhere.
-#let divided(string, length: 16) = string.replace(
+#let divided(string, length: 16) = isolated(string.replace(
   regex("[^\s-]{" + str(length) + ",}"), word => word.text.clusters().chunks(4).map(part => part.join()).join("\u{ad}"),
-)
+))
 
 // The room of a line, with the accents of capitals: Ấ is higher than the ascender that most fonts name.
 #let line-edges = (top-edge: 1.06em, bottom-edge: -0.26em)
@@ -18,7 +24,7 @@
 // Text in the largest size at which it fits. Long words are divided if they would become too small.
 #let fitted(string, width, height, largest, weight: "regular") = context {
   let shown(string, size) = text(
-    size: size, weight: weight, hyphenate: false, ..line-edges, string,
+    size: size, weight: weight, hyphenate: false, ..line-edges, isolated(string),
   )
   // Sizes grow with the text, so that one measurement says how large a line may be.
   let unit = 10pt
@@ -28,7 +34,7 @@
   let widest(string) = calc.max(0pt, ..string.replace("-", "- ").split(regex("[\s\u{ad}]+")).map(word => measure(shown(word, unit)).width))
   let chosen = string
   let size = calc.min(largest, unit * (width / calc.max(widest(string), 0.1pt)))
-  if size < largest * 0.5 and divided(string) != string {
+  if size < largest * 0.5 and divided(string) != isolated(string) {
     chosen = divided(string)
     size = calc.min(largest * 0.7, unit * (width / widest(chosen)))
   }

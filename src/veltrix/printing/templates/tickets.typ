@@ -10,7 +10,7 @@
       columns: (1fr, 46mm), column-gutter: 8mm,
       {
         set par(leading: 0.15em, spacing: 3mm)
-        text(size: 8pt, data.organizer)
+        text(size: 8pt, isolated(data.organizer))
         parbreak()
         fitted(data.title, 107mm, 15mm, 17pt, weight: "bold")
         parbreak()

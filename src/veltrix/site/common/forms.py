@@ -24,7 +24,17 @@ from veltrix.domain.events.questions import CHECKBOXES, skipped_questions
 from veltrix.domain.money.pricing import TicketChoice, price_steps
 from veltrix.encoding.encryption import Answer
 from veltrix.encoding.file_answers import file_name, shown_answers
-from veltrix.formatting.number_parsing import ParseFailure, parse_amount
+from veltrix.formatting.date_parsing import parse_date
+from veltrix.formatting.locales import decimal_point
+from veltrix.formatting.number_parsing import (
+    ParseFailure,
+    parse_amount,
+    parse_decimal,
+    unambiguous,
+    whole_number,
+)
+from veltrix.formatting.pasted_text import plain_text
+from veltrix.formatting.phone_numbers import parse_phone_number
 from veltrix.schemas.registration_requests import BUYER_FIELDS, RegisterBody, is_asked
 from veltrix.site.common.slot_fields import addon_slots, slot_request
 from veltrix.site.common.ticket_types import CategoryView
@@ -56,13 +66,8 @@ def read_form(raw: bytes) -> dict[str, str]:
 
 def requested_seat_count(values: dict[str, str], maximum: int) -> int:
     """The number of seats that the form requests, clamped to between 1 and `maximum`."""
-    match = re.match(r"\s*([0-9]{1,3})(?![0-9])", values.get("seats", ""))
+    match = re.match(r"\s*(\d{1,3})(?!\d)", values.get("seats", ""))
     return min(max(int(match[1]), 1), maximum) if match else 1
-
-
-def whole_number(text: str) -> int | None:
-    """The value of a hidden field that holds a count or an amount in minor units; None if it has none."""
-    return int(text) if re.fullmatch(r"[0-9]{1,15}", text) else None
 
 
 def apply_quantities(values: dict[str, str], spec: EventSpec) -> list[int]:
@@ -101,7 +106,7 @@ def apply_quantities(values: dict[str, str], spec: EventSpec) -> list[int]:
 
 
 def _quantity(values: Mapping[str, str], key: str) -> int:
-    match = re.match(r"\s*([0-9]{1,3})(?![0-9])", values.get(QUANTITY_PREFIX + key, ""))
+    match = re.match(r"\s*(\d{1,3})(?!\d)", values.get(QUANTITY_PREFIX + key, ""))
     return min(int(match[1]) if match else 0, limits.SEATS_PER_REGISTRATION_MAX)
 
 
@@ -217,15 +222,16 @@ def register_body_from_form(
             seat |= {"attendee": None, "answers": None, "answers_later": True}
         else:
             seat["answers"] = (
-                parse_form_answers(values, f"s{index}.q.", questions, QuestionScope.SEAT) or None
+                parse_form_answers(values, f"s{index}.q.", questions, QuestionScope.SEAT, language) or None
             )
         seats.append(seat)
-    version = values.get("form_version", "")
     body: dict[str, Any] = {
         "contact": {"name": values.get("name", ""), "email": values.get("email", ""), "locale": locale},
         "seats": seats,
-        "answers": parse_form_answers(values, "q.", spec.form.questions, QuestionScope.REGISTRATION),
-        "form_version": int(version) if re.fullmatch(r"[0-9]{1,9}", version) else None,
+        "answers": parse_form_answers(
+            values, "q.", spec.form.questions, QuestionScope.REGISTRATION, language
+        ),
+        "form_version": whole_number(values.get("form_version", "")),
         "access_code": values.get("code", "").strip() or None,
     }
     if values.get("invitation"):
@@ -287,21 +293,27 @@ def price_field(seat: int, key: str) -> str:
 
 
 def parse_form_answers(
-    values: Mapping[str, str], prefix: str, questions: Collection[Question], scope: QuestionScope
+    values: Mapping[str, str],
+    prefix: str,
+    questions: Collection[Question],
+    scope: QuestionScope,
+    language: str,
 ) -> dict[str, Answer]:
     """The answers to the questions of this scope. Browsers do not send unticked checkboxes, so a missing one
     means no. Without JavaScript, they also send questions that an earlier answer skips."""
     answers: dict[str, Answer] = {}
     for question in questions:
         if question.scope is scope:
-            answer = parse_form_answer(values, prefix, question)
+            answer = parse_form_answer(values, prefix, question, language)
             if answer is not None:
                 answers[question.key] = answer
     skipped = skipped_questions(questions, answers)
     return {key: answer for key, answer in answers.items() if key not in skipped}
 
 
-def parse_form_answer(values: Mapping[str, str], prefix: str, question: Question) -> Answer | None:
+def parse_form_answer(
+    values: Mapping[str, str], prefix: str, question: Question, language: str
+) -> Answer | None:
     """The answer to a question; None if there is none."""
     field = prefix + question.key
     if question.kind is QuestionKind.YES_NO:
@@ -311,7 +323,18 @@ def parse_form_answer(values: Mapping[str, str], prefix: str, question: Question
     if question.kind is QuestionKind.MULTIPLE:
         return [key for key in question.choices if values.get(f"{field}.{key}")] or None
     text = values.get(field, "")
-    return text if text.strip() else None
+    return (_in_api_format(text, question.kind, language) or text) if text.strip() else None
+
+
+def _in_api_format(text: str, kind: QuestionKind, language: str) -> str | None:
+    """A typed number, date or phone number as the API takes it; None for any other text."""
+    if kind is QuestionKind.NUMBER and (number := parse_decimal(text, language)) is not None:
+        if text.isdecimal():
+            return plain_text(text)  # with its leading zeros
+        return f"{number:f}".replace(".", decimal_point(language))
+    if kind is QuestionKind.DATE and (day := parse_date(text, language)):
+        return day.isoformat()
+    return parse_phone_number(text) if kind is QuestionKind.PHONE else None
 
 
 def can_display_answer(question: Question, answer: Answer | None) -> bool:
@@ -328,12 +351,14 @@ def can_display_answer(question: Question, answer: Answer | None) -> bool:
 
 def answers_to_fields(prefix: str, answers: Mapping[str, Answer], form: Form) -> dict[str, str]:
     """Answers as form fields. A browser does not send unticked checkboxes, so those are left out."""
-    yes_or_no = {question.key for question in form.questions if question.kind is QuestionKind.YES_NO}
+    kinds = {question.key: question.kind for question in form.questions}
     fields: dict[str, str] = {}
     for key, answer in shown_answers(answers).items():
         if isinstance(answer, list):
             fields |= {f"{prefix}{key}.{choice}": "true" for choice in answer}
-        elif answer is not False or key in yes_or_no:
+        elif kinds.get(key) is QuestionKind.NUMBER:
+            fields[prefix + key] = unambiguous(str(answer))
+        elif answer is not False or kinds.get(key) is QuestionKind.YES_NO:
             fields[prefix + key] = str(answer).lower() if isinstance(answer, bool) else str(answer)
     return fields
 

@@ -11,6 +11,7 @@ from veltrix.domain.money.pricing import (
 )
 from veltrix.domain.registration import PaymentMethod
 from veltrix.formatting.formatter import Formatter
+from veltrix.formatting.number_parsing import whole_number
 from veltrix.payments.online.accounts import NOT_SET_UP
 from veltrix.ports.queries import EventView
 from veltrix.site.common.event_view import (
@@ -20,7 +21,6 @@ from veltrix.site.common.event_view import (
 )
 from veltrix.site.common.forms import (
     faults_by_field,
-    whole_number,
 )
 from veltrix.site.common.pages import (
     RERENDER_FIELD,
@@ -140,6 +140,6 @@ def offered_page(
 
 def _earlier_registration_time(values: dict[str, str]) -> str:
     """The timestamp of the registration that the duplicate warning mentions; empty for no warning."""
-    if RERENDER_FIELD in values and re.fullmatch("[0-9]{1,15}", values.get("again", "")):
+    if RERENDER_FIELD in values and whole_number(values.get("again", "")):
         return values["again"]  # repeat the duplicate warning after a change of language
     return str(whole_number(values.get("registered", "")) or "")

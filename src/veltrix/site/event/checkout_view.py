@@ -26,6 +26,7 @@ from veltrix.domain.money.pricing import (
 )
 from veltrix.domain.registration import PaymentMethod
 from veltrix.formatting.formatter import Formatter
+from veltrix.formatting.number_parsing import whole_number
 from veltrix.formatting.refund_terms import discount_text
 from veltrix.ports.queries import EventView
 from veltrix.site.common.event_view import EventPageView
@@ -36,7 +37,6 @@ from veltrix.site.common.forms import (
     price_field,
     requested_seat_count,
     ticket_choices,
-    whole_number,
 )
 from veltrix.site.common.seat_forms import SeatForm, seat_form
 from veltrix.site.common.slot_fields import addon_slots

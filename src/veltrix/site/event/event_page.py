@@ -35,6 +35,7 @@ from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.domain.registration import Source
 from veltrix.events.seat_availability import SeatAvailability
 from veltrix.formatting.formatter import Formatter
+from veltrix.formatting.number_parsing import whole_number
 from veltrix.formatting.schedules import describe_days
 from veltrix.kit.seat_maps import SeatMap
 from veltrix.ports.queries import EventView
@@ -59,7 +60,6 @@ from veltrix.site.common.forms import (
     register_body_from_form,
     requested_seat_count,
     seat_questions,
-    whole_number,
 )
 from veltrix.site.common.page_cache import RenderedPage
 from veltrix.site.common.pages import (

@@ -20,6 +20,7 @@ from veltrix.commands.settings import LiveSettings
 from veltrix.commands.submitter import CommandSubmitter
 from veltrix.domain.identifiers import EVENT, is_id, partition_of
 from veltrix.formatting.formats import language_of
+from veltrix.formatting.number_parsing import whole_number
 from veltrix.messaging.deliverability import DeliverabilityChecker
 from veltrix.ports.errors import PortError
 from veltrix.ports.queries import Queries
@@ -27,7 +28,7 @@ from veltrix.registrations.live.queue_position import PartitionWatchers, QueuePo
 from veltrix.registrations.register import RegisterHandler
 from veltrix.schemas.events import Seats, seats_out
 from veltrix.schemas.registration_requests import RegisterBody
-from veltrix.site.common.forms import apply_quantities, read_form, register_body_from_form, whole_number
+from veltrix.site.common.forms import apply_quantities, read_form, register_body_from_form
 from veltrix.site.common.pages import FORM_MEDIA_TYPES
 from veltrix.site.common.ticket_types import would_be_waitlisted
 from veltrix.web.authorization import Audience

@@ -75,7 +75,7 @@ class AddedQuestions:
             return self._dialog(request, subject, name, values, command.category, form)
         answers_identity = pages.request(subject, f"{name}/change", values)
         try:
-            change = _validated_answers(subject, form, values)
+            change = _validated_answers(subject, form, values, pages.language(request))
             command_id = self._submitter.command_id(answers_identity, subject.entry)
             await self._files.attach(subject.entry.event, command_id, ChangeBody(seats=[change]))
         except Problem as problem:
@@ -153,9 +153,11 @@ class AddedQuestions:
         return response
 
 
-def _validated_answers(subject: RegistrationAccess, form: Form, values: Mapping[str, str]) -> SeatChange:
+def _validated_answers(
+    subject: RegistrationAccess, form: Form, values: Mapping[str, str], language: str
+) -> SeatChange:
     """The submitted answers, with a placeholder for the ticket's number. Raises `Problem`."""
-    answers = parse_form_answers(values, _PREFIX, form.questions, QuestionScope.SEAT)
+    answers = parse_form_answers(values, _PREFIX, form.questions, QuestionScope.SEAT, language)
     try:
         body = msgspec.convert({"seats": [{"number": 1, "answers": answers}]}, ChangeBody)
     except msgspec.ValidationError as error:

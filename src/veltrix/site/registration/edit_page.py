@@ -92,7 +92,7 @@ class EditRegistrationPages:
         if RERENDER_FIELD in values:
             return self._render(request, subject, merged_fields)
         try:
-            body = _build_change_body(stored_fields, merged_fields, subject)
+            body = _build_change_body(stored_fields, merged_fields, subject, pages.language(request))
             if _changes_nothing(body, stored_fields):  # skip the command, which would send a mail
                 return pages.redirect(request, f"/r/{subject.link}", "&done=change")
             if subject.is_unclaimed and body.contact is not None:  # mail the attendee in their own language
@@ -216,15 +216,20 @@ def _changes_nothing(body: ChangeBody, stored_fields: dict[str, str]) -> bool:
 
 
 def _build_change_body(
-    stored_fields: dict[str, str], values: dict[str, str], subject: RegistrationAccess
+    stored_fields: dict[str, str], values: dict[str, str], subject: RegistrationAccess, language: str
 ) -> ChangeBody:
     """Build the API request body from the changed fields. An attendee whose name is unchanged keeps their
     address. Raises `Problem`."""
     spec = _with_selected_choices(subject.entry.event, stored_fields).spec
 
     def changed_answers(prefix: str, questions: Collection[Question]) -> dict[str, Any]:
-        submitted = {question.key: parse_form_answer(values, prefix, question) for question in questions}
-        stored = {question.key: parse_form_answer(stored_fields, prefix, question) for question in questions}
+        submitted = {
+            question.key: parse_form_answer(values, prefix, question, language) for question in questions
+        }
+        stored = {
+            question.key: parse_form_answer(stored_fields, prefix, question, language)
+            for question in questions
+        }
         skipped = skipped_questions(questions, submitted)
         return {
             question.key: submitted[question.key]

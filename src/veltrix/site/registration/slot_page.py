@@ -20,10 +20,10 @@ from veltrix.domain.rules.lookup import active_seat, addon_seats
 from veltrix.domain.slots.schedule import closed_slots, has_begun_slot, missed_slots, overlapping_slots
 from veltrix.domain.slots.timetable import find_slot
 from veltrix.formatting.formatter import Formatter
+from veltrix.formatting.number_parsing import whole_number
 from veltrix.formatting.slot_labels import seat_label, slot_place, slot_time
 from veltrix.ports.queries import EventView, PoolView, Queries
 from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
-from veltrix.site.common.forms import whole_number
 from veltrix.site.common.pages import Pages
 from veltrix.site.common.registration_view import RegistrationPageView, can_change
 from veltrix.site.common.slot_fields import WAITS

@@ -142,7 +142,9 @@ class TicketTransferPages:
     ) -> str:
         """Transfer the ticket. Returns the path of the new holder's page. Raises `Problem`."""
         event = subject.entry.event
-        body = _build_transfer_body(values, subject, seat, self._settings.current.private_domains)
+        body = _build_transfer_body(
+            values, subject, seat, self._settings.current.private_domains, self._pages.language(request)
+        )
         locale = self._pages.mail_locale(request, event)
         command = await self._registrations.transfer_command(subject, body, identity, locale)
         content = fingerprint_content(
@@ -245,13 +247,19 @@ class TicketTransferPages:
 
 
 def _build_transfer_body(
-    values: dict[str, str], subject: RegistrationAccess, seat: Seat, private_domains: tuple[str, ...]
+    values: dict[str, str],
+    subject: RegistrationAccess,
+    seat: Seat,
+    private_domains: tuple[str, ...],
+    language: str,
 ) -> TransferBody:
     """The API request body for these fields. Raises `Problem` invalid_body."""
     form, categories = subject.entry.event.spec.form, subject.registration.categories_of(seat.number)
     questions = seat_questions(form, categories)
-    seat_answers = parse_form_answers(values, "s0.q.", questions, QuestionScope.SEAT)
-    registration_answers = parse_form_answers(values, "q.", form.questions, QuestionScope.REGISTRATION)
+    seat_answers = parse_form_answers(values, "s0.q.", questions, QuestionScope.SEAT, language)
+    registration_answers = parse_form_answers(
+        values, "q.", form.questions, QuestionScope.REGISTRATION, language
+    )
     contact = {"name": values.get("name", ""), "email": values.get("email", "")}
     try:
         body = msgspec.convert(

@@ -24,6 +24,7 @@ from veltrix.domain.money.pricing import AppliedCode, QuoteLine, first_step, pri
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.slots.timetable import find_slot
 from veltrix.formatting.formatter import Formatter
+from veltrix.formatting.number_parsing import whole_number
 from veltrix.ports.queries import EventView
 from veltrix.series.bookings.operations import BookingBody, DateIn
 from veltrix.series.occupancy import free_seats_for, occupancy_of
@@ -33,7 +34,6 @@ from veltrix.site.common.forms import (
     addon_field,
     price_field,
     register_body_from_form,
-    whole_number,
 )
 from veltrix.site.common.question_view import QuestionView
 from veltrix.site.common.ticket_types import ON_SALE, CategoryView, free_by_pool

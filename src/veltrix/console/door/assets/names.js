@@ -28,6 +28,11 @@ const SOUNDS = [
   [/tz/g, "z"],
   [/c/g, "k"],
   [/([a-z])\1+/g, "$1"],
+  [/[\u30a1-\u30f6]/g, (katakana) => String.fromCharCode(katakana.charCodeAt(0) - 0x60)],
+  [/[\u0660-\u0669\u06f0-\u06f9]/g, (digit) => digit.charCodeAt(0) % 16],
+  [/\u0629/g, "\u0647"],
+  [/\u0649/g, "\u064a"],
+  [/[\u0640\u30fb]|([0-9\u0600-\uffff]) (?=[0-9\u0600-\uffff])/g, "$1"],
 ];
 
 export function folded(text) {
@@ -46,5 +51,5 @@ export function sounding(text) {
 // The words of a search, each in both forms. A text has a word if it has either.
 export function searchWords(text) {
   const words = folded(text).split(" ").filter(Boolean);
-  return words.map((word) => [word, sounding(word)]);
+  return words.map((word) => [word, sounding(word) || word]);
 }

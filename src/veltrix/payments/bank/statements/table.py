@@ -12,6 +12,7 @@ from typing import Final
 
 from veltrix.domain import limits
 from veltrix.domain.currencies import MINOR_DIGITS
+from veltrix.formatting.date_parsing import DateColumn, DayMonth
 from veltrix.formatting.number_parsing import detect_decimal_separator, parse_number
 from veltrix.payments.bank.statements import columns as bank_columns
 from veltrix.payments.bank.statements.columns import StatementColumn, StatementField
@@ -23,7 +24,6 @@ from veltrix.payments.bank.statements.transactions import (
     StatementRow,
 )
 from veltrix.spreadsheets.column_mapping import column_index
-from veltrix.spreadsheets.date_parsing import DateColumn, DayMonth
 from veltrix.spreadsheets.reader_protocol import ReaderFault, UnreadableFile
 from veltrix.spreadsheets.workbook_reader import NumberCell
 

@@ -1,18 +1,22 @@
-"""Reads dates as people and spreadsheets write them: `24.12.1990`, `Dec 24, 1990`, `3/10/31` or `33231`.
+"""Reads dates and times as people and spreadsheets write them: `24.12.1990`, `Dec 24, 1990` or `33231`.
 
-Whether 3/10/2031 is in March or October is decided by all cells of a column together. If they cannot, the
-organizer is asked.
+Whether 3/10/2031 is in March or October is decided by the page's language, or by all cells of a column
+together. If the cells cannot decide, the organizer is asked.
 """
 
 from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator
-from datetime import date, timedelta
+from datetime import date, time, timedelta
 from enum import StrEnum
+from functools import cache
 from typing import Final, NamedTuple
 
 from veltrix.formatting.name_matching import fold_name
+from veltrix.formatting.pasted_text import plain_text
+from veltrix.texts import LANGUAGES
+from veltrix.texts.plurals import babel_locale
 
 
 class DayMonth(StrEnum):
@@ -40,6 +44,7 @@ _WITH_MONTH_NAME: Final = re.compile(
     rf"(?<!\d)(?:{_DAY}[ ./-]*(?:de |of )?{_MONTH}|{_MONTH}[ .-]+{_DAY})[ ./,-]+(?:de )?(\d{{4}}|\d\d)(?!\d)"
 )
 _WEEKDAY: Final = re.compile(r"[^\W\d]+\.?,? +(?:(?:den|der|le|the) +)?(?=\d)")
+_CLOCK: Final = re.compile(r"(\d\d?)(?:[:.h時]?([0-5]\d)(?::00)?)?(?:h|uhr|uur|[時分])?(?:([ap])\.?m\.?)?")
 _MONTHS: Final = (
     *(
         "jan gen ene",
@@ -125,6 +130,28 @@ class DateColumn:
         return parts.year - 100 if day is None or day > self._event_day else parts.year
 
 
+def parse_date(text: str, language: str) -> date | None:
+    """A date with its full year, typed on a page in this language."""
+    parts = None if text.strip().isdecimal() else _parse_cell(text)
+    if not isinstance(parts, _DateParts):
+        return parts
+    # English without a region is British.
+    is_month_first = language != "en" and str(babel_locale(language).date_formats["short"]).startswith("M")
+    order = DayMonth.MONTH_FIRST if is_month_first else DayMonth.DAY_FIRST
+    return None if parts.short else DateColumn((), "", order).read(text)
+
+
+def parse_clock(text: str) -> time | None:
+    """A time of day such as `9:30`, `9.30`, `9h30`, `19` or `7 pm`. `24:00` is midnight."""
+    match = _CLOCK.fullmatch(plain_text(text).lower().replace(" ", ""))
+    if match is None:
+        return None
+    hour, minute, half = int(match[1]), int(match[2] or 0), match[3]
+    if (hour, minute) > ((12, 59) if half else (24, 0)):
+        return None
+    return time(hour % 12 + 12 * (half == "p") if half else hour % 24, minute)
+
+
 def is_ambiguous(cells: Iterable[str], default_order: DayMonth | None = None) -> bool:
     """Whether a column has dates whose order of day and month cannot be inferred."""
     all_parts = [parts for cell in cells if (parts := _parse_cell(cell)) and not isinstance(parts, date)]
@@ -145,9 +172,9 @@ def _has_two_readings(parts: _DateParts) -> bool:
 
 
 def _parse_cell(text: str) -> date | _DateParts | None:
-    text = _TIME.sub("", " ".join(text.split()).rstrip("."))
+    text = _TIME.sub("", plain_text(text).rstrip("."))
     text = re.sub(r"(?<=[./]) (?=\d)", "", text)  # 24. 12. 1990
-    if match := _ASIAN.fullmatch(text):
+    if match := _ASIAN.match(text):
         return _plausible_date(*map(int, match.groups()))
     if match := _DIGITS.fullmatch(text):
         return _parse_digits(match[1])
@@ -155,11 +182,23 @@ def _parse_cell(text: str) -> date | _DateParts | None:
         return _parse_numeric_date(match)
     if match := _WITH_MONTH_NAME.search(text):
         name = fold_name(match[2] or match[3])
-        month = _MONTH_OF.get(name[:4]) or _MONTH_OF.get(name[:3])
+        month = _MONTH_OF.get(name[:4]) or _MONTH_OF.get(name[:3]) or _local_months().get(name)
         if month is not None:
             year, short = _parse_year(match[5])
             return _DateParts(year, short, int(match[1] or match[4]), month, DayMonth.DAY_FIRST)
     return None
+
+
+@cache
+def _local_months() -> dict[str, int]:
+    """The months by their folded names in all of Veltrix's languages."""
+    return {
+        fold_name(name): month
+        for language in LANGUAGES
+        for context in ("format", "stand-alone")
+        for width in ("wide", "abbreviated")
+        for month, name in babel_locale(language).months[context][width].items()
+    }
 
 
 def _parse_digits(digits: str) -> date | _DateParts | None:
