@@ -13,9 +13,9 @@ from typing import Any, Final
 from zoneinfo import ZoneInfo
 
 from veltrix.domain.event import SETTINGS
+from veltrix.domain.events.local_times import existing_times
 from veltrix.domain.limits import BASE_RULES
 from veltrix.schemas.access_codes import CodeBatchIn
-from veltrix.schemas.days import existing_times
 from veltrix.schemas.draws import editable_draw
 from veltrix.schemas.events import EventIn
 

@@ -5,10 +5,9 @@ from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
 from dataclasses import replace
-from datetime import UTC, datetime, timedelta
+from datetime import datetime, timedelta
 from itertools import count
 from typing import Annotated
-from zoneinfo import ZoneInfo
 
 import msgspec
 from msgspec import Meta
@@ -16,13 +15,14 @@ from msgspec import Meta
 from veltrix.domain import limits
 from veltrix.domain.event import Day
 from veltrix.domain.event_validation import is_time_zone
+from veltrix.domain.events.local_times import existing_times
+from veltrix.formatting.time_parsing import parse_local_time
 from veltrix.schemas.access_codes import Key
 from veltrix.schemas.recurrence import (
     LOCAL_TIME_FORMAT,
     Recurrence,
     expand_recurrence,
     is_finite,
-    parse_local_time,
     validate_recurrence,
 )
 from veltrix.schemas.recurrence_input import read_recurrence
@@ -178,17 +178,3 @@ def _expand(body: DayRuleIn, zone: str, faults: list[FieldFault]) -> list[DayIn]
     if not times:
         faults.append(FieldFault("/days/without", "no_day_left"))
     return [DayIn(*existing_times(start, start + (ends - starts), zone)) for start in times] or first
-
-
-def existing_times(starts: datetime, ends: datetime, zone: str) -> tuple[str, str]:
-    """A local start and end. A time that is skipped when daylight saving time begins moves forward by the
-    gap, as in calendar programs."""
-    gap = _dst_gap(starts, zone)
-    starts, ends = starts + gap, ends + gap
-    return f"{starts:{LOCAL_TIME_FORMAT}}", f"{ends + _dst_gap(ends, zone):{LOCAL_TIME_FORMAT}}"
-
-
-def _dst_gap(local: datetime, zone: str) -> timedelta:
-    """The length of the daylight saving gap that contains a local time; zero if that time exists."""
-    time_zone = ZoneInfo(zone)
-    return local.replace(tzinfo=time_zone).astimezone(UTC).astimezone(time_zone).replace(tzinfo=None) - local

@@ -17,6 +17,7 @@ from zoneinfo import ZoneInfo
 from dateutil.rrule import rrule, rrulestr
 
 from veltrix.domain import limits
+from veltrix.formatting.time_parsing import parse_local_time
 from veltrix.web.problems import FieldFault
 
 LOCAL_TIME_FORMAT: Final = "%Y-%m-%dT%H:%M"
@@ -92,19 +93,6 @@ class Recurrence(NamedTuple):
     rule: str = ""
     further: tuple[str, ...] = ()
     without: tuple[str, ...] = ()
-
-
-def parse_local_time(text: str) -> datetime | None:
-    """Parse a local time such as `2027-03-02T19:00`; None if it is invalid or has a zone."""
-    try:
-        parsed = datetime.fromisoformat(text)
-    except ValueError:
-        return None
-    return (
-        None
-        if parsed.tzinfo is not None or len(text) < len("2027-03-02T19")
-        else parsed.replace(second=0, microsecond=0)
-    )
 
 
 def split_rule(text: str) -> dict[str, str]:

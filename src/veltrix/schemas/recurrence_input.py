@@ -8,20 +8,21 @@ from __future__ import annotations
 import re
 from collections.abc import Collection, Iterator, Mapping, Sequence
 from contextlib import suppress
-from datetime import UTC, datetime, time, timedelta
+from datetime import datetime, time, timedelta
 from functools import cache
 from itertools import islice, takewhile
 from typing import Final, NamedTuple
 from zoneinfo import ZoneInfo, available_timezones
 
 from veltrix.domain import limits
+from veltrix.domain.events.local_times import existing_time
+from veltrix.formatting.time_parsing import parse_local_time
 from veltrix.schemas.recurrence import (
     DAYS,
     LOCAL_TIME_FORMAT,
     Recurrence,
     join_rule,
     parse_day,
-    parse_local_time,
     parse_rule,
     split_rule,
     validate_recurrence,
@@ -159,7 +160,7 @@ def _occurrence_names(calendar: Recurrence, zone: str, moves: Moves, latest: str
     actual = dict[str, list[str]]()
     for at in sorted(planned):
         with suppress(OverflowError):
-            starts = moves.starts.get(at) or _existing_time(datetime.fromisoformat(at) + moves.offset, zone)
+            starts = moves.starts.get(at) or existing_time(datetime.fromisoformat(at) + moves.offset, zone)
             for name in (starts, starts[:_DAY_CHARS]):
                 actual.setdefault(name, []).append(at)
     alone = {
@@ -171,9 +172,3 @@ def _occurrence_names(calendar: Recurrence, zone: str, moves: Moves, latest: str
 def _any_time(at: str) -> str:
     """The name of a day's only occurrence, which any time of that day means."""
     return f"{at[:_DAY_CHARS]}T*"
-
-
-def _existing_time(local: datetime, zone: str) -> str:
-    """A local time, or the later one that replaces it if daylight saving time skips it."""
-    instant = local.replace(tzinfo=ZoneInfo(zone)).astimezone(UTC)
-    return f"{instant.astimezone(ZoneInfo(zone)):{LOCAL_TIME_FORMAT}}"

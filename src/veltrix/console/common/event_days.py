@@ -10,8 +10,9 @@ from veltrix.domain.event import Day
 from veltrix.formatting.formats import is_overnight
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.schedules import Schedule, describe_days
+from veltrix.formatting.time_parsing import parse_local_time
 from veltrix.schemas.events import EventOut
-from veltrix.schemas.recurrence import LOCAL_TIME_FORMAT, parse_local_time
+from veltrix.schemas.recurrence import LOCAL_TIME_FORMAT
 
 _USUAL_START, _USUAL_END = time(9), time(18)
 _MINUTE: Final = timedelta(minutes=1)

@@ -3,9 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from datetime import datetime
 from typing import Any, Final
-from zoneinfo import ZoneInfo
 
 from veltrix.commands.event_cache import EventCache
 from veltrix.console.common.confirmation import ask, confirmed, people_of
@@ -26,6 +24,7 @@ from veltrix.door.sale_schemas import DoorSummaryOut
 from veltrix.formatting.number_parsing import parse_count
 from veltrix.formatting.qr_codes import qr_code
 from veltrix.formatting.slot_labels import slot_label
+from veltrix.formatting.time_parsing import typed_instant
 from veltrix.ports.access import Scope
 from veltrix.schemas.events import CheckInListOut, EventOut
 from veltrix.schemas.registration_responses import CheckedIn
@@ -266,15 +265,7 @@ def _changed_lists(event: EventOut, fields: Fields) -> list[Any]:
         "title": title,
         "categories": [category.key for category in event.categories if fields.get(f"for.{category.key}")],
         "times": parse_count(times) if times else 1,
-        "opens_at": _instant(fields.get("opens", ""), event.time_zone),
-        "closes_at": _instant(fields.get("closes", ""), event.time_zone),
+        "opens_at": typed_instant(fields.get("opens", ""), event.time_zone),
+        "closes_at": typed_instant(fields.get("closes", ""), event.time_zone),
     }
     return [*lists, added]
-
-
-def _instant(local: str, zone: str) -> str | None:
-    """The time of a `datetime-local` input. What cannot be read is the API's to refuse."""
-    try:
-        return datetime.fromisoformat(local).replace(tzinfo=ZoneInfo(zone)).isoformat()
-    except ValueError:
-        return local or None

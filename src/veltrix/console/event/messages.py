@@ -21,6 +21,7 @@ from veltrix.console.event.past_attendees import EARLIER, asks_for_news, earlier
 from veltrix.console.people.selection import describe, everybody, filter_fields, search, selection_of
 from veltrix.formatting.markdown import markdown_to_html
 from veltrix.formatting.number_parsing import parse_count
+from veltrix.formatting.time_parsing import typed_instant
 from veltrix.kit.parts import Badge, Tone
 from veltrix.messaging.message_schemas import MessageOut, MessagePage, MessageView
 from veltrix.messaging.messages import MessagePreview
@@ -260,7 +261,7 @@ def body_of(visitor: Visitor, fields: Fields, event: EventOut) -> dict[str, Any]
     when = fields.get("when", "now")
     send: dict[str, Any] = {"when": when}
     if when == "at":
-        send["time"] = _instant(fields.get("time", ""), event.time_zone)
+        send["time"] = typed_instant(fields.get("time", "")[:40], event.time_zone) or ""
     elif when != "now":
         days = parse_count(fields.get(f"{when}.days", ""))
         send["hours"] = days * _DAY_H if isinstance(days, int) else days
@@ -339,14 +340,6 @@ def _by_field(faults: dict[str, str]) -> dict[str, str]:
             name = parts[-1]
         by_field[name] = text
     return by_field
-
-
-def _instant(text: str, zone: str) -> str:
-    """A local time as the API takes it."""
-    try:
-        return datetime.fromisoformat(text).replace(tzinfo=ZoneInfo(zone)).isoformat()
-    except ValueError:
-        return text[:40]  # the API says what is wrong
 
 
 def _path(visitor: Visitor) -> str:

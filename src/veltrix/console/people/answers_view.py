@@ -16,6 +16,7 @@ from veltrix.domain.event import QuestionKind
 from veltrix.encoding.encryption import Answer
 from veltrix.encoding.file_answers import file_name
 from veltrix.formatting.number_parsing import parse_amount, parse_count
+from veltrix.formatting.time_parsing import typed_instant
 from veltrix.invoices.operations import InvoiceOut
 from veltrix.organizers.privacy.erasures import RefundsDue
 from veltrix.schemas.events import EventOut
@@ -151,9 +152,4 @@ def pass_change(event: EventOut, order: RegistrationOut, fields: Fields) -> dict
     )
     visits, until = parse_count(fields.get("visits", "")), fields.get("until", "")
     body: dict[str, Any] = {"more": visits - bought if isinstance(visits, int) else visits}
-    try:
-        after = datetime.fromisoformat(until) + timedelta(days=1)
-        body["valid_until"] = after.replace(tzinfo=ZoneInfo(event.time_zone)).isoformat()
-    except (ValueError, OverflowError):
-        body["valid_until"] = until or None
-    return body
+    return body | {"valid_until": typed_instant(until, event.time_zone, end_of_day=True)}

@@ -15,6 +15,7 @@ from typing import Any, Final, NamedTuple
 
 from veltrix.console.common.pages import Fields
 from veltrix.domain import limits
+from veltrix.formatting.time_parsing import parse_local_time
 from veltrix.schemas.recurrence import (
     DAYS,
     ENDS,
@@ -25,7 +26,6 @@ from veltrix.schemas.recurrence import (
     is_excluded,
     join_rule,
     local_until,
-    parse_local_time,
     pattern_of,
     split_rule,
     validate_recurrence,

@@ -15,11 +15,13 @@ from veltrix.console.common.whole_series import WholeSeries
 from veltrix.console.series.options import options_body
 from veltrix.console.series.recurrence_form import Planned, choice_groups, fields_of, planned, position_labels
 from veltrix.domain import limits
+from veltrix.domain.events.local_times import existing_times
 from veltrix.formatting.formats import local_datetime
+from veltrix.formatting.time_parsing import parse_local_time
 from veltrix.ports.access import Scope
-from veltrix.schemas.days import DayIn, existing_times
+from veltrix.schemas.days import DayIn
 from veltrix.schemas.events import EventOut
-from veltrix.schemas.recurrence import LOCAL_TIME_FORMAT, Recurrence, parse_local_time, shift_local_time
+from veltrix.schemas.recurrence import LOCAL_TIME_FORMAT, Recurrence, shift_local_time
 from veltrix.series.schemas import SeriesDateOut, SeriesOut, recurrence_of
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse

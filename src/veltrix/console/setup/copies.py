@@ -11,7 +11,6 @@ import msgspec
 from veltrix.console.common.events import event_json, read_event
 from veltrix.console.common.forms import short_name
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
-from veltrix.console.setup.event_patches import instant_of
 from veltrix.console.setup.new_event import create, missing, times_of
 from veltrix.console.setup.question_rows import worded
 from veltrix.domain import limits
@@ -22,6 +21,7 @@ from veltrix.events.copies import (
     shift_event,
     shift_instants,
 )
+from veltrix.formatting.time_parsing import typed_instant
 from veltrix.messaging.message_schemas import MessagePage
 from veltrix.organizers.branding import BrandingIn, BrandingOut
 from veltrix.ports.access import Scope
@@ -106,7 +106,7 @@ def copy_of(event: EventOut, fields: Fields) -> dict[str, Any]:
     if body.get("days"):
         delta = datetime.fromisoformat(fields["begins"]) - datetime.fromisoformat(event.starts_at)
         times = shift_event({"days": body["days"], "time_zone": body["time_zone"]}, delta)
-    if body.get("draw") and (closes_at := instant_of(fields, "draw_closes", event.time_zone)):
+    if body.get("draw") and (closes_at := typed_instant(fields.get("draw_closes", ""), event.time_zone)):
         body["draw"]["closes_at"] = closes_at
     return body | {"title": title, "slug": slug, **times}
 

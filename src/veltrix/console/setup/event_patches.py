@@ -20,6 +20,7 @@ from veltrix.domain import limits
 from veltrix.domain.event import SETTINGS
 from veltrix.domain.events.settings import Setting
 from veltrix.formatting.number_parsing import parse_count
+from veltrix.formatting.time_parsing import typed_instant
 from veltrix.texts import LANGUAGES
 
 _EVENT = dict[str, Any]
@@ -122,7 +123,10 @@ def _about(fields: Fields, event: _EVENT) -> Patch:
 def _rules(fields: Fields, event: _EVENT) -> Patch:
     """When people can register, and what they may do."""
     zone, size = event["time_zone"], fields.get("waitlist", "").strip()
-    window = {"opens_at": instant_of(fields, "opens", zone), "closes_at": instant_of(fields, "closes", zone)}
+    window = {
+        "opens_at": typed_instant(fields.get("opens", ""), zone),
+        "closes_at": typed_instant(fields.get("closes", ""), zone),
+    }
     waitlist = (event["waitlist"] or {}) | {"size": parse_count(size)} if size and size != "0" else None
     body: dict[str, Any] = {
         "windows": [*([window] if any(window.values()) else []), *event["windows"][1:]],
@@ -149,7 +153,7 @@ def _draw(fields: Fields, event: _EVENT) -> Patch:
     """A time that was not edited stays as it is, with its seconds."""
     zone, closes_at = event["time_zone"], (event.get("draw") or {}).get("closes_at")
     if fields.get("draw_closes") != _local(closes_at, zone):
-        closes_at = instant_of(fields, "draw_closes", zone)
+        closes_at = typed_instant(fields.get("draw_closes", ""), zone)
     draw = {
         "closes_at": closes_at,
         "beacon": bool(fields.get("draw_beacon")),
@@ -203,14 +207,3 @@ def _local(instant: str | None, zone: str) -> str:
     if instant is None:
         return ""
     return datetime.fromisoformat(instant).astimezone(ZoneInfo(zone)).strftime("%Y-%m-%dT%H:%M")
-
-
-def instant_of(fields: Fields, name: str, zone: str) -> str | None:
-    """The time of a `datetime-local` input in the event's time zone, with its offset."""
-    text = fields.get(name, "").strip()
-    if not text:
-        return None
-    try:
-        return datetime.fromisoformat(text).replace(tzinfo=ZoneInfo(zone)).isoformat()
-    except ValueError:
-        return text  # the API says what is wrong

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from collections.abc import Mapping
-from datetime import date, datetime, time, timedelta
+from datetime import date, datetime, timedelta
 from typing import Any
 from zoneinfo import ZoneInfo
 
@@ -19,6 +19,7 @@ from veltrix.formatting.number_parsing import (
     parse_percent,
     whole_number,
 )
+from veltrix.formatting.time_parsing import typed_instant
 from veltrix.schemas.payment_methods import TextOut
 
 
@@ -121,13 +122,4 @@ class Row:
 
     def instant(self, name: str, zone: str) -> str | None:
         """The time of a `datetime-local` input, or the end of the day of a `date` input."""
-        text = self.text(name)
-        if not text:
-            return None
-        try:
-            if "T" in text:
-                return datetime.fromisoformat(text).replace(tzinfo=ZoneInfo(zone)).isoformat()
-            day = date.fromisoformat(text) + timedelta(days=1)
-            return datetime.combine(day, time(), ZoneInfo(zone)).isoformat()
-        except (ValueError, OverflowError):
-            return text  # the API says what is wrong
+        return typed_instant(self.text(name), zone, end_of_day=True)

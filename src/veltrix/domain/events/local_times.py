@@ -31,3 +31,14 @@ def end_ms(starts_local: str, ends_local: str, zone: str) -> int:
 def local_time(at_ms: int, zone: str) -> str:
     """An instant as a local time, to the minute."""
     return f"{datetime.fromtimestamp(at_ms // 1000, ZoneInfo(zone)):%Y-%m-%dT%H:%M}"
+
+
+def existing_time(local: datetime, zone: str) -> str:
+    """A local time. One that daylight saving skips moves forward by the gap, as in calendar programs."""
+    return local_time(instant_ms(local.isoformat(), zone), zone)
+
+
+def existing_times(starts: datetime, ends: datetime, zone: str) -> tuple[str, str]:
+    """A local start and end. If daylight saving moves the start, the end moves with it."""
+    starts_local = existing_time(starts, zone)
+    return starts_local, existing_time(ends + (datetime.fromisoformat(starts_local) - starts), zone)
