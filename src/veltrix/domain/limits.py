@@ -172,6 +172,13 @@ STANDSTILL_S: Final = 30.0  # longer than `KEEP_GRANT_S`, so that another proces
 ESTIMATED_WAIT_MAX_S: Final = 3_600.0
 KEEP_GRANT_S: Final = 25.0  # longer than a failover of the ledger: Patroni takes 20 s to miss a node
 RELAY_KEEP_GRANT_S: Final = 30.0
+HEALTH_TICK_S: Final = 0.02
+STALL_AVERAGE_S: Final = 1.2  # the time constant of the moving average
+STALLED_SHARE_MAX: Final = 0.7  # a process that is stalled for more of the time is slow
+HUNG_AFTER_S: Final = 2.5
+SLOW_NOTICE_S: Final = 1.0  # before a hand-over, so that the others can report that they are slow too
+SLOW_PROBATION_MIN_S: Final = 10.0
+SLOW_PROBATION_MAX_S: Final = 600.0
 DRAIN_MAX_S: Final = 30.0
 
 # -- metrics, traces and checks ------------------------------------------------------------------

@@ -10,6 +10,7 @@ and writing. The ledger's fence protects the data, so the following only affects
 
 - The key is gone or belongs to another process, according to a watch, a listing or a failed campaign. `lost`
   is set.
+- This process is slow or hung (`loop_health`), and a healthy one waits for the partition. `lost` is set.
 - The lease has ended, according to the answer to a renewal. All its keys are deleted, so `lost` is set on
   every grant, and a new lease is created. Resources are then won again with new terms and new grants; a lost
   grant never becomes valid again.

@@ -3,12 +3,14 @@
 A round compares the known keys with the claims of this process, and then asks etcd for the difference: it
 updates the membership (which says what this process waits for), deletes keys, and campaigns for free
 resources. A round follows every change, so it need not know what has changed.
+
+A slow member stops wanting the partitions that a healthy member wants, and deletes their keys without waiting
+for its event loop. If all members are slow, nothing moves.
 """
 
 from __future__ import annotations
 
 import asyncio
-import json
 import logging
 import threading
 import time
@@ -17,11 +19,14 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from veltrix.adapters.etcd import rpc_pb2 as rpc
-from veltrix.adapters.etcd.assignment import Member, parse, show, spread
+from veltrix.adapters.etcd.assignment import Member, show, spread
 from veltrix.adapters.etcd.client import Entry, EtcdClient, Txn, created_at, delete, put, read
 from veltrix.adapters.etcd.epoch import epoch_of
 from veltrix.adapters.etcd.key_cache import KeyCache
+from veltrix.adapters.etcd.loop_health import LoopHealth
+from veltrix.adapters.etcd.membership import Membership
 from veltrix.adapters.etcd.names import PARTITION, Names
+from veltrix.domain import limits
 from veltrix.domain.decider import NEWEST_RULES
 from veltrix.ports.coordinator import Grant
 from veltrix.ports.errors import PortError, Unavailable
@@ -30,11 +35,11 @@ from veltrix.ports.ledger import Term
 _log = logging.getLogger(__name__)
 
 _IDLE_S: Final = 5.0
+_HEALTH_CHECK_S: Final = 0.25
 _RETRY_S: Final = 0.1
 _HAND_OVER_MAX_S: Final = 5.0
 """How long an owner may take to hand over a partition. After that it probably hangs, and loses the grant."""
 _JOIN_S: Final = 5.0
-_RULES_UNSAID: Final = 2
 
 
 @dataclass(eq=False, slots=True)
@@ -91,6 +96,9 @@ class Reconciler:
         self._owned: dict[str, _Owned] = {}
         self._released: dict[str, list[asyncio.Future[None]]] = {}
         self._clock_s: int | None = None
+        self._health = LoopHealth()
+        self._is_slow = False
+        self._cede_at_s = 0.0
         self._woken = False
         self._closing = False
         self._thread = threading.Thread(target=self._run, name="etcd-rounds", daemon=True)
@@ -102,6 +110,8 @@ class Reconciler:
 
     def claim(self, claim: Claim) -> None:
         """Add a caller to the end of the queue."""
+        if any(resource.startswith(PARTITION) for resource in claim.resources):
+            self._health.start()
         with self.lock:
             self._claims.append(claim)
             self.wake()
@@ -128,9 +138,7 @@ class Reconciler:
     def rules_known(self) -> int:
         """The newest rules version that all members of all groups support."""
         with self.lock:
-            return min(
-                [NEWEST_RULES, *(_rules(entry.value) for _, entry in self.cache.below(self._names.members))]
-            )
+            return min([NEWEST_RULES, *(other.rules for other in self._others(self._names.members))])
 
     def tell_clock(self, ahead_s: int) -> list[int]:
         """Tell the other members how many seconds this machine's clock is ahead of the ledger's; returns what
@@ -139,12 +147,11 @@ class Reconciler:
             if self._clock_s is None or abs(ahead_s - self._clock_s) > 1:
                 self._clock_s = ahead_s
                 self.wake()
-            me = f"{self._group}/{self._member}"
-            others = [entry.value for name, entry in self.cache.below(self._names.members) if name != me]
-        return [clock for clock in map(_clock, others) if clock is not None]
+            return [other.clock for other in self._others(self._names.members) if other.clock is not None]
 
     def stop(self) -> tuple[list[Claim], list[Grant]]:
         """Start no more rounds; returns the waiting claims and the grants that are still held."""
+        self._health.stop()
         with self.lock:
             self._closing = True
             claims, self._claims = self._claims, []
@@ -187,7 +194,7 @@ class Reconciler:
                     return
                 self._woken = False
                 work = self._work()
-                wait_s = 1.0 if any(owned.leaving_s for owned in self._owned.values()) else _IDLE_S
+                wait_s = _HEALTH_CHECK_S if self._wanted() else _IDLE_S
             try:
                 self._do(work)
             except PortError as error:
@@ -205,11 +212,12 @@ class Reconciler:
 
     def _work(self) -> _Work:
         """What the next round has to do."""
-        self._lose()
+        ceded = self._ceded()
+        self._lose(ceded)
         work = _Work(self.lease)
         if not self.lease or not self.listed:
             return work
-        membership = self._membership()
+        membership = self._membership(ceded)
         standing = self.cache.get(self._membership_key)
         if standing is None or standing.value != membership or standing.lease != self.lease:
             work.membership = membership
@@ -218,27 +226,50 @@ class Reconciler:
             if entry.value == mine and resource not in self._owned:
                 work.delete.append(entry)
         self._forget_released()
-        work.take = self._plan()
+        work.take = [resource for resource in self._plan() if resource not in ceded]
         return work
 
-    def _lose(self) -> None:
-        """End grants whose key is gone or belongs to another process, and those with an overdue hand-over."""
+    def _others(self, prefix: str) -> list[Membership]:
+        """The announcements of the other members whose keys begin with the prefix."""
+        entries = (entry for _, entry in self.cache.below(prefix) if entry.key != self._membership_key)
+        return [Membership.decode(entry.value) for entry in entries]
+
+    def _ceded(self) -> set[str]:
+        """The partitions that this member leaves to healthy members because it is slow.
+
+        The member continues while etcd has not recorded that, because then no other member could take over.
+        """
+        was_slow, self._is_slow = self._is_slow, self._health.is_slow()
+        if self._is_slow and not was_slow:
+            _log.warning("this process is slow or hung, and offers its partitions to healthy processes")
+        own, now_s = self.cache.get(self._membership_key), time.monotonic()
+        is_announced = self._is_slow and own is not None and Membership.decode(own.value).slow
+        healthy = [other for other in self._others(f"{self._names.members}{self._group}/") if not other.slow]
+        if not (is_announced and healthy):
+            self._cede_at_s = now_s + limits.SLOW_NOTICE_S
+        if now_s < self._cede_at_s:
+            return set()
+        return {f"{PARTITION}{number}" for other in healthy for number in other.partitions}
+
+    def _lose(self, ceded: set[str]) -> None:
+        """End grants that are ceded, whose key is gone or replaced, or whose hand-over is overdue."""
         now_s = time.monotonic()
         for resource, owned in list(self._owned.items()):
             standing = self.cache.get(owned.entry.key)
             gone = standing is None or standing.create_revision != owned.entry.create_revision
-            if gone or (owned.leaving_s and now_s - owned.leaving_s > _HAND_OVER_MAX_S):
+            is_overdue = owned.leaving_s and now_s - owned.leaving_s > _HAND_OVER_MAX_S
+            if gone or is_overdue or resource in ceded:
                 del self._owned[resource]
                 self._tell(owned.grant.lost.set)
 
-    def _membership(self) -> bytes:
-        wants = {
-            int(resource.removeprefix(PARTITION))
-            for resource in [*self._owned, *(one for claim in self._claims for one in claim.resources)]
-            if resource.startswith(PARTITION)
-        }
-        said = {"wants": show(wants), "rules": NEWEST_RULES}
-        return json.dumps(said if self._clock_s is None else said | {"clock": self._clock_s}).encode()
+    def _wanted(self) -> set[str]:
+        """The partitions that this member owns or waits for."""
+        claimed = (resource for claim in self._claims for resource in claim.resources)
+        return {resource for resource in (*self._owned, *claimed) if resource.startswith(PARTITION)}
+
+    def _membership(self, ceded: set[str]) -> bytes:
+        wants = show(int(resource.removeprefix(PARTITION)) for resource in self._wanted() - ceded)
+        return Membership(wants, NEWEST_RULES, self._clock_s, slow=self._is_slow).encode()
 
     def _forget_released(self) -> None:
         """Resolve the futures of releases whose keys are gone."""
@@ -265,7 +296,7 @@ class Reconciler:
     def _partitions(self) -> set[str]:
         """The partitions that this member should take. Starts the hand-over of those that it should give."""
         members = {
-            name: Member(entry.create_revision, _wants(entry.value))
+            name: Member(entry.create_revision, Membership.decode(entry.value).partitions)
             for name, entry in self.cache.below(f"{self._names.members}{self._group}/")
         }
         owners = {
@@ -385,32 +416,6 @@ class Reconciler:
 def _settle(known: asyncio.Future[None]) -> None:
     if not known.done():
         known.set_result(None)
-
-
-def _wants(value: bytes) -> frozenset[int]:
-    try:
-        wants = json.loads(value)["wants"]
-    except (ValueError, KeyError, TypeError):
-        return frozenset()  # another version's format: that member gets nothing from this one
-    return parse(wants) if isinstance(wants, str) else frozenset()
-
-
-def _rules(value: bytes) -> int:
-    """The newest rules version that a member supports. Versions that do not report it support version 2."""
-    try:
-        rules = json.loads(value).get("rules", _RULES_UNSAID)
-    except (ValueError, AttributeError):
-        return _RULES_UNSAID
-    return rules if isinstance(rules, int) else _RULES_UNSAID
-
-
-def _clock(value: bytes) -> int | None:
-    """How far a member's clock is ahead of the ledger's, in seconds; None if it does not say."""
-    try:
-        clock = json.loads(value).get("clock")
-    except (ValueError, AttributeError):
-        return None
-    return clock if isinstance(clock, int) else None
 
 
 def resources_of(names: Iterable[str]) -> tuple[str, ...]:

@@ -148,6 +148,8 @@ async def test_members_tell_each_other_how_wrong_their_clocks_are():
     ]
     reconciler.cache.listed(Listing(tuple(told), 4, 1))
     assert reconciler.tell_clock(-60) == [86400]
-    assert json.loads(reconciler._membership())["clock"] == -60
+    assert json.loads(reconciler._membership(set()))["clock"] == -60
     reconciler.tell_clock(-61)
-    assert json.loads(reconciler._membership())["clock"] == -60, "a second more or less is not worth a write"
+    assert json.loads(reconciler._membership(set()))["clock"] == -60, (
+        "a second more or less is not worth a write"
+    )

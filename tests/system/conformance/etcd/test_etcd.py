@@ -7,6 +7,7 @@ import json
 import signal
 import subprocess
 import sys
+import time
 from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import asynccontextmanager
 from dataclasses import replace
@@ -22,7 +23,9 @@ from tests.support.engines import unavailable
 from veltrix.adapters.etcd import EtcdClient, EtcdCoordinator, EtcdSettings
 from veltrix.adapters.etcd.client import Listing
 from veltrix.adapters.etcd.inspection import owned_resources
+from veltrix.lab.cluster.processes import find
 from veltrix.lab.cluster.tools import EngineMissing, Tools
+from veltrix.lab.rehearsal.slowdowns import throttled
 from veltrix.ports.coordinator import Grant
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.ledger import Term
@@ -274,6 +277,41 @@ async def test_who_is_paused_past_its_lease_learns_that_it_lost(process: Process
         await it.owns(2)
         assert not set(anew) & set(it.grants)
         assert not set(anew.values()) & set(old.values())
+
+
+async def test_slow_member_hands_over_and_takes_back_when_alone(process: Process, settings: EtcdSettings):
+    """A member that runs a tenth of the time is better than no owner, but worse than a healthy one."""
+    await process.until("owns", 4)
+    with throttled([find(process.process.pid)]):
+        async with owner(settings, PARTITIONS) as healthy:
+            await healthy.owns(4)
+        await process.until("owns", 4)
+
+
+async def test_hung_event_loop_hands_over_while_it_hangs(process: Process, settings: EtcdSettings):
+    """The lease's thread keeps renewing, but the partitions move."""
+    await process.until("owns", 4)
+    async with owner(replace(settings, lease_ttl_s=LONG_LEASE_S), PARTITIONS) as hung:
+        await hung.owns(2)
+        deadline_s, prefix = time.monotonic() + PATIENCE_S, f"{settings.prefix}/coordination/owners/"
+        while hung.coordinator.member.encode() in {entry.value for entry in hung.client.list(prefix).entries}:
+            assert time.monotonic() < deadline_s
+            time.sleep(0.2)  # noqa: ASYNC251 - the hang
+        await process.until("owns", 2)
+        await hung.owns(0)
+
+
+async def test_nothing_moves_when_all_members_hang(settings: EtcdSettings):
+    """A hand-over needs a healthy member."""
+    settings = replace(settings, lease_ttl_s=LONG_LEASE_S)
+    async with owner(settings, PARTITIONS) as one:
+        await one.owns(4)
+        async with owner(settings, PARTITIONS) as two:
+            await two.owns(2)
+            grants = [*one.grants.values(), *two.grants.values()]
+            time.sleep(5.0)  # noqa: ASYNC251 - both members share this event loop
+            await asyncio.sleep(0.5)
+            assert not any(grant.lost.is_set() for grant in grants)
 
 
 async def test_who_dies_is_succeeded_after_its_lease(

@@ -1,0 +1,70 @@
+"""Detects that a process is slow or hung, so that the process can hand over its partitions.
+
+A timer ticks on the event loop. Time counts as stalled if a tick is overdue and the process uses no CPU: the
+process is throttled, swapping, or blocked in a system call. A rush delays the ticks too, but uses the CPU. A
+slow database delays no tick.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import math
+import time
+from collections.abc import Callable
+
+from veltrix.domain import limits
+
+
+class LoopHealth:
+    """The health of one event loop. `tick` runs on that loop, and `is_slow` in one other thread."""
+
+    def __init__(
+        self, wall_s: Callable[[], float] = time.monotonic, cpu_s: Callable[[], float] = time.process_time
+    ) -> None:
+        self._wall_s = wall_s
+        self._cpu_s = cpu_s
+        self._timer: asyncio.TimerHandle | None = None
+        self._last_tick_s: float | None = None
+        self._last_cpu_s = 0.0
+        self._stalled_share = 0.0
+        self._slow_until_s = -math.inf
+        self._probation_s = limits.SLOW_PROBATION_MIN_S
+
+    def start(self) -> None:
+        """Start the timer on the running event loop, unless the timer is running."""
+        if self._timer is None:
+            self._keep_ticking()
+
+    def stop(self) -> None:
+        """Stop the timer."""
+        if self._timer is not None:
+            self._timer.cancel()
+
+    def tick(self) -> None:
+        """Update the moving average of the stalled share of time."""
+        now_s, cpu_s = self._wall_s(), self._cpu_s()
+        if self._last_tick_s is not None and (elapsed_s := now_s - self._last_tick_s) > 0:
+            explained_s = max(limits.HEALTH_TICK_S, cpu_s - self._last_cpu_s)
+            weight = 1 - math.exp(-elapsed_s / limits.STALL_AVERAGE_S)
+            self._stalled_share += weight * (max(0.0, 1 - explained_s / elapsed_s) - self._stalled_share)
+        self._last_tick_s, self._last_cpu_s = now_s, cpu_s
+
+    def is_slow(self) -> bool:
+        """Whether the process is hung, mostly stalled, or on probation after that.
+
+        A throttled process looks healthy while it has no work, so each relapse doubles the probation.
+        """
+        now_s = self._wall_s()
+        is_hung = self._last_tick_s is not None and now_s - self._last_tick_s > limits.HUNG_AFTER_S
+        if is_hung or self._stalled_share > limits.STALLED_SHARE_MAX:
+            healthy_for_s = now_s - self._slow_until_s
+            if healthy_for_s > self._probation_s:
+                self._probation_s = limits.SLOW_PROBATION_MIN_S
+            elif healthy_for_s > 0:
+                self._probation_s = min(2 * self._probation_s, limits.SLOW_PROBATION_MAX_S)
+            self._slow_until_s = now_s + self._probation_s
+        return now_s < self._slow_until_s
+
+    def _keep_ticking(self) -> None:
+        self.tick()
+        self._timer = asyncio.get_running_loop().call_later(limits.HEALTH_TICK_S, self._keep_ticking)

@@ -1,0 +1,34 @@
+"""The value of a member's key in etcd: what a process announces to the other processes."""
+
+from __future__ import annotations
+
+import msgspec
+
+from veltrix.adapters.etcd.assignment import parse
+
+
+class Membership(msgspec.Struct, frozen=True, omit_defaults=True):
+    """`wants` has the partitions that the member owns or waits for, as ranges. `rules` is the newest rules
+    version that the member supports; releases that do not announce one support version 2. `clock` is how many
+    seconds the member's clock is ahead of the ledger's.
+    """
+
+    wants: str = ""
+    rules: int = 2
+    clock: int | None = None
+    slow: bool = False
+
+    @classmethod
+    def decode(cls, value: bytes) -> Membership:
+        """Read a key's value. A member with an unknown format wants no partition."""
+        try:
+            return msgspec.json.decode(value, type=cls)
+        except msgspec.DecodeError:
+            return cls()
+
+    def encode(self) -> bytes:
+        return msgspec.json.encode(self)
+
+    @property
+    def partitions(self) -> frozenset[int]:
+        return parse(self.wants)
