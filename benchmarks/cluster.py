@@ -37,7 +37,7 @@ from veltrix.lab.load.client import ClientError
 from veltrix.lab.load.command import execute
 from veltrix.lab.load.options import SINGLES_ONLY, LoadOptions, Payment
 from veltrix.lab.load.report import LoadReport
-from veltrix.lab.rehearsal.rehearse import new_key
+from veltrix.lab.rehearsal.commands import new_key
 from veltrix.ops.cluster_files.postgres import SUPERUSER
 from veltrix.ops.cluster_files.topology import SERVICES, Kind
 

@@ -12,6 +12,8 @@ from veltrix.lab.invariants.history import Answer, Attempt, EventRules, History,
 from veltrix.lab.invariants.history import Kind as Asked
 from veltrix.lab.rehearsal import report
 from veltrix.lab.rehearsal.faults import BY_NAME, FAULTS, FaultContext
+from veltrix.lab.rehearsal.fencing import Moments, fencing_evidence
+from veltrix.lab.rehearsal.journeys import longest_wait_s, wait_after_s
 from veltrix.lab.rehearsal.measures import (
     MetricsSample,
     OffsetWatcher,
@@ -20,7 +22,6 @@ from veltrix.lab.rehearsal.measures import (
     longest_stall,
     read_sample,
 )
-from veltrix.lab.rehearsal.rehearse import Moments, fencing_evidence
 from veltrix.lab.rehearsal.report import BEGIN, CHECKS, END, Result
 from veltrix.ops.cluster_files.topology import Kind
 
@@ -152,6 +153,9 @@ def test_the_verdict_tells_a_broken_promise_from_a_missed_goal():
     assert replace(GOOD, goal_s=None, deciding_s=60.0).verdict == "PASS"
     assert replace(GOOD, measure="intake", deciding_s=9.0).verdict == "PASS"
     assert replace(GOOD, measure="intake", intake_s=9.0).verdict == "SLOW"
+    assert replace(GOOD, measure="hand-over", hand_over_s=4.0).verdict == "SLOW"
+    assert replace(GOOD, after_recovery_s=5.1).verdict == "SLOW"
+    assert replace(GOOD, checks={"error pages": 1}).verdict == "FAIL"
     for bad in ({"audit": "FAIL"}, {"fenced": False}, {"error": "x"}, {"checks": {"lost": 1}}):
         assert replace(GOOD, **bad).verdict == "FAIL"
     assert report.as_json([GOOD, replace(GOOD, deciding_s=9.0)])["verdict"] == "FAIL"
@@ -183,5 +187,19 @@ def test_every_fault_has_a_name_and_a_goal():
     """Names are unique, and what needs test hosts or several engines says so."""
     assert len(BY_NAME) == len(FAULTS)
     assert all(fault.says and fault.goal and fault.hold_s > 0 for fault in FAULTS)
-    assert {fault.name for fault in FAULTS if fault.hosts} == {"host-cut", "host-deaf", "host-mute"}
+    assert {fault.name for fault in FAULTS if fault.hosts} == {
+        "host-cut",
+        "host-deaf",
+        "host-mute",
+        "host-slow",
+        "disk-slow",
+    }
     assert all(fault.ha for fault in FAULTS if fault.hosts)
+
+
+def test_waits_exclude_the_time_at_the_provider():
+    """A buyer who pays waits twice, and only a wait that the recovery finds counts after the recovery."""
+    payer = SimpleNamespace(arrived_ns=1e9, provider_ns=(22e9, 30e9), seen_ns=31e9)
+    latecomer = SimpleNamespace(arrived_ns=40e9, provider_ns=(), seen_ns=41e9)
+    assert longest_wait_s([payer, latecomer]) == 22
+    assert [wait_after_s([payer, latecomer], recovered_s) for recovered_s in (20, 25, 30)] == [2, 0, 1]

@@ -28,13 +28,14 @@ from veltrix.lab.cluster.local import LocalCluster
 from veltrix.lab.cluster.plan import Profile
 from veltrix.lab.cluster.tools import EngineMissing, Tools
 from veltrix.lab.rehearsal.faults import BY_NAME
-from veltrix.lab.rehearsal.rehearse import Rehearsal, new_key, rehearse
+from veltrix.lab.rehearsal.rehearse import Rehearsal, rehearse
+from veltrix.lab.rehearsal.stage import staged
 from veltrix.ops.cluster_files.topology import Kind
 
 pytestmark = pytest.mark.slow
 
-FAULTS = ["processing-kill", "processing-pause", "everything-kill"]
-SHORT = Rehearsal(rate_per_s=12.0, events=3, warm_s=3.0, after_s=4.0, hold_share=0.4)
+FAULTS = ["processing-kill", "processing-pause", "processing-slow", "everything-kill"]
+SHORT = Rehearsal(rate_per_s=12.0, events=3, warm_s=3.0, after_s=4.0, hold_share=0.7)
 
 
 @pytest.fixture(scope="module")
@@ -53,34 +54,34 @@ def cluster(engine_tools: Tools) -> Iterator[LocalCluster]:
     shutil.rmtree(directory, ignore_errors=True)
 
 
-@pytest.fixture(scope="module")
-def key(cluster: LocalCluster) -> str:
-    """An API key that may write."""
-    return new_key(cluster)
+async def rehearsed(cluster, name, rehearsal):
+    """The result of one rehearsal on a stage of its own."""
+    async with staged(cluster) as stage:
+        return await rehearse(stage, BY_NAME[name], rehearsal)
 
 
 @pytest.mark.parametrize("name", FAULTS)
 @pytest.mark.timeout(400)  # on a busy machine engines take their time
-def test_every_promise_is_kept(cluster: LocalCluster, key: str, name: str):
+def test_every_promise_is_kept(cluster: LocalCluster, name: str):
     """Whatever dies: nothing acknowledged is lost, doubled, out of order or oversold, everybody is answered
     and told once, the ledger is what the log leads to, and who was pushed aside stood still."""
-    fault = BY_NAME[name]
-    result = run_on_fast_loop(rehearse(cluster, fault, SHORT, key))
+    result = run_on_fast_loop(rehearsed(cluster, name, SHORT))
     assert result.kept, (result.examples, result)
     assert result.commands > 50
     assert len(result.victims) == (len(cluster.plan.nodes) if name == "everything-kill" else 1)
-    if name == "processing-pause":
+    if name in ("processing-pause", "processing-slow"):
         assert any("took partitions under higher terms" in text for text in result.evidence), result
     if name != "everything-kill":
+        assert result.journeys > 5
         assert all(victim.startswith(Kind.PROCESSING) for victim in result.victims)
 
 
 @pytest.mark.parametrize("name", ["processing-long-down", "provider-down"])
 @pytest.mark.timeout(600)
-def test_buyers_get_their_tickets_and_refunds(cluster: LocalCluster, key: str, name: str):
+def test_buyers_get_their_tickets_and_refunds(cluster: LocalCluster, name: str):
     """People pay and cancel during a shortened outage, and ledger and provider agree with what they did."""
     short = replace(SHORT, rate_per_s=60.0, hold_share=0.06)
-    result = run_on_fast_loop(rehearse(cluster, BY_NAME[name], short, key))
+    result = run_on_fast_loop(rehearsed(cluster, name, short))
     assert result.kept, (result.examples, result)
     assert result.buyers > 8
 

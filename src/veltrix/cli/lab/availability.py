@@ -34,9 +34,9 @@ def availability(
     seed: Annotated[int, typer.Option(min=0, help="Seed of the first run.")] = 0,
     as_json: Json = False,
 ) -> None:
-    """Simulate months of failures. Says which share of commands is accepted and decided in time.
+    """Simulate months of failures. Says which share of commands and of buyers' journeys succeeds.
 
-    Exit code 1 if the first profile accepts less than 99.99 %.
+    Exit code 1 if one of the two is below 99.99 % in the first profile.
     """
     from veltrix.cli.common.output import console, print_json, print_table
     from veltrix.lab.simulator.availability.profile import Malformed, load
@@ -49,7 +49,8 @@ def availability(
     varied = [
         (title, _all(other, seed, months, runs, slower)) for title, other, slower in _varied(profiles[0])
     ]
-    met = outcomes[0][1].accepted >= TARGET
+    first = outcomes[0][1]
+    met = _holds(first)
     if as_json:
         print_json(
             {
@@ -68,8 +69,15 @@ def availability(
         if varied:
             print_table(_breaking(profiles[0], outcomes[0][1], varied))
         word = "PASS" if met else "FAIL"
-        console().print(f"VERDICT {word}: {_percent(outcomes[0][1].accepted)} accepted, target 99.99 %")
+        console().print(
+            f"VERDICT {word}: {_percent(first.accepted)} accepted, {_percent(first.completed)} of journeys, "
+            "target 99.99 %"
+        )
     raise typer.Exit(ExitCode.OK if met else ExitCode.NEGATIVE)
+
+
+def _holds(outcome: Outcome) -> bool:
+    return min(outcome.accepted, outcome.completed) >= TARGET
 
 
 def _all(profile: Profile, seed: int, months: float, runs: int, slower: float = 1.0) -> Outcome:
@@ -94,7 +102,7 @@ def _percent(share: float) -> str:
     return f"{math.floor(share * 1e6) / 1e4:.4f} %"  # never rounded up to a promise
 
 
-def _monthly(found: Outcome, count: int) -> str:
+def _monthly(found: Outcome, count: float) -> str:
     return f"{count / found.months:,.1f}"
 
 
@@ -120,6 +128,8 @@ def _main(outcomes: Rows, months: float, runs: int) -> Table:
         "commands": [_monthly(o, o.commands) for _, o in outcomes],
         "accepted (objective 99.99 %)": [_percent(o.accepted) for _, o in outcomes],
         "accepted, and decided within 1 s (99.9 %)": [_percent(o.in_time) for _, o in outcomes],
+        "journeys without an error page (99.99 %)": [_percent(o.completed) for _, o in outcomes],
+        "journeys that waited": [_monthly(o, o.journeys_delayed) for _, o in outcomes],
         "told later than 60 s after": [_monthly(o, o.told_late) for _, o in outcomes],
         "failures": [_monthly(o, o.failures) for _, o in outcomes],
         "longest stop (min)": [f"{o.longest_s / 60:.1f}" for _, o in outcomes],
@@ -154,10 +164,14 @@ def _budget(profile: Profile, found: Outcome) -> Table:
 
 
 def _breaking(profile: Profile, usual: Outcome, varied: list[tuple[str, Outcome]]) -> Table:
-    table = _table(f"What would break it: {profile.title}", "", "accepted", "and decided within 1 s", "")
+    table = _table(
+        f"What would break it: {profile.title}", "", "accepted", "and decided within 1 s", "journeys", ""
+    )
     for title, found in [("as it is", usual), *varied]:
-        holds = "holds" if found.accepted >= TARGET else "broken"
-        table.add_row(title, _percent(found.accepted), _percent(found.in_time), holds)
+        holds = "holds" if _holds(found) else "broken"
+        table.add_row(
+            title, _percent(found.accepted), _percent(found.in_time), _percent(found.completed), holds
+        )
     return table
 
 
@@ -165,4 +179,10 @@ def _document(title: str, found: Outcome) -> dict[str, Any]:
     from dataclasses import fields
 
     counted = {each.name: getattr(found, each.name) for each in fields(found)}
-    return {"title": title, "accepted": found.accepted, "in_time": found.in_time, **counted}
+    return {
+        "title": title,
+        "accepted": found.accepted,
+        "in_time": found.in_time,
+        "completed": found.completed,
+        **counted,
+    }

@@ -133,21 +133,21 @@ async def _all(
     say: Callable[[str], None],
     done: Callable[[Result], None],
 ) -> None:
-    import asyncio
     from dataclasses import replace
     from functools import partial
+    from itertools import product
 
     from veltrix.app.process import raise_file_limit
     from veltrix.lab.cluster.local import ClusterError
-    from veltrix.lab.rehearsal.rehearse import failed_rehearsal, new_key, rehearse
+    from veltrix.lab.rehearsal.rehearse import failed_rehearsal, rehearse
+    from veltrix.lab.rehearsal.stage import staged
 
     raise_file_limit()
-    key = await asyncio.to_thread(new_key, it)
-    for number in range(1, repeat + 1):
-        for fault in faults:
+    async with staged(it) as stage:
+        for number, fault in product(range(1, repeat + 1), faults):
             report_step = partial(_tell, say, f"{fault.name} ({number} of {repeat})")
             try:
-                found = await rehearse(it, fault, replace(rehearsal, seed=number), key, report_step)
+                found = await rehearse(stage, fault, replace(rehearsal, seed=number), report_step)
             except ClusterError as error:
                 found = failed_rehearsal(fault, error)
             done(found)

@@ -80,6 +80,7 @@ class Crowd:
             load.access_code,
             self._ask_in_background if lockstep is None else None,
             options.wishes,
+            options.pay,
         )
         self._done = 0
 

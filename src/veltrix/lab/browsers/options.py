@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import math
 import re
+from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from typing import Final
 
@@ -19,7 +20,8 @@ class BrowserOptions:
     spread evenly over `events` new events, and need `typing_s` for the form. The share `reloads` is
     impatient. Browsers connect to `proxy` if there is one; events and ledger are always at `load.url`.
 
-    Of `load.mix` only the party sizes apply. With `wishes`, everybody chooses these seats on the map.
+    Of `load.mix` only the party sizes apply. With `wishes`, everybody chooses these seats on the map. `pay`
+    pays on a provider's page, and returns the URL to which the provider redirects.
     """
 
     load: LoadOptions
@@ -30,6 +32,7 @@ class BrowserOptions:
     reloads: float = RELOADS
     proxy: str | None = None
     wishes: tuple[str, ...] = ()
+    pay: Callable[[str], Awaitable[str]] | None = None
 
     def __post_init__(self) -> None:
         """Reject impossible numbers by name."""

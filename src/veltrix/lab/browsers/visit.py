@@ -10,7 +10,7 @@ import asyncio
 import json
 import re
 import time
-from collections.abc import Callable, Mapping
+from collections.abc import Awaitable, Callable, Mapping
 from dataclasses import dataclass
 from functools import lru_cache
 from random import Random
@@ -37,7 +37,8 @@ class Visit:
     """What somebody wants, and what came of it. Times are nanoseconds of the monotonic clock.
 
     `person`, `key` and `categories` are set once they order. `decision` is the JSON that the script received.
-    `detail` says what went wrong. Only a few visits keep a `log` of their requests.
+    `detail` says what went wrong. Only a few visits keep a `log` of their requests. `provider_ns` has
+    the times of reaching and leaving the payment provider.
     """
 
     number: int
@@ -53,6 +54,7 @@ class Visit:
     ordered_ns: int = 0
     decision: bytes = b""
     decided_ns: int = 0
+    provider_ns: tuple[int, ...] = ()
     result: Result | None = None
     seen_ns: int = 0
     detail: str = ""
@@ -70,6 +72,7 @@ class Habits:
     access_code: str | None
     in_background: Callable[[Step, str], None] | None
     wishes: tuple[str, ...] = ()
+    pay: Callable[[str], Awaitable[str]] | None = None
 
 
 class Visitor:
@@ -110,8 +113,8 @@ class Visitor:
             page = await browser.reload()
         forms, until_s = 0, time.monotonic() + PATIENCE_S
         while visit.result is None:
-            if page is None:  # at a real payment provider
-                self._see(Result.UNPAID)
+            if page is None:
+                page = await self._at_provider()
             elif page.form is not None and forms < _FORMS_MAX:
                 forms += 1
                 page = await (self._order(page, page.form) if page.form.orders else self._choose(page.form))
@@ -125,6 +128,16 @@ class Visitor:
                 raise ErrorPage(f"still waiting: {page.heading}")
         if visit.is_impatient and visit.result not in ORDERS:
             await browser.reload()
+
+    async def _at_provider(self) -> Page | None:
+        """Pay and return, if the run has a stand-in for the provider. Otherwise the visit ends here."""
+        if self._habits.pay is None:
+            self._see(Result.UNPAID)
+            return None
+        reached_ns = time.monotonic_ns()
+        return_url = await self._habits.pay(self._browser.address)
+        self._visit.provider_ns += (reached_ns, time.monotonic_ns())
+        return await self._browser.open(Step.PAYMENT, return_url)
 
     def _see(self, result: Result | None, at_ns: int = 0) -> None:
         self._visit.result, self._visit.seen_ns = result, at_ns or time.monotonic_ns()

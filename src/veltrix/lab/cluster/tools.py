@@ -66,6 +66,10 @@ class Tools:
         """Return Patroni's agent."""
         return self._program("patroni", "Patroni")
 
+    def haproxy(self) -> Path:
+        """Return the load balancer."""
+        return self._program("haproxy", "HAProxy")
+
     def pgbouncer(self) -> Path:
         """Return the connection pooler that tests put in front of PostgreSQL."""
         return self._program("pgbouncer", "PgBouncer")

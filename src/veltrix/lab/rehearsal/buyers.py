@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import secrets
 import time
 from collections.abc import Sequence
 from contextlib import suppress
@@ -13,7 +14,7 @@ from typing import Final
 import httpx
 
 from veltrix.lab.load.client import ClientError
-from veltrix.lab.rehearsal.provider import API_KEY, SIGNING_SECRET, Provider
+from veltrix.lab.rehearsal.provider import Provider
 from veltrix.lab.rehearsal.shop import PRICE_MINOR, REFUND_PERCENT, Shop
 
 _CAPACITY: Final = 10_000
@@ -45,13 +46,13 @@ class Buyers:
         self._provider = provider
         self._offers: list[list[str]] = []
         self._numbers = count()
+        self._tag = secrets.token_hex(3)
         self._tasks: list[asyncio.Task[None]] = []
         self.all: list[Buyer] = []
 
     async def prepare(self) -> None:
         """Open the events, and bring the first buyers to where the fault will meet them."""
         shop = self._shop
-        await shop.connect_stripe(API_KEY, SIGNING_SECRET)
         course = await shop.open_series(_COURSE_OCCURRENCES, _CAPACITY, only_together=True)
         self._offers = [[await shop.open_event(_CAPACITY)], course]
         await asyncio.gather(*(self._begin(self._new_buyer()) for _ in range(_BEFORE_FAULT)))
@@ -87,7 +88,7 @@ class Buyers:
     def _new_buyer(self) -> Buyer:
         number = next(self._numbers)
         turn, offer = divmod(number, len(self._offers))
-        buyer = Buyer(f"buyer{number}@example.org", self._offers[offer], cancels=turn % 2 == 1)
+        buyer = Buyer(f"buyer{number}.{self._tag}@example.org", self._offers[offer], cancels=turn % 2 == 1)
         self.all.append(buyer)
         return buyer
 

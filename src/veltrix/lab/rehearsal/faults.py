@@ -9,7 +9,7 @@ import time
 from base64 import b64encode
 from collections import Counter
 from collections.abc import Callable, Sequence
-from contextlib import closing
+from contextlib import ExitStack, closing
 from dataclasses import dataclass, field
 from enum import StrEnum
 from typing import Final
@@ -19,9 +19,12 @@ from veltrix.lab.cluster.network import Direction
 from veltrix.lab.cluster.probes import connect, kafka_client
 from veltrix.lab.rehearsal.measures import OffsetWatcher
 from veltrix.lab.rehearsal.provider import Provider
+from veltrix.lab.rehearsal.slowdowns import slow_disk, throttled
 from veltrix.ops.cluster_files.topology import Kind, Node
 
 _MOVING_S: Final = 30.0
+_FSYNC_DELAY_MS: Final = 50
+_PACKET_DELAY_MS: Final = 10
 
 
 class Measure(StrEnum):
@@ -29,6 +32,7 @@ class Measure(StrEnum):
 
     DECIDING = "deciding"
     INTAKE = "intake"
+    HAND_OVER = "hand-over"
 
 
 @dataclass(slots=True)
@@ -36,7 +40,7 @@ class FaultContext:
     """The cluster during a fault.
 
     `victims` are the affected nodes. `sidelined` are processing processes that keep running while others
-    decide in their place; it is checked that they write nothing more.
+    decide in their place; it is checked that they write nothing more. Closing `slowdowns` ends them.
     """
 
     cluster: LocalCluster
@@ -46,6 +50,7 @@ class FaultContext:
     victims: list[Node] = field(default_factory=list)
     sidelined: list[Node] = field(default_factory=list)
     host: str = ""
+    slowdowns: ExitStack = field(default_factory=ExitStack)
 
     def decider(self) -> Node:
         """Return the process that decides most of the partitions under load."""
@@ -80,7 +85,9 @@ class Fault:
     """One rehearsed fault. `goal_s` limits the pause of what `measure` names.
 
     `inject` starts it, `heal` ends it after `hold_s`; `prepare` runs before the load starts. With `buyers`,
-    people also pay and cancel, and fewer register for free, because they pile up for minutes.
+    people also pay and cancel, and fewer register for free, because they pile up for minutes. The cluster
+    cannot fail over from a fault that `lasts`, so the recovery is the end of that fault. A fault that
+    `is_total` leaves no process that could serve a page, and is rehearsed without browsers.
     """
 
     name: str
@@ -95,6 +102,8 @@ class Fault:
     hosts: bool = False
     ha: bool = False
     buyers: bool = False
+    lasts: bool = False
+    is_total: bool = False
 
 
 def partition_leaders(cluster: LocalCluster, partitions: Sequence[int]) -> list[int]:
@@ -140,6 +149,31 @@ def _pause_decider(context: FaultContext) -> None:
 
 def _resume(context: FaultContext) -> None:
     context.cluster.resume(context.victims)
+
+
+def _throttle_decider(context: FaultContext) -> None:
+    node = context.decider()
+    context.victims.append(node)
+    context.sidelined.append(node)
+    context.slowdowns.enter_context(throttled(context.cluster.processes(node)))
+
+
+def _slow_primary_disk(context: FaultContext) -> None:
+    node = context.leader(Kind.POSTGRES)
+    context.victims.append(node)
+    context.slowdowns.enter_context(slow_disk(context.cluster.processes(node), _FSYNC_DELAY_MS))
+
+
+def _end_slowdowns(context: FaultContext) -> None:
+    context.slowdowns.close()
+
+
+def _delay_host(context: FaultContext) -> None:
+    context.cluster.delay(context.host, _PACKET_DELAY_MS)
+
+
+def _kill_registration(context: FaultContext) -> None:
+    context.kill(context.cluster.plan.of(Kind.REGISTRATION)[0])
 
 
 def _kill_broker(context: FaultContext) -> None:
@@ -257,7 +291,7 @@ def _switch_over(context: FaultContext, leader: Node, wanted: Node) -> None:
         raise ClusterError(f"{leader.name} did not switch over: {error}") from error
 
 
-_D, _I = Measure.DECIDING, Measure.INTAKE
+_D, _I, _H = Measure.DECIDING, Measure.INTAKE, Measure.HAND_OVER
 _ONE_WAY: Final = "deciding again in ≤ 25 s"
 
 FAULTS: Final[tuple[Fault, ...]] = (
@@ -269,6 +303,10 @@ FAULTS: Final[tuple[Fault, ...]] = (
           "handed over in ≤ 1 s", _D, 1.0, 10.0, _stop_decider, _start_again),
     Fault("processing-pause", "pause a processing process past its lease, resume it",
           "another decides; it is fenced", _D, 3.0, 10.0, _pause_decider, _resume),
+    Fault("processing-slow", "let a processing process run a tenth of the time", "handed over in ≤ 5 s", _H,
+          5.0, 12.0, _throttle_decider, _end_slowdowns),
+    Fault("registration-kill", "kill -9 a registration process", "intake goes on", _I, 1.0, 10.0,
+          _kill_registration, _start_again, ha=True),
     Fault("kafka-leader-kill", "kill -9 the Kafka leader", "appends again in ≤ 4 s", _I, 4.0, 15.0,
           _kill_broker, _start_again, ha=True),
     Fault("postgres-primary-kill", "kill -9 the PostgreSQL primary's postmaster",
@@ -281,13 +319,18 @@ FAULTS: Final[tuple[Fault, ...]] = (
           "deciding again in ≤ 4.5 s", _D, 4.5, 15.0, _kill_etcd_leader_and_decider, _start_again, ha=True),
     Fault("etcd-down", "all of etcd down for 30 s", "deciding goes on", _D, 1.0, 30.0,
           _kill_etcd, _start_again),
+    Fault("disk-slow", f"delay each fsync of the PostgreSQL primary by {_FSYNC_DELAY_MS} ms",
+          "no partition moves", _H, 0.0, 15.0, _slow_primary_disk, _end_slowdowns, hosts=True, ha=True,
+          lasts=True),
     Fault("host-cut", "cut off the host that holds the leaders of all three engines",
-          "deciding again in ≤ 25 s", _D, 25.0, 60.0, _cut(Direction.BOTH), _heal_network, gather_leaders,
+          "deciding again in ≤ 25 s", _D, 25.0, 40.0, _cut(Direction.BOTH), _heal_network, gather_leaders,
           hosts=True, ha=True),
-    Fault("host-deaf", "drop that host's incoming packets", _ONE_WAY, _D, 25.0, 60.0,
+    Fault("host-deaf", "drop that host's incoming packets", _ONE_WAY, _D, 25.0, 40.0,
           _cut(Direction.TO), _heal_network, gather_leaders, hosts=True, ha=True),
-    Fault("host-mute", "drop that host's outgoing packets", _ONE_WAY, _D, 25.0, 60.0,
+    Fault("host-mute", "drop that host's outgoing packets", _ONE_WAY, _D, 25.0, 40.0,
           _cut(Direction.FROM), _heal_network, gather_leaders, hosts=True, ha=True),
+    Fault("host-slow", f"delay that host's packets by {_PACKET_DELAY_MS} ms each way", "no partition moves",
+          _H, 0.0, 15.0, _delay_host, _heal_network, gather_leaders, hosts=True, ha=True, lasts=True),
     Fault("processing-down", "all processing processes down for 30 s",
           "intake goes on; the backlog is decided in order", _I, 1.0, 30.0, _kill_processing, _start_again),
     Fault("processing-long-down", "all processing processes down for 7 minutes, while people pay and cancel",
@@ -295,8 +338,8 @@ FAULTS: Final[tuple[Fault, ...]] = (
           buyers=True),
     Fault("provider-down", "the payment provider down for 6 minutes, while people pay and cancel",
           "deciding goes on; tickets and refunds follow", _D, 1.0, 360.0, _set_provider(is_down=True),
-          _set_provider(is_down=False), buyers=True),
+          _set_provider(is_down=False), buyers=True, lasts=True),
     Fault("everything-kill", "kill -9 everything at once, start it again", "continues where it was",
-          _D, None, 1.0, _kill_everything, _start_everything),
+          _D, None, 1.0, _kill_everything, _start_everything, is_total=True),
 )  # fmt: skip
 BY_NAME: Final = {fault.name: fault for fault in FAULTS}

@@ -154,6 +154,16 @@ class OffsetWatcher:
         )
         return max(gaps, default=0.0)
 
+    def hand_over_s(self, from_s: float, until_s: float) -> float:
+        """Return how long after `from_s` a process last gained a partition before `until_s`; else 0."""
+        gains_s = (
+            after.at_s - from_s
+            for samples in self.samples.values()
+            for before, after in pairwise(samples)
+            if after.owned > before.owned and from_s < after.at_s < until_s
+        )
+        return max(gains_s, default=0.0)
+
     def first_after(self, name: str, at_s: float) -> MetricsSample | None:
         """Return the first sample of a process after a time."""
         return next((sample for sample in self.samples.get(name, []) if sample.at_s > at_s), None)

@@ -21,7 +21,7 @@ from starlette.types import Receive, Scope, Send
 
 from veltrix.adapters.payment_providers.stripe import signature
 
-API_KEY: Final = "rk_test_rehearsal"
+API_KEY: Final = "rk_live_rehearsal"
 SIGNING_SECRET: Final = "whsec_rehearsal"  # noqa: S105 - of the stand-in
 _WEBHOOK_RETRY_S: Final = 10.0
 
@@ -74,9 +74,12 @@ class Provider:
         self._webhook_url = webhook_url
         self._results: dict[str, Json] = {}
 
+    def checkout_at(self, page_url: str) -> Checkout:
+        return self.checkouts[page_url.rpartition("/")[2]]
+
     async def pay(self, page_url: str) -> None:
         """Pay on a page unless it is closed, and retry the webhook until it has an answer below 500."""
-        checkout = self.checkouts[page_url.rpartition("/")[2]]
+        checkout = self.checkout_at(page_url)
         if checkout.status != "open":
             return
         checkout.status = "complete"

@@ -19,7 +19,14 @@ from veltrix.lab.rehearsal.faults import BY_NAME, FAULTS, Measure
 
 RESULTS_FILE: Final = "rehearsed.jsonl"
 MONEY: Final = "wrong money"
-CHECKS: Final = ("lost", "doubled", "out of order", "oversold", "unanswered", "untold", MONEY)
+NO_TICKET: Final = "without a ticket"
+_NOTICED: Final = ("error pages", "lost")
+CHECKS: Final = (
+    *_NOTICED, "doubled", "out of order", "oversold", "unanswered", "untold", "untrue", "unread", NO_TICKET,
+    MONEY,
+)  # fmt: skip
+_AFTER_RECOVERY_GOAL_S: Final = 5.0
+_STYLES: Final = {"PASS": "green", "SLOW": "yellow", "FAIL": "red"}
 BEGIN: Final = "<!-- rehearsed: written by veltrix cluster rehearse -->"
 END: Final = "<!-- end of rehearsed -->"
 
@@ -29,7 +36,8 @@ class Result:
     """One rehearsal of one fault.
 
     Pauses are seconds from the fault to recovery. `offsets_s` is the same as `deciding_s`, measured by the
-    partitions' positions instead of by clients.
+    partitions' positions instead of by clients. `journeys` counts the people with browsers, whose waits are
+    `longest_wait_s` and `after_recovery_s`.
     """
 
     fault: str
@@ -38,6 +46,10 @@ class Result:
     deciding_s: float = 0.0
     intake_s: float = 0.0
     offsets_s: float = 0.0
+    hand_over_s: float = 0.0
+    journeys: int = 0
+    longest_wait_s: float = 0.0
+    after_recovery_s: float = 0.0
     stalled_events: int = 0
     answered_after_s: float = 0.0
     ready_after_s: float = 0.0
@@ -60,6 +72,8 @@ class Result:
     @property
     def pause_s(self) -> float:
         """Return the pause that the goal is about."""
+        if self.measure == Measure.HAND_OVER:
+            return self.hand_over_s
         return self.intake_s if self.measure == Measure.INTAKE else self.deciding_s
 
     @property
@@ -69,8 +83,13 @@ class Result:
 
     @property
     def in_time(self) -> bool:
-        """Whether the goal was reached."""
-        return not self.error and (self.goal_s is None or self.pause_s <= self.goal_s)
+        """Whether the cluster recovered in time, and the waiting buyers saw their results soon after.
+
+        In the outages of several minutes, which have `buyers`, retries back off beyond that second goal.
+        """
+        has_recovered = self.goal_s is None or self.pause_s <= self.goal_s
+        has_served = self.buyers > 0 or self.after_recovery_s <= _AFTER_RECOVERY_GOAL_S
+        return not self.error and has_recovered and has_served
 
     @property
     def verdict(self) -> str:
@@ -95,6 +114,20 @@ class Row:
         if len(values) == 1:
             return f"{values[0]:.1f}"
         return f"{values[0]:.1f} / {median(values):.1f} / {values[-1]:.1f}"
+
+    @property
+    def pause_s(self) -> float:
+        """Return the worst time that the goal is about."""
+        return max(result.pause_s for result in self.results)
+
+    def noticed(self) -> list[str]:
+        """Return error pages, lost orders, the longest wait for a ticket, and the longest after recovery."""
+        error_pages, lost = (str(self.count(check)) for check in _NOTICED)
+        if not any(result.journeys for result in self.results):
+            return ["-", lost, "-", "-"]
+        longest_s = max(result.longest_wait_s for result in self.results)
+        after_s = max(result.after_recovery_s for result in self.results)
+        return [error_pages, lost, f"{longest_s:.1f}", f"{after_s:.1f}"]
 
     def count(self, check: str) -> int:
         """Return the number of violations found by a check."""
@@ -121,8 +154,7 @@ def rows_of(results: Iterable[Result]) -> list[Row]:
 
 def print_result(result: Result, console: Console) -> None:
     """Print one result as soon as it is known."""
-    style = {"PASS": "green", "SLOW": "yellow", "FAIL": "red"}[result.verdict]
-    text = Text.assemble((f"{result.verdict:<5}", style), f"{result.fault}: ")
+    text = Text.assemble((f"{result.verdict:<5}", _STYLES[result.verdict]), f"{result.fault}: ")
     if result.error:
         text.append(result.error)
     else:
@@ -130,6 +162,11 @@ def print_result(result: Result, console: Console) -> None:
             f"deciding again after {result.deciding_s:.1f} s (by next_offset {result.offsets_s:.1f} s), "
             f"intake paused {result.intake_s:.1f} s, all answered {result.answered_after_s:.1f} s after "
             f"healing; {result.commands:,} commands, {result.repeated:,} asked again; audit {result.audit}"
+        )
+    if result.journeys:
+        text.append(
+            f"; {result.journeys} browsers, {result.checks['error pages']} error pages, longest wait "
+            f"{result.longest_wait_s:.1f} s, {result.after_recovery_s:.1f} s after recovery"
         )
     if result.buyers:
         text.append(f"; money of {result.buyers} buyers checked {result.settled_after_s:.0f} s after healing")
@@ -139,36 +176,40 @@ def print_result(result: Result, console: Console) -> None:
 
 
 def print_table(results: Sequence[Result], console: Console) -> None:
-    """Print recovery times and violations by fault."""
-    table = Table(box=SIMPLE_HEAD, padding=(0, 1), show_edge=False)
-    table.add_column("fault", no_wrap=True)
-    table.add_column("n", justify="right")
-    for name in ("deciding\nagain, s", "intake\npaused, s", "goal"):
-        table.add_column(name, justify="right")
-    table.add_column("broken", overflow="fold")
-    table.add_column("verdict")
-    for row in rows_of(results):
-        goal_s, measure = BY_NAME[row.fault].goal_s, BY_NAME[row.fault].measure
-        style = {"PASS": "green", "SLOW": "yellow", "FAIL": "red"}[row.verdict]
+    """Print by fault the worst times in seconds, and what buyers noticed."""
+    table = Table(box=SIMPLE_HEAD, padding=0, show_edge=False)
+    table.add_column("fault", overflow="fold")
+    for name in ("n", "took", "goal", "error\npages", "lost", "longest\nwait", "after\nrecovery", "verdict"):
+        table.add_column(name, justify="right", no_wrap=True)
+    rows = rows_of(results)
+    for row in rows:
+        goal_s = BY_NAME[row.fault].goal_s
         table.add_row(
             row.fault,
             str(len(row.results)),
-            row.spread("deciding_s"),
-            row.spread("intake_s"),
-            "" if goal_s is None else f"{measure} ≤ {goal_s:g}",
-            row.violations or "nothing",
-            Text(row.verdict, style=style),
+            f"{row.pause_s:.1f}",
+            "" if goal_s is None else f"{goal_s:g}",
+            *row.noticed(),
+            Text(row.verdict, style=_STYLES[row.verdict]),
         )
     console.print(table)
+    console.print("Times are in seconds, and the worst of each fault.")
+    for row in rows:
+        if row.violations:
+            console.print(f"{row.fault}: {row.violations}")
 
 
 def markdown(results: Sequence[Result], remark: str) -> str:
     """Return the table for docs/operators/recovery.md."""
     commands = sum(each.commands for each in results)
-    columns = ("fault", "goal", "n", "deciding again (s)", "intake paused (s)", "violations", "audit")
+    columns = (
+        "fault", "goal", "n", "deciding again", "the goal's time", "error pages", "lost orders",
+        "longest wait", "after recovery", "verdict",
+    )  # fmt: skip
     caption = (
-        f"Measured on {remark}. Seconds from the fault, seen by clients: minimum / median / maximum. "
-        f"{len(results)} rehearsals, {commands:,} commands."
+        f"Measured on {remark}. Times are seconds: the worst, or minimum / median / maximum. "
+        f"{len(results)} rehearsals, {commands:,} API commands, "
+        f"{sum(result.journeys for result in results):,} browsers."
     )
     lines = [
         BEGIN,
@@ -179,10 +220,9 @@ def markdown(results: Sequence[Result], remark: str) -> str:
     ]
     for row in rows_of(results):
         fault = BY_NAME[row.fault]
-        audits = {result.audit or "none" for result in row.results}
         lines.append(
             f"| {fault.says} | {fault.goal} | {len(row.results)} | {row.spread('deciding_s')} "
-            f"| {row.spread('intake_s')} | {row.violations or 'none'} | {', '.join(sorted(audits))} |"
+            f"| {row.pause_s:.1f} | {' | '.join(row.noticed())} | {row.violations or row.verdict} |"
         )
     return "\n".join([*lines, END])
 

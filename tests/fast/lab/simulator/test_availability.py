@@ -158,3 +158,15 @@ def test_a_malformed_profile_is_refused_with_the_field(tmp_path: Path, text: str
     path.write_text("\n".join(lines))
     with pytest.raises(Malformed, match=said):
         load(str(path))
+
+
+@pytest.mark.parametrize(
+    ("length_s", "pages_wait", "failed"), [(21.0, True, 0), (21.0, False, 11), (600.0, True, 144)]
+)
+def test_journeys_fail_without_waiting_pages_or_after_the_buyers_patience(length_s, pages_wait, failed):
+    """A database failover can break journeys although the API accepts every command."""
+    behaviour = msgspec.structs.replace(BEHAVIOUR, pages_wait=pages_wait)
+    outcome = many(profile(failure(Stops.DECIDING, 10.0, length_s), behaviour=behaviour))
+    assert outcome.accepted == 1.0
+    assert outcome.journeys_failed / outcome.failures == pytest.approx(failed, rel=0.01)
+    assert outcome.journeys_delayed > outcome.journeys_failed

@@ -1,4 +1,4 @@
-"""Months of failures, drawn from a seed, and what commands meet.
+"""Months of failures, drawn from a seed, and what commands and buyers meet.
 
 Failures of a unit are a Poisson process. Between them, nothing is computed but the number of commands;
 while something is felt, each command is followed by itself. Units of a group that are away at once are
@@ -20,6 +20,9 @@ DAY_S: Final = 86_400.0
 MONTH_S: Final = 365.25 / 12 * DAY_S
 DECIDED_OBJECTIVE_S: Final = 1.0
 TOLD_OBJECTIVE_S: Final = 60.0
+JOURNEY_STEPS: Final = 5
+"""A paying buyer needs the event's page, the checkout, the order, the payment and the ticket's page."""
+JOURNEY_S: Final = 180.0
 _NORMAL_COUNT: Final = 50.0
 
 
@@ -35,7 +38,11 @@ class Stop:
 
 @dataclass(slots=True)
 class Outcome:
-    """What commands met. `by_cause` counts, by cause, commands that missed an objective."""
+    """What commands met. `by_cause` counts, by cause, commands that missed an objective.
+
+    Each command belongs to one buyer's journey. `journeys_failed` is the expected number with an error page
+    or a longer wait than the buyer's patience, and `journeys_delayed` the number with any noticeable wait.
+    """
 
     months: float
     commands: int = 0
@@ -47,6 +54,8 @@ class Outcome:
     wrong_notices: int = 0
     timed_out: int = 0
     failures: int = 0
+    journeys_failed: float = 0.0
+    journeys_delayed: float = 0.0
     longest_s: float = 0.0
     refused_by: Counter[str] = field(default_factory=Counter)
     late_by: Counter[str] = field(default_factory=Counter)
@@ -57,7 +66,7 @@ class Outcome:
         self.months += other.months
         for name in ("commands", "refused", "decided_late", "told_late", "lost", "doubled"):
             setattr(self, name, getattr(self, name) + getattr(other, name))
-        for name in ("wrong_notices", "timed_out", "failures"):
+        for name in ("wrong_notices", "timed_out", "failures", "journeys_failed", "journeys_delayed"):
             setattr(self, name, getattr(self, name) + getattr(other, name))
         self.longest_s = max(self.longest_s, other.longest_s)
         self.refused_by += other.refused_by
@@ -68,6 +77,11 @@ class Outcome:
     def accepted(self) -> float:
         """Share of commands that were accepted at their first request."""
         return 1 - self.refused / max(1, self.commands)
+
+    @property
+    def completed(self) -> float:
+        """Share of journeys that reach the ticket without an error page."""
+        return max(0.0, 1 - self.journeys_failed / max(1, self.commands))
 
     @property
     def in_time(self) -> float:
@@ -97,6 +111,8 @@ def simulate(profile: Profile, seed: int, months: float, *, slower: float = 1.0)
         if stop.what is not Stops.NOTHING:
             found.longest_s = max(found.longest_s, stop.end_s - stop.start_s)
             _meet(chance, profile, stop, found)
+        if stop.what in (Stops.INTAKE, Stops.DECIDING):
+            _interrupt_journeys(profile, stop, found)
     normal = found.commands - found.refused - found.decided_late
     late = _count(chance, max(0, normal) * profile.behaviour.decided_late)
     found.decided_late += late
@@ -173,6 +189,21 @@ def _meet(chance: Random, profile: Profile, stop: Stop, found: Outcome) -> None:
             found.late_by[stop.cause] += 1
         elif stop.what is Stops.TELLING and left_s > TOLD_OBJECTIVE_S:
             found.told_late += 1
+
+
+def _interrupt_journeys(profile: Profile, stop: Stop, outcome: Outcome) -> None:
+    """Count the journeys that have a step during a stop. Without intake, no waiting page is assumed."""
+
+    def waiting_longer_than(wait_s: float) -> float:
+        window_s = max(0.0, stop.end_s - stop.start_s - wait_s)
+        return profile.commands_per_s * min(JOURNEY_STEPS * window_s, window_s + JOURNEY_S)
+
+    behaviour = profile.behaviour
+    has_waiting_page = stop.what is Stops.DECIDING and behaviour.pages_wait
+    outcome.journeys_failed += waiting_longer_than(
+        behaviour.patience_s if has_waiting_page else behaviour.held_s
+    )
+    outcome.journeys_delayed += waiting_longer_than(DECIDED_OBJECTIVE_S)
 
 
 def _knock(chance: Random, behaviour: Behaviour, stop: Stop, left_s: float, found: Outcome) -> None:

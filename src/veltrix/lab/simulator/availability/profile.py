@@ -64,6 +64,7 @@ class Behaviour(msgspec.Struct, forbid_unknown_fields=True, frozen=True):
     the client's `patience_s` ends it. `dedupe`: a repeated request, or one worked on twice, has one effect.
     `decided_late`: the share of commands that take over a second though nothing failed; `decided_per_s`: how
     fast a backlog goes down. `executed_late`: the share of given-up requests that take effect after all.
+    `pages_wait`: while nothing is decided, pages wait and continue by themselves instead of showing an error.
     """
 
     held_s: NotNegative
@@ -73,6 +74,7 @@ class Behaviour(msgspec.Struct, forbid_unknown_fields=True, frozen=True):
     decided_per_s: Positive
     executed_late: Share = 0.0
     attempts_max: Annotated[int, msgspec.Meta(ge=1, le=20)] = 3
+    pages_wait: bool = True
 
 
 class WhatIf(msgspec.Struct, forbid_unknown_fields=True, frozen=True):

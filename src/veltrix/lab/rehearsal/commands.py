@@ -1,0 +1,42 @@
+"""The operator's commands that a rehearsal runs."""
+
+from __future__ import annotations
+
+import json
+import subprocess
+import sys
+from typing import Any, Final
+
+from veltrix.lab.cluster.local import ClusterError, LocalCluster
+
+ORGANIZER: Final = "rehearsal"
+
+
+def new_key(cluster: LocalCluster) -> str:
+    """Create an API key that may do everything, as an operator does."""
+    scopes = ("--scope", "write", "--scope", "admin")
+    made = _veltrix(cluster, "key", "create", "--organizer", ORGANIZER, *scopes, "--json")
+    if made.returncode:
+        raise ClusterError(f"no API key could be made: {made.stderr.strip()}")
+    return str(json.loads(made.stdout)["key"])
+
+
+def audit(cluster: LocalCluster) -> dict[str, Any]:
+    """Return the result of `veltrix audit`."""
+    done = _veltrix(cluster, "audit", "--json")
+    try:
+        said: dict[str, Any] = json.loads(done.stdout)
+    except ValueError:
+        return {"verdict": "no verdict", "reason": done.stderr.strip()[-300:] or f"code {done.returncode}"}
+    return said
+
+
+def _veltrix(cluster: LocalCluster, *arguments: str) -> subprocess.CompletedProcess[str]:
+    configuration = str(cluster.directory / "veltrix.toml")
+    return subprocess.run(
+        [sys.executable, "-m", "veltrix", *arguments, "--config", configuration],
+        capture_output=True,
+        text=True,
+        check=False,
+        cwd=cluster.directory,
+    )

@@ -1,0 +1,104 @@
+"""Checks in logs and metrics that a process decided nothing after its partitions were taken over."""
+
+from __future__ import annotations
+
+import json
+from dataclasses import dataclass, field
+from typing import Final
+
+from veltrix.lab.cluster.local import LocalCluster
+from veltrix.lab.rehearsal.faults import FaultContext
+from veltrix.ops.cluster_files.topology import Kind
+
+_STEPS_DOWN: Final = frozenset({"fenced", "partition_interrupted", "partition_lost", "lease_lost"})
+_TAKES: Final = "partition_taken"
+
+
+@dataclass(slots=True)
+class Moments:
+    """The moments of a rehearsal in monotonic seconds, and the length of each log when the fault began.
+
+    `absent` names nodes that did not come back.
+    """
+
+    struck_s: float = 0.0
+    done_s: float = 0.0
+    healing_s: float = 0.0
+    healed_s: float = 0.0
+    settled_s: float = 0.0
+    ready_s: float = 0.0
+    absent: str = ""
+    logs: dict[str, int] = field(default_factory=dict)
+
+    def remember(self, cluster: LocalCluster) -> None:
+        """Store the current length of processing's logs."""
+        for node in cluster.plan.of(Kind.PROCESSING):
+            path = cluster.registry.log(node.name)
+            self.logs[node.name] = path.stat().st_size if path.exists() else 0
+
+
+def fencing_evidence(context: FaultContext, moments: Moments) -> tuple[list[str], list[str]]:
+    """Return evidence that sidelined processes were fenced, and violations."""
+    evidence: list[str] = []
+    broken: list[str] = []
+    for node in context.sidelined:
+        after = context.offsets.first_after(node.name, moments.healing_s)
+        entries = entries_of(context.cluster, node.name, moments.logs.get(node.name, 0))
+        downs = [entry for entry in entries if entry.get("message") in _STEPS_DOWN]
+        fenced = sum(entry["message"] == "fenced" for entry in downs)
+        takers, taken = _taken(context, moments, node.name)
+        if takers:
+            evidence.append(f"{', '.join(sorted(takers))} took partitions under higher terms")
+        else:
+            broken.append(f"nobody took the partitions of {node.name}")
+        if fenced:
+            evidence.append(f"{node.name} was fenced {fenced} times")
+        if after is None:
+            continue
+        for partition, taken_at in sorted(taken.items()):
+            stands = after.offsets.get(partition)
+            if stands is None or _takes_back(entries, partition):
+                continue
+            if stands > taken_at:
+                broken.append(f"{node.name} went on deciding partition {partition} beyond {taken_at}")
+            else:
+                evidence.append(f"{node.name} left partition {partition} at {stands}, taken at {taken_at}")
+    return evidence, broken
+
+
+def _taken(context: FaultContext, moments: Moments, name: str) -> tuple[set[str], dict[int, int]]:
+    """Return who took partitions over since the fault, and at which offset first."""
+    takers: set[str] = set()
+    taken: dict[int, int] = {}
+    for other in context.offsets.nodes:
+        if other.name == name:
+            continue
+        for entry in entries_of(context.cluster, other.name, moments.logs.get(other.name, 0)):
+            if entry.get("message") == _TAKES:
+                takers.add(other.name)
+                partition, offset = int(str(entry["partition"])), int(str(entry["next_offset"]))
+                taken[partition] = min(offset, taken.get(partition, offset))
+    return takers, taken
+
+
+def _takes_back(entries: list[dict[str, object]], partition: int) -> bool:
+    return any(entry.get("message") == _TAKES and entry.get("partition") == partition for entry in entries)
+
+
+def entries_of(cluster: LocalCluster, name: str, start: int) -> list[dict[str, object]]:
+    """Return the log entries of a process after the first `start` bytes."""
+    try:
+        with cluster.registry.log(name).open("rb") as log:
+            log.seek(start)
+            lines = log.read().splitlines()
+    except OSError:
+        return []
+    entries = []
+    for line in lines:
+        try:
+            entry = json.loads(line)
+        except ValueError:
+            continue
+        if isinstance(entry, dict):
+            entries.append(entry)
+    return entries
