@@ -207,6 +207,138 @@ groups:
           )
         labels:
           objective: "notices"
+      - record: "veltrix:objective_events:rate5m"
+        expr: "sum(rate(veltrix_pages_total[5m]))"
+        labels:
+          objective: "pages"
+      - record: "veltrix:objective_errors:rate5m"
+        expr: "sum(rate(veltrix_pages_total{outcome=\"failed\"}[5m]))"
+        labels:
+          objective: "pages"
+      - record: "veltrix:objective_burn:rate5m"
+        expr: |-
+          veltrix:objective_errors:rate5m{objective="pages"}
+          / (veltrix:objective_events:rate5m{objective="pages"} > 0)
+          / 0.0001
+        labels:
+          objective: "pages"
+      - record: "veltrix:objective_burn:rate30m"
+        expr: |-
+          avg_over_time(veltrix:objective_errors:rate5m{objective="pages"}[30m])
+          / (avg_over_time(veltrix:objective_events:rate5m{objective="pages"}[30m]) > 0)
+          / 0.0001
+        labels:
+          objective: "pages"
+      - record: "veltrix:objective_burn:rate1h"
+        expr: |-
+          avg_over_time(veltrix:objective_errors:rate5m{objective="pages"}[1h])
+          / (avg_over_time(veltrix:objective_events:rate5m{objective="pages"}[1h]) > 0)
+          / 0.0001
+        labels:
+          objective: "pages"
+      - record: "veltrix:objective_burn:rate2h"
+        expr: |-
+          avg_over_time(veltrix:objective_errors:rate5m{objective="pages"}[2h])
+          / (avg_over_time(veltrix:objective_events:rate5m{objective="pages"}[2h]) > 0)
+          / 0.0001
+        labels:
+          objective: "pages"
+      - record: "veltrix:objective_burn:rate6h"
+        expr: |-
+          avg_over_time(veltrix:objective_errors:rate5m{objective="pages"}[6h])
+          / (avg_over_time(veltrix:objective_events:rate5m{objective="pages"}[6h]) > 0)
+          / 0.0001
+        labels:
+          objective: "pages"
+      - record: "veltrix:objective_burn:rate1d"
+        expr: |-
+          avg_over_time(veltrix:objective_errors:rate5m{objective="pages"}[1d])
+          / (avg_over_time(veltrix:objective_events:rate5m{objective="pages"}[1d]) > 0)
+          / 0.0001
+        labels:
+          objective: "pages"
+      - record: "veltrix:objective_burn:rate3d"
+        expr: |-
+          avg_over_time(veltrix:objective_errors:rate5m{objective="pages"}[3d])
+          / (avg_over_time(veltrix:objective_events:rate5m{objective="pages"}[3d]) > 0)
+          / 0.0001
+        labels:
+          objective: "pages"
+      - record: "veltrix:objective_budget_left:ratio30d"
+        expr: |-
+          1 - (
+          avg_over_time(veltrix:objective_errors:rate5m{objective="pages"}[30d])
+          / (avg_over_time(veltrix:objective_events:rate5m{objective="pages"}[30d]) > 0)
+          / 0.0001
+          )
+        labels:
+          objective: "pages"
+      - record: "veltrix:objective_events:rate5m"
+        expr: "sum(rate(veltrix_pages_total[5m]))"
+        labels:
+          objective: "waiting"
+      - record: "veltrix:objective_errors:rate5m"
+        expr: "sum(rate(veltrix_pages_total{outcome=\"waiting\"}[5m]))"
+        labels:
+          objective: "waiting"
+      - record: "veltrix:objective_burn:rate5m"
+        expr: |-
+          veltrix:objective_errors:rate5m{objective="waiting"}
+          / (veltrix:objective_events:rate5m{objective="waiting"} > 0)
+          / 0.001
+        labels:
+          objective: "waiting"
+      - record: "veltrix:objective_burn:rate30m"
+        expr: |-
+          avg_over_time(veltrix:objective_errors:rate5m{objective="waiting"}[30m])
+          / (avg_over_time(veltrix:objective_events:rate5m{objective="waiting"}[30m]) > 0)
+          / 0.001
+        labels:
+          objective: "waiting"
+      - record: "veltrix:objective_burn:rate1h"
+        expr: |-
+          avg_over_time(veltrix:objective_errors:rate5m{objective="waiting"}[1h])
+          / (avg_over_time(veltrix:objective_events:rate5m{objective="waiting"}[1h]) > 0)
+          / 0.001
+        labels:
+          objective: "waiting"
+      - record: "veltrix:objective_burn:rate2h"
+        expr: |-
+          avg_over_time(veltrix:objective_errors:rate5m{objective="waiting"}[2h])
+          / (avg_over_time(veltrix:objective_events:rate5m{objective="waiting"}[2h]) > 0)
+          / 0.001
+        labels:
+          objective: "waiting"
+      - record: "veltrix:objective_burn:rate6h"
+        expr: |-
+          avg_over_time(veltrix:objective_errors:rate5m{objective="waiting"}[6h])
+          / (avg_over_time(veltrix:objective_events:rate5m{objective="waiting"}[6h]) > 0)
+          / 0.001
+        labels:
+          objective: "waiting"
+      - record: "veltrix:objective_burn:rate1d"
+        expr: |-
+          avg_over_time(veltrix:objective_errors:rate5m{objective="waiting"}[1d])
+          / (avg_over_time(veltrix:objective_events:rate5m{objective="waiting"}[1d]) > 0)
+          / 0.001
+        labels:
+          objective: "waiting"
+      - record: "veltrix:objective_burn:rate3d"
+        expr: |-
+          avg_over_time(veltrix:objective_errors:rate5m{objective="waiting"}[3d])
+          / (avg_over_time(veltrix:objective_events:rate5m{objective="waiting"}[3d]) > 0)
+          / 0.001
+        labels:
+          objective: "waiting"
+      - record: "veltrix:objective_budget_left:ratio30d"
+        expr: |-
+          1 - (
+          avg_over_time(veltrix:objective_errors:rate5m{objective="waiting"}[30d])
+          / (avg_over_time(veltrix:objective_events:rate5m{objective="waiting"}[30d]) > 0)
+          / 0.001
+          )
+        labels:
+          objective: "waiting"
   - name: "veltrix-objectives-alerts"
     interval: "30s"
     rules:
@@ -366,6 +498,110 @@ groups:
           summary: "The error budget of “notices” is used up too fast: 99.9 % of notices are accepted by their channel within 60 s of the command."
           description: "Over the last 3d and the last 6h, notices took longer than 60 s so often that the budget of 30 days goes {{ printf \"%.1f\" $value }} times too fast."
           runbook_url: "https://veltrix.example.org/docs/runbooks.md#veltrixnoticesbudgetburns"
+      - alert: "VeltrixPagesBudgetBurns"
+        expr: |-
+          veltrix:objective_burn:rate1h{objective="pages"} > 14.4
+          and veltrix:objective_burn:rate5m{objective="pages"} > 14.4
+          and sum_over_time(veltrix:objective_errors:rate5m{objective="pages"}[1h]) * 30 >= 5
+        for: "2m"
+        labels:
+          severity: "critical"
+          window: "1h"
+        annotations:
+          summary: "The error budget of “pages” is used up too fast: 99.99 % of pages and forms get no error page."
+          description: "Over the last 1h and the last 5m, visitors got error pages so often that the budget of 30 days goes {{ printf \"%.1f\" $value }} times too fast."
+          runbook_url: "https://veltrix.example.org/docs/runbooks.md#veltrixpagesbudgetburns"
+      - alert: "VeltrixPagesBudgetBurns"
+        expr: |-
+          veltrix:objective_burn:rate6h{objective="pages"} > 6
+          and veltrix:objective_burn:rate30m{objective="pages"} > 6
+          and sum_over_time(veltrix:objective_errors:rate5m{objective="pages"}[6h]) * 30 >= 5
+        for: "5m"
+        labels:
+          severity: "critical"
+          window: "6h"
+        annotations:
+          summary: "The error budget of “pages” is used up too fast: 99.99 % of pages and forms get no error page."
+          description: "Over the last 6h and the last 30m, visitors got error pages so often that the budget of 30 days goes {{ printf \"%.1f\" $value }} times too fast."
+          runbook_url: "https://veltrix.example.org/docs/runbooks.md#veltrixpagesbudgetburns"
+      - alert: "VeltrixPagesBudgetBurns"
+        expr: |-
+          veltrix:objective_burn:rate1d{objective="pages"} > 3
+          and veltrix:objective_burn:rate2h{objective="pages"} > 3
+          and sum_over_time(veltrix:objective_errors:rate5m{objective="pages"}[1d]) * 30 >= 5
+        for: "15m"
+        labels:
+          severity: "warning"
+          window: "1d"
+        annotations:
+          summary: "The error budget of “pages” is used up too fast: 99.99 % of pages and forms get no error page."
+          description: "Over the last 1d and the last 2h, visitors got error pages so often that the budget of 30 days goes {{ printf \"%.1f\" $value }} times too fast."
+          runbook_url: "https://veltrix.example.org/docs/runbooks.md#veltrixpagesbudgetburns"
+      - alert: "VeltrixPagesBudgetBurns"
+        expr: |-
+          veltrix:objective_burn:rate3d{objective="pages"} > 1
+          and veltrix:objective_burn:rate6h{objective="pages"} > 1
+          and sum_over_time(veltrix:objective_errors:rate5m{objective="pages"}[3d]) * 30 >= 5
+        for: "1h"
+        labels:
+          severity: "warning"
+          window: "3d"
+        annotations:
+          summary: "The error budget of “pages” is used up too fast: 99.99 % of pages and forms get no error page."
+          description: "Over the last 3d and the last 6h, visitors got error pages so often that the budget of 30 days goes {{ printf \"%.1f\" $value }} times too fast."
+          runbook_url: "https://veltrix.example.org/docs/runbooks.md#veltrixpagesbudgetburns"
+      - alert: "VeltrixWaitingBudgetBurns"
+        expr: |-
+          veltrix:objective_burn:rate1h{objective="waiting"} > 14.4
+          and veltrix:objective_burn:rate5m{objective="waiting"} > 14.4
+          and sum_over_time(veltrix:objective_errors:rate5m{objective="waiting"}[1h]) * 30 >= 5
+        for: "2m"
+        labels:
+          severity: "critical"
+          window: "1h"
+        annotations:
+          summary: "The error budget of “waiting” is used up too fast: 99.9 % of pages and forms get no waiting page."
+          description: "Over the last 1h and the last 5m, visitors got waiting pages so often that the budget of 30 days goes {{ printf \"%.1f\" $value }} times too fast."
+          runbook_url: "https://veltrix.example.org/docs/runbooks.md#veltrixwaitingbudgetburns"
+      - alert: "VeltrixWaitingBudgetBurns"
+        expr: |-
+          veltrix:objective_burn:rate6h{objective="waiting"} > 6
+          and veltrix:objective_burn:rate30m{objective="waiting"} > 6
+          and sum_over_time(veltrix:objective_errors:rate5m{objective="waiting"}[6h]) * 30 >= 5
+        for: "5m"
+        labels:
+          severity: "critical"
+          window: "6h"
+        annotations:
+          summary: "The error budget of “waiting” is used up too fast: 99.9 % of pages and forms get no waiting page."
+          description: "Over the last 6h and the last 30m, visitors got waiting pages so often that the budget of 30 days goes {{ printf \"%.1f\" $value }} times too fast."
+          runbook_url: "https://veltrix.example.org/docs/runbooks.md#veltrixwaitingbudgetburns"
+      - alert: "VeltrixWaitingBudgetBurns"
+        expr: |-
+          veltrix:objective_burn:rate1d{objective="waiting"} > 3
+          and veltrix:objective_burn:rate2h{objective="waiting"} > 3
+          and sum_over_time(veltrix:objective_errors:rate5m{objective="waiting"}[1d]) * 30 >= 5
+        for: "15m"
+        labels:
+          severity: "warning"
+          window: "1d"
+        annotations:
+          summary: "The error budget of “waiting” is used up too fast: 99.9 % of pages and forms get no waiting page."
+          description: "Over the last 1d and the last 2h, visitors got waiting pages so often that the budget of 30 days goes {{ printf \"%.1f\" $value }} times too fast."
+          runbook_url: "https://veltrix.example.org/docs/runbooks.md#veltrixwaitingbudgetburns"
+      - alert: "VeltrixWaitingBudgetBurns"
+        expr: |-
+          veltrix:objective_burn:rate3d{objective="waiting"} > 1
+          and veltrix:objective_burn:rate6h{objective="waiting"} > 1
+          and sum_over_time(veltrix:objective_errors:rate5m{objective="waiting"}[3d]) * 30 >= 5
+        for: "1h"
+        labels:
+          severity: "warning"
+          window: "3d"
+        annotations:
+          summary: "The error budget of “waiting” is used up too fast: 99.9 % of pages and forms get no waiting page."
+          description: "Over the last 3d and the last 6h, visitors got waiting pages so often that the budget of 30 days goes {{ printf \"%.1f\" $value }} times too fast."
+          runbook_url: "https://veltrix.example.org/docs/runbooks.md#veltrixwaitingbudgetburns"
   - name: "veltrix-processes"
     interval: "15s"
     rules:

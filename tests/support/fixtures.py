@@ -4,14 +4,12 @@ import pytest
 
 from veltrix.domain import limits
 from veltrix.messaging import message_sending
-from veltrix.site.event import series_page
 
 
 @pytest.fixture
 def nothing_is_cached(monkeypatch):
     """Pages may show what was true a second ago, and these tests do not wait for that."""
     monkeypatch.setattr(limits, "BRANDING_FRESH_S", 0.0)
-    monkeypatch.setattr(series_page, "_CACHE_TTL_S", 0.0)
     monkeypatch.setattr(limits, "SERIES_PAGE_FRESH_S", 0.0)
 
 

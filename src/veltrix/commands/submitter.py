@@ -5,6 +5,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
+from functools import partial
 from typing import Any
 
 import msgspec
@@ -139,6 +140,14 @@ class CommandSubmitter:
                 request.key,
             )
         )
+
+    async def submit_form(
+        self, request: HttpRequest, envelope: Envelope, partition: int
+    ) -> DecidedCommand | QueuedCommand:
+        """Append a page's command, and repeat it until it is decided or the request's patience ends."""
+        gateway = self.gateway
+        attempt = partial(gateway.append_and_wait, envelope, partition, gateway.wait_default_s, request.trace)
+        return await request.patience.retry(attempt, lambda outcome: isinstance(outcome, QueuedCommand))
 
     async def submit(
         self,

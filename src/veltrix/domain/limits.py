@@ -141,6 +141,21 @@ PAGE_SHARED_S: Final = 3
 """How long proxies may keep a public page. An organizer behind one sees a change this much later."""
 PAGE_RETRY_MAX_S: Final = 60
 """A page that is refused for at most so long waits and reloads."""
+STALE_AFTER_WAIT_S: Final = 1.0
+"""How long a public page waits for the database before it uses the last known values."""
+EVENTS_PRELOADED_MAX: Final = 500  # the open events that end first
+PRELOAD_PAUSE_S: Final = 1.0
+PRELOAD_ALL_S: Final = 60.0
+FORM_HELD_MAX_S: Final = 45.0  # two failovers of the database; many proxies give up after 60 s
+FORM_RETRY_S: Final = 0.5
+FORMS_HELD_MAX: Final = 2_000
+FORM_HELD_MAX_BYTES: Final = 3 * BODY_MAX_BYTES  # percent-encoded; a larger body stays in its socket
+FORM_FIELDS_MAX: Final = 5_000
+OUTAGE_RETRY_AFTER_MAX_S: Final = 5  # a form is not held for a problem that asks for a longer pause
+OUTAGE_MIN_MS: Final = 2_000  # a shorter outage extends no hold
+OUTAGE_AFTERMATH_MS: Final = 10_000  # for waiting pages to continue
+OUTAGE_HOLD_S: Final = 120  # the new time of a hold that ran out during an outage
+OUTAGE_HOLDS_REMEMBERED: Final = 100_000
 EVENT_PAGE_FRESH_S: Final = 10.0
 """After how long the page of an unchanged event is rendered again, for its deadlines."""
 SERIES_PAGE_FRESH_S: Final = 1.0

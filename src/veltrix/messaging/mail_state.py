@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import re
 from typing import Final
 
@@ -14,6 +13,7 @@ from veltrix.ports.notification.accounts import MailState
 from veltrix.ports.notification.notices import EMAIL, SPOOL, TRANSPORT, account_target
 from veltrix.ports.registration import NotificationPorts
 from veltrix.ports.system import Clock
+from veltrix.records.cache import FallbackCache
 from veltrix.records.mail_accounts import MailAccountStore
 
 _SERVER_RESPONSE: Final = re.compile(r"\w+: [45]\d\d\b")  # a notice's detail, such as "RCPT: 450 4.7.1"
@@ -30,27 +30,21 @@ class MailStates:
         accounts: MailAccountStore,
         notification: NotificationPorts,
     ) -> None:
-        self._clock = clock
         self._settings = settings
         self._accounts = accounts
         self._notification = notification
-        self._known: dict[str, tuple[float, MailState]] = {}
-        self._reads: dict[str, asyncio.Task[MailState]] = {}
+        self._cache = FallbackCache(self._read, clock, limits.MAIL_STATE_FRESH_S, limits.BRANDINGS_CACHED)
 
     async def of(self, organizer: str) -> MailState:
-        """The state at most `limits.MAIL_STATE_FRESH_S` ago, or the last known one while it is being read
-        or cannot be read."""
-        known, read = self._known.get(organizer), self._reads.get(organizer)
-        if known is not None and (read is not None or self._clock.monotonic_s() < known[0]):
-            return known[1]
-        if read is None:
-            read = self._reads[organizer] = asyncio.create_task(self._refresh(organizer), name="mail state")
-        return await asyncio.shield(read)
+        """The state about `limits.MAIL_STATE_FRESH_S` ago, or the last known one while it cannot be read."""
+        try:
+            return await self._cache.get(organizer)
+        except PortError:
+            return MailState.WORKING if self._settings.current.mail_leaves else MailState.NOT_SET_UP
 
     def invalidate(self, organizer: str) -> None:
-        for key in (organizer, ANYBODY):
-            self._known.pop(key, None)
-            self._reads.pop(key, None)
+        self._cache.invalidate(organizer)
+        self._cache.invalidate(ANYBODY)
 
     async def of_deployment(self) -> MailState:
         """The state of mails that use no organizer's account. Raises the ports' errors."""
@@ -69,23 +63,6 @@ class MailStates:
 
     async def has_account(self, organizer: str) -> bool:
         return await self._accounts.find(organizer) is not None
-
-    async def _refresh(self, organizer: str) -> MailState:
-        try:
-            state = await self._read(organizer)
-        except PortError:
-            usual = MailState.WORKING if self._settings.current.mail_leaves else MailState.NOT_SET_UP
-            state = self._known[organizer][1] if organizer in self._known else usual
-        finally:
-            is_current = self._reads.get(organizer) is asyncio.current_task()
-            if is_current:
-                del self._reads[organizer]
-        if is_current:
-            self._known.pop(organizer, None)
-            self._known[organizer] = self._clock.monotonic_s() + limits.MAIL_STATE_FRESH_S, state
-            if len(self._known) > limits.BRANDINGS_CACHED:
-                del self._known[next(iter(self._known))]
-        return state
 
     async def _read(self, organizer: str) -> MailState:
         if organizer != ANYBODY:

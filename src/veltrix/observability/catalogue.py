@@ -94,6 +94,16 @@ REQUEST_SECONDS = histogram(
     ("route", "method"),
     buckets=FINE_S,
 )
+PAGES = counter(
+    "pages",
+    HTTP,
+    "Responses to browsers: `waiting` pages, error pages with 5xx (`failed`), and all others.",
+    ("outcome",),
+    ("served", "waiting", "failed"),
+)
+PAGE_WAIT_SECONDS = counter(
+    "page_wait_seconds", HTTP, "Time that visitors spent on waiting pages, or with a form that was held."
+)
 HELD_REQUESTS = gauge("http_held_requests", HTTP, "Requests that wait for a decision.")
 STREAM_CLIENTS = gauge("http_stream_clients", HTTP, "Clients connected to server-sent events.")
 TURNED_AWAY = counter(

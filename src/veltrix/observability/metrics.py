@@ -278,6 +278,8 @@ class Metrics(EngineMetrics):
         number, histogram = self._number, self._histogram
         self._requests = number(catalogue.REQUESTS)
         self._request_seconds = histogram(catalogue.REQUEST_SECONDS)
+        self._pages = number(catalogue.PAGES)
+        self._page_wait_seconds = number(catalogue.PAGE_WAIT_SECONDS).child()
         self._turned_away = number(catalogue.TURNED_AWAY)
         self._connections_closed = number(catalogue.CONNECTIONS_CLOSED)
         self._connections_limited = number(catalogue.CONNECTIONS_LIMITED).child()
@@ -385,6 +387,12 @@ class Metrics(EngineMetrics):
                 self._answers[key] = pair
         pair[0].value += 1.0
         pair[1].observe(seconds)
+
+    def page_sent(self, outcome: str) -> None:
+        self._pages.child(outcome).add()
+
+    def page_waited(self, seconds: float) -> None:
+        self._page_wait_seconds.add(seconds)
 
     def connection_closed(self, reason: str) -> None:
         """A connection was refused or closed early."""

@@ -114,6 +114,10 @@ class Queries(Protocol):
         """One event with its numbers."""
         ...
 
+    async def open_event_ids(self, limit: int) -> list[str]:
+        """The ids of the open events of all organizers, by their end and then by id."""
+        ...
+
     async def pending_draws(self) -> list[Event]:
         """All events with a pending draw, by id. It searches every open or closed event."""
         ...

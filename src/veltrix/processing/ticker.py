@@ -8,11 +8,21 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Iterator
+from contextlib import suppress
 from dataclasses import dataclass, field
 from typing import Protocol
 
 from veltrix.domain import limits
-from veltrix.domain.commands import Actor, AdoptRules, Command, EndEvent, Envelope, ExpireHold, Remind
+from veltrix.domain.commands import (
+    Actor,
+    AdoptRules,
+    Command,
+    EndEvent,
+    Envelope,
+    ExpireHold,
+    ExtendHold,
+    Remind,
+)
 from veltrix.domain.decider import NEWEST_RULES, REMINDING_RULES
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.rules.bridge.versions import HOLDS_END_WITH_EVENT_RULES
@@ -27,6 +37,7 @@ from veltrix.ports.simulated import buggify
 from veltrix.ports.system import Clock
 from veltrix.ports.vault import Vault
 from veltrix.processing.key_ownership import abandoned_keys
+from veltrix.processing.outages import LastOutage
 from veltrix.processing.time_correction import TimeCorrection, TimeMetrics
 
 _log = get_logger("ticker")
@@ -60,6 +71,7 @@ class Ticker:
     refused_keys_days: int = limits.REFUSED_KEYS_DAYS
     rules_version: int = NEWEST_RULES
     _time: TimeCorrection = field(init=False)
+    _outage: LastOutage = field(init=False)
     _swept_day: int = -1
     _swept: dict[int, int] = field(default_factory=dict)
     _rules: dict[int, int] = field(default_factory=dict)
@@ -67,6 +79,7 @@ class Ticker:
 
     def __post_init__(self) -> None:
         self._time = TimeCorrection(self.log, self.ledger, self.clock, self.metrics)
+        self._outage = LastOutage(self.clock)
 
     def diagnose(self) -> Iterator[Diagnosis]:
         """What is wrong, or was until recently."""
@@ -76,7 +89,7 @@ class Ticker:
         """Wait for the grant and tick; start again when it is lost. Runs until cancelled."""
         while True:
             try:
-                grant = await self.coordinator.acquire("ticker")
+                grant = await self._acquire()
                 _log.info("ticker_elected", term=str(grant.term))
                 try:
                     await self._tick_while(grant)
@@ -85,6 +98,20 @@ class Ticker:
             except PortError as error:
                 _log.warning("tick_failed", error=str(error))
                 await asyncio.sleep(limits.BACKOFF_MAX_S)
+
+    async def _acquire(self) -> Grant:
+        """Watch the ledger while waiting for the grant: an outage may be what frees it."""
+        watcher = asyncio.create_task(self._watch_ledger(), name="ticker/standby")
+        try:
+            return await self.coordinator.acquire("ticker")
+        finally:
+            watcher.cancel()
+
+    async def _watch_ledger(self) -> None:
+        while True:
+            await asyncio.sleep(2 * self.interval_s)
+            with suppress(PortError), self._outage.watching():
+                await self.ledger.head(0)
 
     async def _tick_while(self, grant: Grant) -> None:
         """Tick until the grant is lost, or until nothing has worked for so long that others should try."""
@@ -115,9 +142,13 @@ class Ticker:
         newest = min(self.rules_version, await self.coordinator.rules_known())
         for partition in range(self.log.identity.partitions):
             try:
-                await self._adopt(partition, newest, now_ms)
-                appended += await self._time.check(partition)
-                appended += await self._tick(partition, now_ms)
+                with self._outage.watching():
+                    await self._adopt(partition, newest, now_ms)
+                    appended += await self._time.check(partition)
+                    due_items = await self._find_due(partition, now_ms)
+                if due_items:
+                    with self._outage.watching():
+                        appended += await self._append(partition, due_items, now_ms)
             except PortError as error:  # may concern this partition only, so go on with the others
                 failed = failed or error
         if failed is not None:
@@ -128,7 +159,7 @@ class Ticker:
             self._swept_day = now_ms // limits.DAY_MS
         return appended
 
-    async def _tick(self, partition: int, now_ms: int) -> int:
+    async def _find_due(self, partition: int, now_ms: int) -> list[Due]:
         rules = self._rules.get(partition, 0)
         found = await self.ledger.due(
             partition,
@@ -138,13 +169,17 @@ class Ticker:
             outlasting=rules >= HOLDS_END_WITH_EVENT_RULES,
         )
         if not found:  # avoids reading the log when nothing is due
-            return 0
+            return []
         head = await self.ledger.head(partition)
-        if head is None or await self._lags(head):
-            return 0
-        records = [Record(encode_command(_command(due, now_ms))) for due in found]
+        return [] if head is None or await self._lags(head) else found
+
+    async def _append(self, partition: int, due_items: list[Due], now_ms: int) -> int:
+        extended = {due.registration for due in due_items if self._outage.affects(due)}
+        commands = [_command(due, now_ms, extend=due.registration in extended) for due in due_items]
+        records = [Record(encode_command(command)) for command in commands]
         # In parallel, so that they share a commit of the log. The order of due holds does not matter.
         await asyncio.gather(*(self.log.append(partition, record) for record in records))
+        self._outage.extended |= extended
         return len(records)
 
     async def _adopt(self, partition: int, newest: int, now_ms: int) -> None:
@@ -186,10 +221,12 @@ def _why(error: PortError) -> str:
     return "rejected" if isinstance(error, Rejected) else "unavailable"
 
 
-def _command(due: Due, now_ms: int) -> Envelope:
+def _command(due: Due, now_ms: int, *, extend: bool) -> Envelope:
     body: Command
     if due.remind:
         body, route, name = Remind(), "remind", str(due.due_ms)
+    elif extend:
+        body, route, name = ExtendHold(due.registration, limits.OUTAGE_HOLD_S), "extend", due.registration
     elif due.hold_number:
         body = ExpireHold(due.registration, due.hold_number)
         route, name = "expire", f"{due.registration}/{due.hold_number}"

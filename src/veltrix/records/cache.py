@@ -1,11 +1,15 @@
-"""A read-through cache with a lifetime of a few seconds, for records that public pages need on every request,
-such as brandings."""
+"""Read-through caches for what public pages need on every request. While the database fails or hangs, the
+caches return the last known value, so nothing personal belongs in them."""
 
 from __future__ import annotations
 
 import asyncio
 from collections import OrderedDict
-from typing import Generic, NamedTuple, TypeVar
+from collections.abc import Awaitable, Callable
+from contextvars import ContextVar
+from dataclasses import dataclass
+from math import inf
+from typing import Generic, TypeVar
 
 from veltrix.domain import limits
 from veltrix.observability.logging import get_logger
@@ -13,17 +17,104 @@ from veltrix.ports.errors import PortError
 from veltrix.ports.system import Clock
 from veltrix.records.store import RecordStore
 
+K = TypeVar("K")
 T = TypeVar("T")
-_Key = tuple[str, str]
 _log = get_logger("registration")
+_timed_out_s = ContextVar("timed_out_s", default=-inf)
+"""When the current request last waited in vain. A page reads many values, and should wait only once."""
 
 
-class _CacheEntry(NamedTuple, Generic[T]):
-    """`failed`: the value is older than it seems, because the last read failed."""
-
+@dataclass(slots=True)
+class _Entry(Generic[T]):
     value: T
     until_s: float
-    failed: bool = False
+    is_failing: bool = False
+
+
+class FallbackCache(Generic[K, T]):
+    """Caches the results of `read` for `fresh_s`. An expired value is used if `read` raises `PortError` or
+    takes longer than `limits.STALE_AFTER_WAIT_S`. Without such a value, the caller gets the error."""
+
+    def __init__(
+        self, read: Callable[[K], Awaitable[T]], clock: Clock, fresh_s: float, max_entries: int
+    ) -> None:
+        self._read = read
+        self._now_s = clock.monotonic_s
+        self._fresh_s = fresh_s
+        self._max_entries = max_entries
+        self._entries: OrderedDict[K, _Entry[T]] = OrderedDict()
+        self._reads: dict[K, asyncio.Task[T]] = {}
+
+    async def get(self, key: K) -> T:
+        """Concurrent callers share one read. Meanwhile they use the expired value if it is at most twice as
+        old as allowed, or if the database is failing."""
+        entry, now_s = self._entries.get(key), self._now_s()
+        if entry is not None and now_s < entry.until_s:
+            return entry.value
+        read = self._reads.get(key)
+        if read is None:
+            read = self._reads[key] = asyncio.create_task(self._refresh(key), name="records/cache")
+            read.add_done_callback(lambda task: task.cancelled() or task.exception())  # nobody may be waiting
+        elif entry is not None and (entry.is_failing or now_s < entry.until_s + self._fresh_s):
+            return entry.value
+        return await self._with_fallback(_result_of(read), entry)
+
+    async def latest(self, key: K) -> T:
+        """Like `get`, but from a read of the caller's own, unless the database is failing."""
+        entry = self._entries.get(key)
+        if entry is not None and entry.is_failing:
+            return await self.get(key)
+        return await self._with_fallback(self._refresh(key, is_shared=False), entry)
+
+    def set_fallback(self, key: K, value: T) -> None:
+        """Store a value that is used only if the next read fails. A fresh value stays."""
+        entry = self._entries.get(key)
+        if entry is None or entry.until_s <= self._now_s():
+            self._store(key, _Entry(value, -inf))
+
+    def invalidate(self, key: K) -> None:
+        """Drop a value, and the result of a shared read in progress."""
+        self._entries.pop(key, None)
+        self._reads.pop(key, None)
+
+    async def _with_fallback(self, read: Awaitable[T], entry: _Entry[T] | None) -> T:
+        if entry is None:
+            return await read
+        has_waited = self._now_s() < _timed_out_s.get() + limits.STALE_AFTER_WAIT_S
+        try:
+            async with asyncio.timeout(0 if has_waited else limits.STALE_AFTER_WAIT_S):
+                return await read
+        except (PortError, TimeoutError) as error:
+            if isinstance(error, TimeoutError) and not has_waited:
+                _timed_out_s.set(self._now_s())
+            if not entry.is_failing:
+                _log.warning("stale_value_used", error=repr(error))
+            entry.is_failing, entry.until_s = True, self._now_s() + self._fresh_s
+            return entry.value
+
+    async def _refresh(self, key: K, *, is_shared: bool = True) -> T:
+        until_s = self._now_s() + self._fresh_s
+        try:
+            value = await self._read(key)
+        finally:
+            is_current = self._reads.get(key) is asyncio.current_task()
+            if is_current:
+                del self._reads[key]
+        if is_current or not is_shared:
+            self._store(key, _Entry(value, until_s))
+        return value
+
+    def _store(self, key: K, entry: _Entry[T]) -> None:
+        self._entries[key] = entry
+        self._entries.move_to_end(key)
+        if len(self._entries) > self._max_entries:
+            self._entries.popitem(last=False)
+
+
+async def _result_of(task: asyncio.Task[T]) -> T:
+    """Cancelling the caller leaves the task running. `asyncio.shield` would log the task's later error."""
+    await asyncio.wait([task])
+    return task.result()
 
 
 class RecordCache(Generic[T]):
@@ -32,47 +123,21 @@ class RecordCache(Generic[T]):
 
     def __init__(self, records: RecordStore[T], clock: Clock, empty: T, unread: T | None = None) -> None:
         self._records = records
-        self._clock = clock
         self._empty = empty
         self._on_error = empty if unread is None else unread
-        self._entries: OrderedDict[_Key, _CacheEntry[T]] = OrderedDict()
-        self._reads: dict[_Key, asyncio.Task[T]] = {}
+        self._cache = FallbackCache(self._read, clock, limits.BRANDING_FRESH_S, limits.BRANDINGS_CACHED)
 
     async def get(self, organizer: str, record_id: str) -> T:
-        """The value of a record, at most `limits.BRANDING_FRESH_S` old. Concurrent callers share one read.
-        Meanwhile they use the expired value if it is at most twice as old, or if the store is failing."""
-        key, now_s = (organizer, record_id), self._clock.monotonic_s()
-        cached, read = self._entries.get(key), self._reads.get(key)
-        if cached is not None and now_s < cached.until_s:
-            return cached.value
-        if read is None:
-            read = self._reads[key] = asyncio.create_task(self._read(key), name="records/cache")
-        elif cached is not None and (cached.failed or now_s < cached.until_s + limits.BRANDING_FRESH_S):
-            return cached.value
-        return await asyncio.shield(read)
+        try:
+            return await self._cache.get((organizer, record_id))
+        except PortError as error:
+            _log.warning("branding_not_read", organizer=organizer, error=str(error))
+            return self._on_error
 
     def invalidate(self, organizer: str, record_id: str) -> None:
-        """Drop a cached record, and the result of a read in progress, because this process changed it."""
-        self._entries.pop((organizer, record_id), None)
-        self._reads.pop((organizer, record_id), None)
+        """Drop a cached record, because this process changed it."""
+        self._cache.invalidate((organizer, record_id))
 
-    async def _read(self, key: _Key) -> T:
-        until_s = self._clock.monotonic_s() + limits.BRANDING_FRESH_S
-        try:
-            record = await self._records.get(*key)
-            entry = _CacheEntry(self._empty if record is None else record.value, until_s)
-        except PortError as error:
-            _log.warning("branding_not_read", organizer=key[0], error=str(error))
-            if key not in self._entries:
-                return self._on_error
-            entry = self._entries[key]._replace(until_s=until_s, failed=True)
-        finally:
-            is_current = self._reads.get(key) is asyncio.current_task()
-            if is_current:
-                del self._reads[key]
-        if is_current:
-            self._entries[key] = entry
-            self._entries.move_to_end(key)
-            if len(self._entries) > limits.BRANDINGS_CACHED:
-                self._entries.popitem(last=False)
-        return entry.value
+    async def _read(self, key: tuple[str, str]) -> T:
+        record = await self._records.get(*key)
+        return self._empty if record is None else record.value

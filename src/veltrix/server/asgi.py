@@ -4,7 +4,7 @@ span."""
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Awaitable, Callable, Iterable, Mapping
 from functools import partial
 from typing import Final
 
@@ -24,6 +24,7 @@ from veltrix.server.middleware import Middleware
 from veltrix.web.event_streams import EventStreamResponse
 from veltrix.web.meters import Meters
 from veltrix.web.operations import Operation
+from veltrix.web.patience import WAITING_HEADER
 from veltrix.web.problem_responses import problem_response
 from veltrix.web.problems import Problem
 from veltrix.web.public_path import PublicPath
@@ -53,7 +54,7 @@ class App:
         operations: Iterable[Operation],
         middleware: Middleware,
         intake: Intake,
-        page: Callable[[Problem, HttpRequest], HttpResponse] = problem_response,
+        page: Callable[[Problem, HttpRequest], Awaitable[HttpResponse]],
     ) -> None:
         """`page` renders a problem as HTML: for page routes, and for browsers outside the API."""
         self._middleware = middleware
@@ -106,7 +107,7 @@ class App:
             except ClientDisconnected:
                 return
             except Exception as error:
-                response = self._error_response(error, operation, endpoint.path, call)
+                response = await self._error_response(error, operation, endpoint.path, call)
             finally:
                 self._intake.other_requests -= is_other
             if isinstance(response, EventStreamResponse):  # counted at its start: it may last for days
@@ -114,8 +115,7 @@ class App:
                 await response.send(call, send)
                 return
             if isinstance(response, HttpResponse):
-                response = self._public_path.add_prefix(response) if self._public_path.path else response
-                response = expose_redirect(response) if DIALOG_HEADER in call.headers else response
+                response = self._finish(call, response)
             if endpoint.path in _FILES and operation is not None:
                 await self._allow_repeats(call, operation, response.status, send)
             await response.send(call, send)
@@ -127,6 +127,15 @@ class App:
             middleware.active -= 1
             if self._state.stopping:
                 middleware.request_ended()
+
+    def _finish(self, request: HttpRequest, response: HttpResponse) -> HttpResponse:
+        """Count a page, and adapt the response to the public path and to dialogs."""
+        if response.content_type.startswith(b"text/html"):
+            outcome = "failed" if response.status >= 500 else "served"
+            is_waiting = response.status >= 500 and WAITING_HEADER in response.headers
+            self._meters.page_sent("waiting" if is_waiting else outcome)
+        response = self._public_path.add_prefix(response) if self._public_path.path else response
+        return expose_redirect(response) if DIALOG_HEADER in request.headers else response
 
     async def _allow_repeats(
         self, request: HttpRequest, operation: Operation, status: int, send: Send
@@ -180,7 +189,7 @@ class App:
         recorded = self._tracer.samples(bytes.fromhex(span_id[:8]), requested)
         request.trace = f"00-{request.trace_id}-{span_id}-{'01' if recorded else '00'}"
 
-    def _error_response(
+    async def _error_response(
         self, error: Exception, operation: Operation | None, path: str, request: HttpRequest
     ) -> HttpResponse:
         """Convert an exception to a problem response, as JSON or as a page. Logs errors that are no
@@ -194,11 +203,11 @@ class App:
             _log.exception("request_failed", route=path)
             problem = Problem("internal")
         if operation is not None and operation.page:
-            return self._page(problem, request)
+            return await self._page(problem, request)
         wants_html = b"text/html" in request.headers.get(b"accept", b"") and not request.scope[
             "path"
         ].startswith(API)
-        return self._page(problem, request) if wants_html else problem_response(problem, request)
+        return await self._page(problem, request) if wants_html else problem_response(problem, request)
 
     def _record_span(
         self, request: HttpRequest, name: str, status: int, began_s: float, ended_s: float

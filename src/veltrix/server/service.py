@@ -24,8 +24,9 @@ from veltrix.server.wiring.arguments import argument_loaders
 from veltrix.server.wiring.facts import fact_follower
 from veltrix.server.wiring.features import Features
 from veltrix.server.wiring.foundation import Externals, Foundation
+from veltrix.server.wiring.site import PublicEvents, page_renderer
 from veltrix.server.work_monitor import WorkMonitor
-from veltrix.site.common.pages import Pages
+from veltrix.site.common.waiting import WaitingPages
 from veltrix.web.signatures import OperationBinder
 
 _log = get_logger("registration")
@@ -46,24 +47,16 @@ class RegistrationService:
             base.ports.access, base.ports.clock, base.settings, base.state, base.meters
         )
 
-        registrations = features.registrations
-        pages = Pages(
-            base.ports.clock,
-            base.settings,
-            base.signer,
-            base.submitter,
-            base.stores.brandings,
-            registrations.decisions,
-            registrations.actions,
-            base.mail_states,
-            features.answer_files.uploads,
-        )
-        loaders = argument_loaders(base.event_cache, registrations.actions)
+        pages = page_renderer(base, features)
+        public_events = PublicEvents(base, features, pages)
+        self._preloader = public_events.preloader
+        waiting = WaitingPages(base.ports, base.state, base.submitter.random_bytes, base.meters, pages)
+        loaders = argument_loaders(base.event_cache, features.registrations.actions)
         binder = OperationBinder(loaders, settings.body_max_bytes)
-        operations = binder.bind(*all_handlers(base, features, pages, self._probes))
+        operations = binder.bind(*all_handlers(base, features, pages, public_events, self._probes))
         operations = apply_api_rules(operations, base.ports.queries, base.stores.turns)
         self._api_docs = ApiDocs(pages, operations, settings.version, settings.base_url)
-        idempotent = map(base.idempotency_keys.wrap_operation, operations)
+        idempotent = map(base.idempotency_keys.wrap_operation, map(waiting.wrap_operation, operations))
         documentation = binder.bind(self._api_docs, ManualPages(pages))
         self.app = App(
             base.ports.clock,
@@ -75,11 +68,11 @@ class RegistrationService:
             map(base.audit_log.wrap_operation, [*idempotent, *documentation]),
             self._middleware,
             base.submitter.gateway.intake,
-            pages.render_problem,
+            waiting.render_problem,
         )
         base.router.bind(self.app.paths)
 
-        self._facts = fact_follower(base, features)
+        self._facts = fact_follower(base, features, self._preloader)
         self._offset_polling = OffsetPoller(
             base.ports.queries,
             base.ports.clock,
@@ -133,6 +126,8 @@ class RegistrationService:
             "monitor": self.monitor.run(),
             "invitations": features.invitations.reviews.run(),
         }
+        if base.http_processes is None:  # only a cluster can lose its database and keep running
+            tasks["preloading"] = self._preloader.run()
         if features.tasks.notifier is not None:
             tasks["tasks"] = features.tasks.notifier.run()
         self._tasks = [asyncio.create_task(run, name=f"registration/{name}") for name, run in tasks.items()]

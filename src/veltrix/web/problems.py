@@ -136,6 +136,11 @@ class Problem(Exception):
         """Whether the same request may succeed later, so that a job should retry it."""
         return self.status >= 500 or self.status == 429
 
+    @property
+    def retry_after_s(self) -> int:
+        """The value of Retry-After; 0 without that header."""
+        return int(dict(self.headers).get(b"retry-after", 0))
+
     def retry_after(self, seconds: int) -> Problem:
         """Add a Retry-After header."""
         self.headers.append((b"retry-after", b"%d" % seconds))

@@ -29,6 +29,7 @@ from veltrix.texts import LANGUAGES
 from veltrix.web import headers
 from veltrix.web.authorization import AccessRule
 from veltrix.web.body_validation import collect_faults
+from veltrix.web.patience import NO_PATIENCE
 from veltrix.web.problems import (
     FieldFault,
     Problem,
@@ -189,6 +190,7 @@ class HttpRequest:
         "method",
         "operation",
         "params",
+        "patience",
         "receive",
         "result",
         "scope",
@@ -214,6 +216,7 @@ class HttpRequest:
         self.operation: AccessRule
         self.seed: bytes
         self.result = ""
+        self.patience = NO_PATIENCE
         self.is_dry_run = False
         self.is_resumed = False
         self.in_process = False
@@ -318,10 +321,10 @@ class HttpRequest:
         except Problem as problem:
             if problem.code == "body_too_large":
                 problem.errors = [FieldFault("", "large_file", {"most": f"{max_bytes / 2**20:.4g}"})]
-                await self._drop_body()
+                await self.drop_body()
             raise
 
-    async def _drop_body(self) -> None:
+    async def drop_body(self) -> None:
         length = self.headers.get(b"content-length", b"")
         if not length.isdigit() or int(length) > limits.UPLOAD_DROPPED_MAX_BYTES or b"expect" in self.headers:
             return
@@ -332,14 +335,18 @@ class HttpRequest:
 
     async def peek_body(self, max_bytes: int, timeout_s: float | None = None) -> bytes:
         """Like `body`, but it can be read once more."""
-        body, receive = await self.body(max_bytes, timeout_s), self.receive
+        body = await self.body(max_bytes, timeout_s)
+        self.replay_body(body, self.receive)
+        return body
+
+    def replay_body(self, body: bytes, receive: Receive) -> None:
+        """Make a body that was read the next message. Later messages come from `receive`."""
 
         async def receive_again() -> Message:
             self.receive = receive
             return {"type": "http.request", "body": body}
 
         self.receive = receive_again
-        return body
 
     def _received_body(self, max_bytes: int) -> bytes | None:
         """The whole body if it has already arrived, as it usually has. Otherwise None, and `_first_message`

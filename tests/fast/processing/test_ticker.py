@@ -9,6 +9,7 @@ import pytest
 
 from tests.support.domain.asking import ENDS_S
 from tests.support.domain.partition import Partition, category, event_spec
+from tests.support.failing_database import FailingDatabase
 from tests.support.processing.bench import Bench
 from tests.support.processing.ticker import decide, status
 from veltrix.domain import commands as ask
@@ -390,3 +391,23 @@ async def test_keys_of_what_came_to_nothing_are_destroyed_in_time(monkeypatch: p
     bench.clock.ms += 24 * 3600 * 1000
     await ticker.tick()
     assert looked[0] > 0, "what was swept is not looked at again"
+
+
+async def test_a_standby_ticker_extends_a_hold_once_after_an_outage(monkeypatch):
+    """The outage has cost the active ticker its grant, so its successor must have noticed the outage too."""
+    database, bench = FailingDatabase(monkeypatch), Bench()
+    await held(bench)
+    _, offset = await bench.log.bounds(0)
+    monkeypatch.setattr(bench.coordinator, "acquire", lambda _: asyncio.Event().wait())
+    ticker = bench.ticker()
+    standby = asyncio.create_task(ticker.run())
+    bench.clock.ms += 50_000
+    database.fault = "refuses"
+    for _ in range(30):
+        bench.clock.ms += 1_000
+        await asyncio.sleep(1)
+    database.fault = ""
+    standby.cancel()
+    await ticker.tick()
+    await ticker.tick()
+    assert await kinds_from(bench, offset) == ["extend_hold", "expire_hold"]

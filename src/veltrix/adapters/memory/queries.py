@@ -33,6 +33,13 @@ class MemoryQueries:
         row = self._tables.events.get(event)
         return None if row is None or _deleted(row) else self._view(row.event)
 
+    async def open_event_ids(self, limit: int) -> list[str]:
+        self._check_open()
+        events = (row.event for row in self._tables.events.values() if row.event.status is EventStatus.OPEN)
+        return [
+            event.id for event in sorted(events, key=lambda event: (event.spec.ends_ms(), event.id))[:limit]
+        ]
+
     async def pending_draws(self) -> list[Event]:
         self._check_open()
         return [row.event for _, row in sorted(self._tables.events.items()) if row.event.has_pending_draw]

@@ -169,6 +169,10 @@ class PostgresQueries:
             return known
         return self._one(await self._rows(f"{_VIEW} WHERE e.id = $1 AND {_THERE}", event))
 
+    async def open_event_ids(self, limit: int) -> list[str]:
+        query = "SELECT id FROM ledger.events WHERE status = 'open' ORDER BY ends_ms, id LIMIT $1"
+        return [event for (event,) in await self._rows(query, limit)]
+
     async def pending_draws(self) -> list[Event]:
         return [event_of(row) for row in await self._rows(_PENDING_DRAWS)]
 

@@ -211,6 +211,10 @@ class Postgres:
     async def _acquire(self) -> Link:
         """An idle connection or a new one; raises `Unavailable`."""
         if self._places.locked():
+            if (
+                self._failures
+            ):  # those ahead are searching for the primary; a queue would only delay the error
+                raise Unavailable(self._failure)
             await self._wait_for_place()
         else:
             await self._places.acquire()  # usually free; a timeout here would cost more than all the rest

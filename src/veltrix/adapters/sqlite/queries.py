@@ -157,6 +157,11 @@ class SqliteQueries:
                     return known
         return self._one_event(f"{_EVENT} WHERE e.id = ? AND {_THERE}", event)
 
+    async def open_event_ids(self, limit: int) -> list[str]:
+        query = "SELECT id FROM events WHERE status = 'open' ORDER BY ends_ms, id LIMIT ?"
+        with self._snapshots.now() as connection:
+            return [event for (event,) in connection.execute(query, (limit,))]
+
     async def pending_draws(self) -> list[Event]:
         with self._snapshots.now() as connection:
             return [self._decode_event(row) for row in connection.execute(_PENDING_DRAWS)]

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
+from functools import partial
 from typing import Any, Final, TypeVar
 from urllib.parse import urlencode
 
@@ -109,7 +110,10 @@ class MemberApi:
         if unread := list(_unread(body)):
             raise invalid_body(*unread)
         sent = b"" if body is None else msgspec.json.encode(body)
-        answer = await self.send(method, path, sent, key=key, query=query, headers=headers)
+        patience = self._call.patience
+        key = key or patience.new_key()
+        attempt = partial(self.send, method, path, sent, key=key, query=query, headers=headers)
+        answer = await patience.retry(attempt, lambda response: response.status == 202)
         if not isinstance(answer, HttpResponse):
             raise TypeError(f"{method} {path} streams its answer; use `send`")
         if answer.status == 202:

@@ -53,7 +53,6 @@ from veltrix.web.url_repair import lenient_query
 
 HTML: Final = b"text/html; charset=utf-8"
 _MAILED: Final = ("invited", "invited_reminded", "sent", "message_sent", "link_mailed")
-_FIELDS_MAX: Final = 5_000
 _WANTED: Final = "veltrix_wanted"
 """Cookie with the page that somebody asked for before they signed in."""
 _OWN_PAGE: Final = re.compile(r"/console/[\w/?=&%.~+-]*", re.ASCII)
@@ -80,6 +79,7 @@ class Visitor:
         self.navigation = Navigation(visit.member, request.scope["path"], self.fmt)
         self._header: Header | None = None
         self._is_series_updating = False
+        self._submitted_key = ""
 
     @property
     def query(self) -> Fields:
@@ -122,6 +122,8 @@ class Visitor:
         `event`, else that of the path. By default its form gets a new `key`, and the `field_faults` as
         `faults`."""
         values = {"key": self.new_key(), "faults": self.field_faults(problem), **values}
+        if problem is not None and problem.status >= 500 and self._submitted_key:
+            values["key"] = self._submitted_key  # the form may still take effect
         answer = self.console.render(
             self.call,
             template,
@@ -167,6 +169,7 @@ class Visitor:
         ours = self.call.headers.get(b"sec-fetch-site") == b"same-origin"  # maybe from an earlier session
         if not ours and not self.visit.sent_by_us(fields.get("csrf", "")):
             raise Problem("form_expired")
+        self._submitted_key = fields.get("key", "")
         return fields | {"lang": self.language}
 
     def faults(self, problem: Problem | None) -> dict[str, str]:
@@ -183,7 +186,9 @@ async def form_of(request: HttpRequest, max_bytes: int) -> Fields:
     require_media_type(request.headers.get(b"content-type"), FORM_MEDIA_TYPES)
     raw = await request.body(max_bytes)
     try:
-        return dict(parse_qsl(raw.decode("ascii"), keep_blank_values=True, max_num_fields=_FIELDS_MAX))
+        return dict(
+            parse_qsl(raw.decode("ascii"), keep_blank_values=True, max_num_fields=limits.FORM_FIELDS_MAX)
+        )
     except ValueError:
         raise invalid_body() from None
 

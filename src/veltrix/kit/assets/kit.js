@@ -67,7 +67,13 @@ async function load(control, url, options) {
     opener = menu ? document.querySelector(`[popovertarget="${menu.id}"]`) : control;
   }
   try {
-    const response = await fetch(url, options);
+    let response = await fetch(url, options);
+    // During an outage the control stays busy, and the form stays as it was typed (waiting.py).
+    while (response.status === 503 && response.headers.has("Veltrix-Waiting")) {
+      await new Promise((resolve) => setTimeout(resolve, 1000 * response.headers.get("Retry-After")));
+      if (!control.isConnected) return setBusy(null);
+      response = await fetch(url, options);
+    }
     if (response.status === 204) return leave(new URL(response.headers.get("Location"), url));
     const isPage = response.headers.get("Content-Type")?.startsWith("text/html");
     const page = isPage ? await pageOf(response) : null;

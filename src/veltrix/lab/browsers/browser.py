@@ -103,8 +103,8 @@ class Browser:
                     return None
                 address = parts._replace(scheme="", netloc="", fragment="").geturl()
             response = await self.request(step, address, _NAVIGATION + headers, form)
-            if b"refresh" in response.headers:
-                response = await self._wait_while_busy(address, response)
+            if _pause_s(response):
+                response = await self._wait_while_busy(address, form, response)
             if response.status not in _REDIRECTS:
                 self.address = address
                 return await self._show(step, response)
@@ -156,15 +156,16 @@ class Browser:
             self._site.network.close(self._connection)
             self._connection = None
 
-    async def _wait_while_busy(self, address: str, response: Response) -> Response:
-        """A page with the header `Refresh` is no error: it loads itself again."""
+    async def _wait_while_busy(self, address: str, form: str | None, response: Response) -> Response:
+        """A waiting page is no error: it loads itself again, or resubmit.js submits its form."""
         until_s = time.monotonic() + PATIENCE_S
-        while b"refresh" in response.headers:
+        while pause_s := _pause_s(response):
             if time.monotonic() > until_s:
                 raise ErrorPage("the server stays busy")
             await self.load_files(Step.FILES, _page_of(response).files)
-            await asyncio.sleep(float(response.headers[b"refresh"]))
-            response = await self.request(Step.BUSY, address, _NAVIGATION)
+            await asyncio.sleep(pause_s)
+            form = None if b"refresh" in response.headers else form
+            response = await self.request(Step.BUSY, address, _NAVIGATION, form)
         return response
 
     async def _show(self, step: Step, response: Response) -> Page:
@@ -233,6 +234,12 @@ class Browser:
 
 
 _AFTER_ORDER: Final = frozenset({Step.LINE, Step.PAYMENT, Step.OWN_PAGE})
+
+
+def _pause_s(response: Response) -> float:
+    """How long a waiting page pauses; 0 for other responses."""
+    headers = response.headers
+    return float(headers.get(b"refresh", headers[b"retry-after"] if b"veltrix-waiting" in headers else 0))
 
 
 def _page_of(response: Response) -> Page:

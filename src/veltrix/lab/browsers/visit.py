@@ -11,6 +11,7 @@ import json
 import re
 import time
 from collections.abc import Awaitable, Callable, Mapping
+from contextlib import suppress
 from dataclasses import dataclass
 from functools import lru_cache
 from random import Random
@@ -28,6 +29,8 @@ _RETRIES: Final = 8
 _SEATS_RARELY_S: Final = 20.0
 _SEATS_OFTEN_S: Final = 3.0
 _SOLD_OUT: Final = frozenset({"full", "waitlist_full"})
+_OUTAGES: Final = (":unavailable", ":outcome_unknown")
+_STREAM_RETRY_S: Final = 3.0
 _SEAT_CATEGORY: Final = re.compile(r"s\d+\.category")
 _ANSWERS: Final = {"number": "1", "date": "2000-01-01", "tel": "+44 20 7946 0000"}
 
@@ -266,6 +269,7 @@ class Visitor:
             try:
                 answer, after_s = await self._send(page, form, values)
                 status = answer.get("status", 0)
+                errors = 1 if answer.get("type", "").endswith(_OUTAGES) else errors
                 is_busy = status in (429, 503) and time.monotonic() < until_s
                 if not is_busy and (status < 500 or errors > _RETRIES):
                     return answer
@@ -319,13 +323,13 @@ class Visitor:
         return await (self._wait_in_line if response.is_stream else self._poll_decision)(place)
 
     async def _poll_decision(self, place: Mapping[str, Any]) -> Mapping[str, Any]:
-        errors = 0
-        while errors <= _RETRIES:
+        errors, until_s = 0, time.monotonic() + PATIENCE_S
+        while errors <= _RETRIES and time.monotonic() < until_s:
             errors, after_s = errors + 1, 0.0
             try:
                 response = await self._browser.fetch(Step.LINE, place["location"], "Prefer: wait=10\r\n")
                 answer, after_s = self._read(response), float(response.headers.get(b"retry-after", 0))
-                if response.status == 202:
+                if response.status == 202 or answer.get("type", "").endswith(_OUTAGES):
                     errors = 0
                 elif "decision" in answer:
                     return answer
@@ -355,14 +359,17 @@ class Visitor:
 
     async def _wait_for_change(self, order: Mapping[str, str]) -> Page | None:
         """Stay on "We're checking your payment" until its stream has a newer version of the order."""
-        browser, version = self._browser, order["data-version"]
-        if not (await browser.listen(Step.PAYMENT, order["data-stream"])).is_stream:
-            raise ErrorPage(f"{Step.PAYMENT}: no stream")
-        while version == order["data-version"]:
-            name, data = await browser.event()
-            if name == b"registration":
-                version = str(json.loads(data)["registration"]["version"])
-        return await browser.open(Step.OWN_PAGE, order["data-page"])
+        browser, until_s = self._browser, time.monotonic() + PATIENCE_S
+        while time.monotonic() < until_s:
+            with suppress(ConnectionLost):
+                response = await browser.listen(Step.PAYMENT, order["data-stream"])
+                while response.is_stream:
+                    name, data = await browser.event()
+                    version = json.loads(data)["registration"]["version"] if name == b"registration" else None
+                    if version not in (None, int(order["data-version"])):
+                        return await browser.open(Step.OWN_PAGE, order["data-page"])
+            await asyncio.sleep(self._pause_s(_STREAM_RETRY_S, 0))
+        raise ErrorPage(f"{Step.PAYMENT}: no stream")
 
     async def _stay_on_own_page(self, page: Page) -> None:
         """Look at the order. The person leaves once its stream has said that the page is up to date."""
@@ -373,8 +380,12 @@ class Visitor:
         order = page.element("data-page=") or {}
         if "data-keep" in order:
             await browser.load_files(Step.OWN_FILES, [order["data-worker"]])
-        if "data-live" in order and (await browser.listen(Step.OWN_STREAM, order["data-stream"])).is_stream:
-            await browser.event()
+        with suppress(ConnectionLost):  # the page stays as it is
+            if (
+                "data-live" in order
+                and (await browser.listen(Step.OWN_STREAM, order["data-stream"])).is_stream
+            ):
+                await browser.event()
 
 
 _quoted: Final = lru_cache(1_024)(quote_plus)

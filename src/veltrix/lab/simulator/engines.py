@@ -228,6 +228,9 @@ class SimLedger:
         """Return an event."""
         return await self._read(lambda ledger: ledger.event(event))
 
+    async def open_event_ids(self, limit: int) -> list[str]:
+        return await self._read(lambda ledger: ledger.open_event_ids(limit))
+
     async def pending_draws(self) -> list[Event]:
         return await self._read(lambda ledger: ledger.pending_draws())
 

@@ -98,7 +98,8 @@ _OBJECTIVES: Final = Row(
             Kind.STAT,
             good_above(0, 0.5),
             description="accepted: 99.99 % without an error of ours; decided: 99.9 % within 1 s; notices: "
-            "99.9 % accepted within 60 s. At 0 the objective of the last 30 days is missed.",
+            "99.9 % accepted within 60 s; pages: 99.99 % without an error page; waiting: 99.9 % without a "
+            "waiting page. At 0 the objective of the last 30 days is missed.",
             width=12,
         ),
         Panel(
@@ -127,6 +128,22 @@ _OBJECTIVES: Final = Row(
             Unit.PER_SECOND,
             [Query("veltrix:objective_events:rate5m", "{{objective}}")],
             "VeltrixDecidingStopped",
+            width=12,
+        ),
+        Panel(
+            "Pages by outcome",
+            "all served",
+            Unit.PER_SECOND,
+            [Query("sum by (outcome) (rate(veltrix_pages_total[$__rate_interval]))", "{{outcome}}")],
+            "VeltrixPagesBudgetBurns",
+            width=12,
+        ),
+        Panel(
+            "Visitors who wait for a page",
+            "none",
+            Unit.NUMBER,
+            [Query("sum(rate(veltrix_page_wait_seconds_total[$__rate_interval]))", "visitors")],
+            "VeltrixWaitingBudgetBurns",
             width=12,
         ),
     ],

@@ -98,7 +98,26 @@ NOTICES: Final = Objective(
         '- sum(rate(veltrix_notice_delivery_seconds_bucket{le="60.0"}[5m])), 0)'
     ),
 )
-OBJECTIVES: Final = (ACCEPTED, DECIDED, NOTICES)
+PAGES: Final = Objective(
+    name="pages",
+    target=0.9999,
+    alert="VeltrixPagesBudgetBurns",
+    promise="99.99 % of pages and forms get no error page",
+    failed="visitors got error pages",
+    events="sum(rate(veltrix_pages_total[5m]))",
+    errors='sum(rate(veltrix_pages_total{outcome="failed"}[5m]))',
+)
+# A waiting page is no error, but an outage must not hide behind waiting pages.
+WAITING: Final = Objective(
+    name="waiting",
+    target=0.999,
+    alert="VeltrixWaitingBudgetBurns",
+    promise="99.9 % of pages and forms get no waiting page",
+    failed="visitors got waiting pages",
+    events=PAGES.events,
+    errors='sum(rate(veltrix_pages_total{outcome="waiting"}[5m]))',
+)
+OBJECTIVES: Final = (ACCEPTED, DECIDED, NOTICES, PAGES, WAITING)
 
 
 def recordings(objective: Objective) -> list[Recording]:

@@ -173,6 +173,7 @@ class QueuePositionSource:
         except Problem as problem:
             return problem_response(problem, self._call).body
         except PortError:
+            self._line.schedule_update()  # otherwise only the next heartbeat would retry
             return None
 
 

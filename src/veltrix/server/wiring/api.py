@@ -87,14 +87,16 @@ from veltrix.server.health import ProbeOperations
 from veltrix.server.wiring.features import Features
 from veltrix.server.wiring.foundation import Foundation
 from veltrix.server.wiring.personal_data import erasure_operations, personal_data_stores
-from veltrix.server.wiring.site import address_pages, preference_pages, site_handlers
+from veltrix.server.wiring.site import PublicEvents, address_pages, preference_pages, site_handlers
 from veltrix.site.common.pages import Pages
 from veltrix.site.event.posters import PosterOperations
 from veltrix.site.event.public_series import PublicSeriesOperations
 from veltrix.site.event.series_page import SeriesPages
 
 
-def all_handlers(base: Foundation, features: Features, pages: Pages, probes: ProbeOperations) -> list[object]:
+def all_handlers(
+    base: Foundation, features: Features, pages: Pages, public_events: PublicEvents, probes: ProbeOperations
+) -> list[object]:
     """Every object with operations or pages. Some pages have operations of the API, too."""
     return [
         *_events(base, features, pages),
@@ -108,7 +110,7 @@ def all_handlers(base: Foundation, features: Features, pages: Pages, probes: Pro
         *_door(base, features),
         *_organizers(base, features),
         probes,
-        *site_handlers(base, features, pages),
+        *site_handlers(base, features, pages, public_events),
         *_notification(base, features),
         *preference_pages(base, features, pages),
         *_personal_data(base, features),

@@ -5,9 +5,10 @@ from __future__ import annotations
 from veltrix.server.fact_follower import FactFollower
 from veltrix.server.wiring.features import Features
 from veltrix.server.wiring.foundation import Foundation
+from veltrix.site.event.preloading import EventPreloader
 
 
-def fact_follower(base: Foundation, features: Features) -> FactFollower:
+def fact_follower(base: Foundation, features: Features, preloader: EventPreloader) -> FactFollower:
     """The caches come first, so that features see them up to date."""
     registrations = features.registrations
     return FactFollower(
@@ -25,6 +26,7 @@ def fact_follower(base: Foundation, features: Features) -> FactFollower:
             features.tasks.list.apply_fact,
             registrations.changes.publish,
             features.door_lists.publish,
+            preloader.apply_fact,
         ),
         on_loss=(
             base.cache_updates.forget,

@@ -16,6 +16,7 @@ from veltrix.site.event.event_page import EventPages
 from veltrix.site.event.event_previews import EventPreviewOperations
 from veltrix.site.event.event_views import EventViews
 from veltrix.site.event.legal_page import LegalPages
+from veltrix.site.event.preloading import EventPreloader
 from veltrix.site.event.queue_page import QueuedRegistrationOperations
 from veltrix.site.event.reservations import Reservations
 from veltrix.site.event.series_page import SeriesPages
@@ -57,7 +58,45 @@ from veltrix.site.tickets.ticket_page import TicketPage
 from veltrix.site.tickets.valid_tickets import ValidTicketLoader
 
 
-def site_handlers(base: Foundation, features: Features, pages: Pages) -> list[object]:
+def page_renderer(base: Foundation, features: Features) -> Pages:
+    return Pages(
+        base.ports.clock,
+        base.settings,
+        base.signer,
+        base.submitter,
+        base.stores.brandings,
+        features.registrations.decisions,
+        features.registrations.actions,
+        base.mail_states,
+        features.answer_files.uploads,
+    )
+
+
+class PublicEvents:
+    """What public pages know about events, and the worker that loads it in advance."""
+
+    def __init__(self, base: Foundation, features: Features, pages: Pages) -> None:
+        ports = base.ports
+        self.lists = PublicEventListPages(
+            ports.queries,
+            ports.clock,
+            base.settings,
+            base.links,
+            base.stores.brandings,
+            pages,
+            features.websites,
+            SeriesPages(ports.queries, ports.clock, base.links, pages, base.stores.series),
+        )
+        self.views = EventViews(
+            ports.queries, ports.clock, base.stores.series, pages, self.lists, features.invoices.details,
+            base.stores.payment_accounts,
+        )  # fmt: skip
+        self.preloader = EventPreloader(ports, base.event_cache, self.views, self.lists)
+
+
+def site_handlers(
+    base: Foundation, features: Features, pages: Pages, public_events: PublicEvents
+) -> list[object]:
     """The pages that need no notification."""
     refunds = RefundStatus(base.stores.payments, base.booked_occurrences)
     rebooking = RebookingPart(
@@ -104,7 +143,7 @@ def site_handlers(base: Foundation, features: Features, pages: Pages) -> list[ob
     )
     return [
         pages,
-        *_event_pages(base, features, pages, own_page),
+        *_event_pages(base, features, pages, public_events, own_page),
         *_registration_pages(base, features, pages, own_page, friends),
         *_series_pages(base, features, pages, own_page, rebooking),
         *_ticket_pages(base, features, pages),
@@ -129,24 +168,15 @@ def _reservations(base: Foundation, features: Features) -> Reservations:
 
 
 def _event_pages(
-    base: Foundation, features: Features, pages: Pages, own_page: RegistrationRenderer
+    base: Foundation,
+    features: Features,
+    pages: Pages,
+    public_events: PublicEvents,
+    own_page: RegistrationRenderer,
 ) -> list[object]:
     """The pages before registering."""
     registrations, ports = features.registrations, base.ports
-    lists = PublicEventListPages(
-        base.ports.queries,
-        base.ports.clock,
-        base.settings,
-        base.links,
-        base.stores.brandings,
-        pages,
-        features.websites,
-        SeriesPages(base.ports.queries, base.ports.clock, base.links, pages, base.stores.series),
-    )
-    views = EventViews(
-        ports.queries, ports.clock, base.stores.series, pages, lists, features.invoices.details,
-        base.stores.payment_accounts,
-    )  # fmt: skip
+    lists, views = public_events.lists, public_events.views
     codes = CodeChecks(ports.clock, base.event_cache, base.typed_codes)
     events = EventPages(
         ports, base.settings, base.links, base.event_cache, base.submitter.gateway, codes,

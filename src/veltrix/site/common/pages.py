@@ -8,6 +8,7 @@ scanners open all links.
 from __future__ import annotations
 
 import re
+from contextlib import suppress
 from dataclasses import replace
 from functools import lru_cache, partial
 from typing import Any, Final
@@ -34,6 +35,7 @@ from veltrix.formatting.locales import regional
 from veltrix.kit.page_files import Bundle, PageFiles, ScriptPart
 from veltrix.messaging.mail_state import MailStates
 from veltrix.ports.branding import NO_BRANDING
+from veltrix.ports.errors import PortError
 from veltrix.ports.notification.accounts import MailState
 from veltrix.ports.system import Clock
 from veltrix.records.brandings import BrandingStore
@@ -48,7 +50,6 @@ from veltrix.web.authorization import Audience
 from veltrix.web.headers import is_strong_key, locale_for, parse_accept_language
 from veltrix.web.multipart import is_multipart, read_multipart
 from veltrix.web.operations import Operation, html_page
-from veltrix.web.problem_responses import problem_response
 from veltrix.web.problems import Problem
 from veltrix.web.requests import Headers, HttpRequest, HttpResponse, body_too_large, require_media_type
 from veltrix.web.url_repair import lenient_query, url_language
@@ -57,8 +58,6 @@ _HTML: Final = b"text/html; charset=utf-8"
 FORM_MEDIA_TYPES: Final = ("application/x-www-form-urlencoded",)
 RERENDER_FIELD: Final = "redraw"
 """The name of the buttons that only render a form again: in another language, or with more seats."""
-_BUSY: Final = ("overloaded", "stopping", "too_many_requests")
-"""Problems that pass, so that the page asks again."""
 _KIT_SCRIPT: Final = ScriptPart("body", ("kit.js",))
 _BUNDLES: Final[dict[str, Bundle]] = {
     "checkout.js": (
@@ -143,7 +142,9 @@ class Pages:
     async def queue_position(self, request: HttpRequest) -> HttpResponse:
         """Show a command's queue position, or redirect to the registration once the command is decided."""
         receipt, fingerprint = self._decisions.receipt(request)
-        settled = await self._decisions.wait_for_decision(receipt, fingerprint, 0.0)
+        settled = None
+        with suppress(PortError):  # the command is safe in the log
+            settled = await self._decisions.wait_for_decision(receipt, fingerprint, 0.0)
         if settled is None:
             position = self._submitter.gateway.progress[receipt.partition].queue_position(receipt.offset)
             is_entry = "entry" in lenient_query(request.scope)  # its position would look like its chance
@@ -151,22 +152,6 @@ class Pages:
         if settled.decision.kind != "register":  # other results may belong to somebody else
             raise Problem("unknown_decision")
         return self.redirect_to_order(request, settled)
-
-    def render_problem(self, problem: Problem, request: HttpRequest) -> HttpResponse:
-        """Render a problem as a page, or as JSON for clients that accept only JSON."""
-        if wants_json(request):
-            return problem_response(problem, request)
-        wait_s = int(dict(problem.headers).get(b"retry-after", 0))
-        if request.method == "GET" and problem.code in _BUSY and 0 < wait_s <= limits.PAGE_RETRY_MAX_S:
-            response = self.page(request, "busy.html")
-            spread_s = self._submitter.random_bytes.token(1)[0] % (wait_s + 2)  # not all at once
-            response.headers.append((b"refresh", b"%d" % (wait_s + spread_s)))
-        else:
-            body = problem.body(self.language(request), request.trace_id)
-            response = self.page(request, "problem.html", problem=body, trace_id=request.trace_id)
-        response.status = problem.status
-        response.headers.extend(problem.headers)
-        return response
 
     def render_form(
         self,
@@ -249,9 +234,7 @@ class Pages:
         subject.add_preconditions(envelope)
         await self._submitter.mail_limit.check_change(envelope, subject.entry.event, subject.registration)
         await self._submitter.announcer.announce(envelope.organizer, subject.registration, command)
-        outcome = await self._submitter.gateway.append_and_wait(
-            envelope, subject.entry.partition, self._submitter.gateway.wait_default_s, request.trace
-        )
+        outcome = await self._submitter.submit_form(request, envelope, subject.entry.partition)
         done = identity.route.rpartition("/")[2]
         if isinstance(command, Cancel | ChooseAddOn) and command.seat is not None:
             done += f"&seat={command.seat}"

@@ -7,8 +7,6 @@ apps remove what is no longer in the feed.
 
 from __future__ import annotations
 
-import asyncio
-from collections import OrderedDict
 from collections.abc import Iterator, Sequence
 from datetime import timedelta
 from functools import partial
@@ -30,6 +28,7 @@ from veltrix.ports.paging import event_pages
 from veltrix.ports.queries import EventView, Queries
 from veltrix.ports.system import Clock
 from veltrix.records.brandings import BrandingStore
+from veltrix.records.cache import FallbackCache
 from veltrix.series.occurrence_generator import public_occurrences, template_title
 from veltrix.series.slugs import series_path
 from veltrix.site.common.cover_images import cover_svg
@@ -47,13 +46,6 @@ from veltrix.web.requests import HttpRequest, HttpResponse
 
 _PUBLIC_STATUSES: Final = frozenset({EventStatus.OPEN, EventStatus.CLOSED, EventStatus.ENDED})
 _REFRESH_INTERVAL: Final = timedelta(hours=1)
-
-
-class _CachedEventList(NamedTuple):
-    """All who ask meanwhile wait for the same `loading`."""
-
-    loading: asyncio.Task[Sequence[EventView]]
-    until_s: float
 
 
 class SeriesListRow(NamedTuple):
@@ -99,7 +91,21 @@ class PublicEventListPages:
         self.series = series
         self._pages = pages
         self._websites = websites
-        self._cache: OrderedDict[tuple[str, bool], _CachedEventList] = OrderedDict()
+        fresh_s, size = limits.EVENT_LIST_FRESH_S, limits.EVENTS_PRELOADED_MAX
+        self._standalone_events = FallbackCache(self._load_standalone_events, clock, fresh_s, size)
+        self._public_events = FallbackCache(self._load_public_events, clock, fresh_s, limits.PAGES_CACHED)
+        self._all_series = FallbackCache(series.store.list_all, clock, fresh_s, size)
+        self._organizers = FallbackCache(queries.organizers, clock, fresh_s, 1)
+
+    async def preload(self, organizer: str, open_events: Sequence[EventView]) -> None:
+        """Load what the lists need to show these events during an outage."""
+        standalone = [view for view in open_events if view.event.spec.series is None]
+        self._standalone_events.set_fallback(organizer, standalone)
+        for record in await self._all_series.latest(organizer):
+            if record.value.open and record.value.slug:
+                await self.series.store.slugs.find(organizer, record.value.slug)
+        await self._websites.find(organizer)
+        await self._organizers.latest(limits.ORGANIZERS_ON_START_PAGE)
 
     async def sites(self, organizer: str) -> Sequence[str]:
         """The websites that may embed the organizer's forms."""
@@ -113,7 +119,7 @@ class PublicEventListPages:
             partial(self._render_list, request, organizer),
             fresh_s=limits.EVENT_LIST_FRESH_S,
             sources=(
-                self._cached_list(organizer, single=True).until_s,
+                await self._standalone_events.get(organizer),
                 await self._websites.find(organizer),
                 request.branding,
             ),
@@ -183,7 +189,7 @@ class PublicEventListPages:
         settings = self._settings.current
         if settings.start_page:
             return HttpResponse(302, headers=[(b"location", settings.start_page.encode())], private=False)
-        candidates = await self._queries.organizers(limits.ORGANIZERS_ON_START_PAGE)
+        candidates = await self._organizers.latest(limits.ORGANIZERS_ON_START_PAGE)
         render = partial(self._render_start, request, candidates)
         return await self._pages.cache.respond(
             request, render, fresh_s=limits.EVENT_LIST_FRESH_S, sources=candidates
@@ -278,7 +284,7 @@ class PublicEventListPages:
         """One row for each listed, open series with upcoming occurrences."""
         unlisted, language = (await self._websites.find(organizer)).unlisted, self._pages.language(request)
         now_ms, rows = self._clock.now_ms(), []
-        for record in await self.series.store.list_all(organizer):
+        for record in await self._all_series.latest(organizer):
             upcoming = [
                 occurrence
                 for occurrence in public_occurrences(record.value, now_ms)
@@ -295,25 +301,11 @@ class PublicEventListPages:
         """The listed public events, the earliest first, from a short-lived cache. Raises `Problem`
         unknown_event if the organizer has no public event. With `single`, only events outside any series, and
         an empty result is no error."""
-        views = await asyncio.shield(self._cached_list(organizer, single=single).loading)
+        views = await (self._standalone_events if single else self._public_events).get(organizer)
         if not views and not single:
             raise Problem("unknown_event")
         unlisted = set((await self._websites.find(organizer)).unlisted)
         return [view for view in views if not (view.event.id in unlisted or view.event.spec.invited_only)]
-
-    def _cached_list(self, organizer: str, *, single: bool) -> _CachedEventList:
-        now_s, key = self._clock.monotonic_s(), (organizer, single)
-        cached = self._cache.get(key)
-        if cached is None or cached.until_s <= now_s or _has_failed(cached.loading):
-            load = self._load_standalone_events if single else self._load_public_events
-            loading = asyncio.create_task(load(organizer), name="site/event list")
-            loading.add_done_callback(_has_failed)  # retrieves an error that nobody waits for
-            cached = _CachedEventList(loading, now_s + limits.EVENT_LIST_FRESH_S)
-            self._cache[key] = cached
-            self._cache.move_to_end(key)
-            if len(self._cache) > limits.PAGES_CACHED:
-                self._cache.popitem(last=False)
-        return cached
 
     async def _load_standalone_events(self, organizer: str) -> Sequence[EventView]:
         queries, occurrence_ids = self._queries, await self.series.store.series_ids_by_event(organizer)
@@ -331,10 +323,6 @@ class PublicEventListPages:
             if scanned >= limits.LISTED_SCANNED_MAX:
                 break
         return sorted(views, key=lambda view: (view.event.spec.starts_ms(), view.event.id))
-
-
-def _has_failed(task: asyncio.Task[Sequence[EventView]]) -> bool:
-    return task.done() and (task.cancelled() or task.exception() is not None)
 
 
 def _calendar_response(calendar: icalendar.Calendar) -> HttpResponse:

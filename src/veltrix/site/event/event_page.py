@@ -14,6 +14,7 @@ from __future__ import annotations
 import re
 from collections import Counter
 from collections.abc import Sequence
+from functools import partial
 from typing import Any, Final
 
 import msgspec
@@ -405,6 +406,7 @@ class EventPages:
         entry = await self._event_cache.find(view.event.id)
         event = max(view.event, entry.event, key=lambda candidate: candidate.version)
         has_ordered = await self._reservations.browser_order(request, event.id) is not None
+        wait_s = self._settings.current.line_shown_after_s
         for _ in range(KEY_ATTEMPTS_MAX):
             envelope = await self._envelope(request, values, event, entry)
             await self._register_handler.limit_total(entry, envelope, shown_minor)
@@ -426,8 +428,8 @@ class EventPages:
             if await self._must_confirm(request, values, envelope, changed=changed):
                 return None
             try:
-                outcome = await self._gateway.append_and_wait(
-                    envelope, entry.partition, self._settings.current.line_shown_after_s, request.trace
+                outcome = await request.patience.retry(
+                    partial(self._gateway.append_and_wait, envelope, entry.partition, wait_s, request.trace)
                 )
             except Problem as problem:
                 if problem.code != "key_reused":

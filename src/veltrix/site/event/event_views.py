@@ -1,10 +1,11 @@
-"""Loads the event that a public page is about."""
+"""Loads the event that a public page is about. Without the database, that is the last known event."""
 
 from __future__ import annotations
 
-from collections import OrderedDict
 from dataclasses import replace
 from typing import NamedTuple
+
+from starlette.requests import empty_receive
 
 from veltrix.commands.feature_interfaces import SeriesReader
 from veltrix.domain import limits
@@ -15,6 +16,7 @@ from veltrix.invoices.issuer import InvoiceDetailsOperations
 from veltrix.payments.online.accounts import AccountStore
 from veltrix.ports.queries import EventView, Queries
 from veltrix.ports.system import Clock
+from veltrix.records.cache import FallbackCache
 from veltrix.site.common.pages import (
     Pages,
     is_framed,
@@ -23,11 +25,13 @@ from veltrix.site.event.event_list import PublicEventListPages
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpRequest, Invitee
 
+_Address = str | tuple[str, str]
+"""What names an event in a path: its id, or its organizer and slug."""
 
-class _RecentView(NamedTuple):
+
+class _PublicEvent(NamedTuple):
     view: EventView
     course: Course | None
-    until_s: float
 
 
 class EventViews:
@@ -44,8 +48,7 @@ class EventViews:
         accounts: AccountStore,
     ) -> None:
         self._queries = queries
-        self._clock = clock
-        self._recent: OrderedDict[str, _RecentView] = OrderedDict()
+        self._cache = FallbackCache(self._read, clock, limits.CHECKOUT_VIEW_FRESH_S, 2 * limits.EVENTS_CACHED)
         self._series_reader = series_reader
         self._pages = pages
         self._lists = lists
@@ -54,44 +57,37 @@ class EventViews:
 
     async def public_event(self, request: HttpRequest) -> EventView:
         """The event in the path, by id or by slug. Raises `Problem` unknown_event, also for drafts."""
-        queries = self._queries
-        if "slug" in request.params:
-            view = await queries.event_by_slug(request.params["organizer"], request.params["slug"])
-        else:
-            event = request.params["event"]
-            view = await queries.event(event) if is_id(EVENT, event) else None
-        if view is None or view.event.status is EventStatus.DRAFT:
-            raise Problem("unknown_event")
-        return view
+        return (await self._cache.latest(_address(request))).view
 
     async def view(self, request: HttpRequest) -> EventView:
         """Like `public_event`, and prepares the request for the event's page."""
-        view = await self.public_event(request)
-        first = await self._series_reader.first_of_course(view.event)
-        course = None if first is None else Course.beginning_with(first.spec)
-        self._remember(event_address(request), view, course)
-        return await self.prepare(request, view, course)
+        return await self.prepare(request, *await self._cache.latest(_address(request)))
 
     async def recent(self, request: HttpRequest) -> EventView:
         """Like `view`, but from memory: of all who ask within a second, at most one reads the ledger."""
-        address = event_address(request)
-        known = self._recent.get(address)
-        if known is not None and self._clock.monotonic_s() < known.until_s:
-            return await self.prepare(request, known.view, known.course)
-        if known is not None:
-            self._remember(address, known.view, known.course)
-        try:
-            return await self.view(request)
-        except Problem:
-            self._recent.pop(address, None)
-            raise
+        return await self.prepare(request, *await self._cache.get(_address(request)))
 
-    def _remember(self, address: str, view: EventView, course: Course | None) -> None:
-        until_s = self._clock.monotonic_s() + limits.CHECKOUT_VIEW_FRESH_S
-        self._recent[address] = _RecentView(view, course, until_s)
-        self._recent.move_to_end(address)
-        if len(self._recent) > limits.PAGES_CACHED:
-            self._recent.popitem(last=False)
+    async def preload(self, event_id: str) -> EventView:
+        """Fill all caches that the event's pages use. Raises `Problem` unknown_event."""
+        public = await self._read(event_id)
+        event = public.view.event
+        for address in (event_id, (event.organizer, event.spec.slug)):
+            self._cache.set_fallback(address, public)
+        self._lists.series.preload(public.view)
+        request = HttpRequest({"method": "GET", "path": "/", "headers": []}, empty_receive, {})
+        await self.prepare(request, *public)
+        return public.view
+
+    async def _read(self, address: _Address) -> _PublicEvent:
+        if isinstance(address, tuple):
+            view = await self._queries.event_by_slug(*address)
+        else:
+            view = await self._queries.event(address) if is_id(EVENT, address) else None
+        if view is None or view.event.status is EventStatus.DRAFT:
+            self._cache.invalidate(address)
+            raise Problem("unknown_event")
+        first = await self._series_reader.first_of_course(view.event)
+        return _PublicEvent(view, None if first is None else Course.beginning_with(first.spec))
 
     async def prepare(self, request: HttpRequest, view: EventView, course: Course | None) -> EventView:
         request.use_event_languages(view.event.spec)
@@ -124,7 +120,6 @@ def as_invited(view: EventView, invitee: Invitee | None) -> EventView:
     return replace(view, event=replace(view.event, spec=spec))
 
 
-def event_address(request: HttpRequest) -> str:
-    """What names the event in the path: its id, or its organizer and slug."""
+def _address(request: HttpRequest) -> _Address:
     params = request.params
-    return f"{params['organizer']}/{params['slug']}" if "slug" in params else params.get("event", "")
+    return (params["organizer"], params["slug"]) if "slug" in params else params["event"]

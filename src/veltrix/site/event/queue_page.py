@@ -18,6 +18,7 @@ from veltrix.commands.gateway import CommandGateway
 from veltrix.commands.intake import DemandEstimator, QueueEntry
 from veltrix.commands.settings import LiveSettings
 from veltrix.commands.submitter import CommandSubmitter
+from veltrix.domain import limits
 from veltrix.domain.identifiers import EVENT, is_id, partition_of
 from veltrix.formatting.formats import language_of
 from veltrix.formatting.number_parsing import whole_number
@@ -203,9 +204,12 @@ class QueuedRegistrationOperations:
         elif promised.get("gets") == "seat" and not self._has_queue(request.params["event"]):
             self._held = begin
             try:
-                seats = await self._free_seats_if_waitlisted(request, body)
+                async with asyncio.timeout(limits.STALE_AFTER_WAIT_S):
+                    seats = await self._free_seats_if_waitlisted(request, body)
                 if seats is not None and self._held is begin:
                     return json_response(seats)
+            except (PortError, TimeoutError):
+                pass  # an outage forms a queue
             finally:
                 if self._held is begin:
                     self._held = None

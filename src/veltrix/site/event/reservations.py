@@ -148,10 +148,7 @@ class Reservations:
         identity = RequestIdentity("POST /e/{event} replace", link, key, False, Actor.REGISTRANT)
         envelope = self._submitter.envelope(identity, entry, ReleaseHold(order.id), key.encode())
         envelope.holder, envelope.version = order.holder, order.version
-        gateway = self._submitter.gateway
-        outcome = await gateway.append_and_wait(
-            envelope, entry.partition, gateway.wait_default_s, request.trace
-        )
+        outcome = await self._submitter.submit_form(request, envelope, entry.partition)
         return isinstance(outcome, DecidedCommand) and outcome.decision.outcome is Outcome.ACCEPTED
 
     async def _was_made_with(self, order: Registration, key: str) -> bool:

@@ -8,7 +8,6 @@ from __future__ import annotations
 
 import re
 from calendar import monthrange
-from collections import OrderedDict
 from collections.abc import Sequence
 from datetime import UTC, date, datetime, timedelta
 from functools import partial
@@ -27,6 +26,7 @@ from veltrix.formatting.locales import calendar_headings
 from veltrix.formatting.venues import place_or_online
 from veltrix.ports.queries import EventView, Queries
 from veltrix.ports.system import Clock
+from veltrix.records.cache import FallbackCache
 from veltrix.schemas.recurrence import is_finite
 from veltrix.series.occupancy import occupancy_of
 from veltrix.series.occurrence_generator import (
@@ -58,8 +58,6 @@ _NEXT_SHOWN_MAX: Final = 5
 _NEXT_LISTED_MAX: Final = 3
 _SEARCHED_MAX: Final = 40
 """How many upcoming occurrences are searched for available ones."""
-_CACHE_TTL_S: Final = 1.0
-_CACHE_SIZE: Final = 200
 
 
 class OccurrenceView(NamedTuple):
@@ -94,12 +92,13 @@ class SeriesPages:
     def __init__(
         self, queries: Queries, clock: Clock, links: Links, pages: Pages, store: SeriesStore
     ) -> None:
-        self._queries = queries
         self._clock = clock
         self._links = links
         self._pages = pages
         self.store = store
-        self._event_cache: OrderedDict[str, tuple[float, EventView | None]] = OrderedDict()
+        self._event_cache = FallbackCache(
+            queries.event, clock, limits.SERIES_PAGE_FRESH_S, limits.EVENTS_CACHED
+        )
 
     async def page(self, request: HttpRequest, organizer: str, series_id: str) -> HttpResponse:
         """Raises `Problem` unknown_event."""
@@ -402,28 +401,23 @@ class SeriesPages:
     async def published(self, occurrence: Occurrence, *, fresh: bool = False) -> EventView | None:
         """The event of an occurrence, unless that is a draft or was left out."""
         if fresh:
-            self._event_cache.pop(occurrence.event, None)
+            self._event_cache.invalidate(occurrence.event)
         view = None if occurrence.left_out else await self._load_event(occurrence)
         return view if view is not None and view.event.status is not EventStatus.DRAFT else None
 
     def forget(self, events: Sequence[str]) -> None:
         """Drop cached events that have proved to be outdated."""
         for event in events:
-            self._event_cache.pop(event, None)
+            self._event_cache.invalidate(event)
 
     async def _load_event(self, occurrence: Occurrence) -> EventView | None:
         """The event of an occurrence, cached for a second because many visitors open the page
         concurrently."""
-        now_s = self._clock.monotonic_s()
-        cached = self._event_cache.get(occurrence.event)
-        if cached is None or cached[0] <= now_s:
-            view = await self._queries.event(occurrence.event) if occurrence.event else None
-            cached = now_s + _CACHE_TTL_S, view
-            self._event_cache[occurrence.event] = cached
-            self._event_cache.move_to_end(occurrence.event)
-            if len(self._event_cache) > _CACHE_SIZE:
-                self._event_cache.popitem(last=False)
-        return cached[1]
+        return await self._event_cache.get(occurrence.event) if occurrence.event else None
+
+    def preload(self, view: EventView) -> None:
+        """Keep an occurrence for an outage."""
+        self._event_cache.set_fallback(view.event.id, view)
 
     def _occurrence_view(self, request: HttpRequest, view: EventView, course_state: str) -> OccurrenceView:
         """Build the view of an occurrence. A course (see `course_state`) has no waitlist, and is available

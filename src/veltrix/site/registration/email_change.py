@@ -376,9 +376,7 @@ class EmailChangeOperations:
         )
         subject.add_preconditions(envelope)
         async with self._corrections.following.propagating(None, registration, command):
-            outcome = await self._submitter.gateway.append_and_wait(
-                envelope, entry.partition, self._submitter.gateway.wait_default_s, request.trace
-            )
+            outcome = await self._submitter.submit_form(request, envelope, entry.partition)
         if isinstance(outcome, DecidedCommand) and outcome.decision.outcome is not Outcome.ACCEPTED:
             raise self._submitter.refused(request, outcome)
         await self._notify_old_address(

@@ -153,9 +153,7 @@ class TicketTransferPages:
         envelope = self._submitter.envelope(identity, subject.entry, command, content)
         subject.add_preconditions(envelope)
         await self._submitter.mail_limit.check_change(envelope, event, subject.registration)
-        outcome = await self._submitter.gateway.append_and_wait(
-            envelope, subject.entry.partition, self._submitter.gateway.wait_default_s, request.trace
-        )
+        outcome = await self._submitter.submit_form(request, envelope, subject.entry.partition)
         updated_registration: Registration | None = None
         if isinstance(outcome, DecidedCommand):
             if outcome.decision.outcome is not Outcome.ACCEPTED:

@@ -6,6 +6,7 @@ from __future__ import annotations
 
 import asyncio
 from collections.abc import Mapping
+from functools import partial
 from typing import Final
 from urllib.parse import quote
 
@@ -140,7 +141,7 @@ class BookingPages:
         if not is_repeated and (feedback := await self._objection(request, values)):
             return await self._render(request, values, feedback)
         try:
-            booking = await self._submit(request, values, identity)
+            booking = await request.patience.retry(partial(self._submit, request, values, identity))
         except Problem as problem:
             feedback = Feedback(problem=problem)
             if problem.code in ("dates_refused", "key_reused", *UNPAID_REFUSALS):

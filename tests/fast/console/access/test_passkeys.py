@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import inspect
+
 import pytest
 
 from tests.support.console.browsing import a_console
@@ -30,7 +32,7 @@ async def test_passkeys_are_limited_and_somebody_elses_stay_out_of_reach():
         ada, bo = await browser(), await browser(Role.MANAGER)
         owner, manager = await sign_ins.members.members("acme")
         (pages,) = {
-            each.handler.__wrapped__.__self__
+            inspect.unwrap(each.handler).__self__
             for endpoint in house.service.app.paths.endpoints
             for each in endpoint.operations.values()
             if each.name == "console_account"

@@ -1,5 +1,6 @@
 """The team: invitations by mail, roles, single events, sessions and API keys."""
 
+import inspect
 import re
 from dataclasses import replace
 
@@ -25,7 +26,7 @@ async def asked(house, browser, email):
 def sending(house):
     """Whether a mail is being written."""
     (welcome,) = {
-        each.handler.__self__
+        inspect.unwrap(each.handler).__self__
         for endpoint in house.service.app.paths.endpoints
         for each in endpoint.operations.values()
         if each.name == "console_signInMail"

@@ -171,11 +171,11 @@ async def test_a_price_that_rises_after_the_page_checked_it_books_nothing(monkey
 
 async def test_a_buyer_who_just_misses_the_early_price_sees_the_new_total(monkeypatch):
     """The cached dates still have the last early ticket."""
+    monkeypatch.setattr("veltrix.domain.limits.SERIES_PAGE_FRESH_S", 60)
     early = STANDARD | {"key": "early", "pools": ["main", "early"], "price": {"amount_minor": 1500}}
     pools = [{"key": "main", "capacity": 9}, {"key": "early", "capacity": 1}]
     async with a_house() as house:
         path, _ = await three_dates(house, pools=pools, categories=[early, STANDARD | {"after": "early"}])
-        monkeypatch.setattr("veltrix.site.event.series_page._CACHE_TTL_S", 60)
         faster, slower = [await details_page(house, path, {"n.early": 1}) for _ in range(2)]
         await submit(house, path, faster, {"email": "bo@example.org"})
         refused = await submit(house, path, slower)

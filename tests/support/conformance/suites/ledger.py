@@ -469,6 +469,16 @@ async def test_an_application_that_is_approved_after_all_waits_at_the_end(ledger
     assert [identity for _, line in state.waiting.lines() for _, identity in line] == [added.id, ada.id]
 
 
+async def test_open_events_are_listed_by_their_end(ledger: Subject[WholeLedger]):
+    """A closed event is left out, and the limit keeps the earliest."""
+    at = await gateway(ledger.it)
+    late = await at.create(replace(event_spec(slug="late"), ends_local="2040-01-01T00:00"))
+    soon, closed = await at.create(event_spec(slug="soon")), await at.create(event_spec(slug="closed"))
+    await at.decide(at.ask(CloseEvent(), closed))
+    assert await ledger.it.open_event_ids(5) == [soon, late]
+    assert await ledger.it.open_event_ids(1) == [soon]
+
+
 async def test_a_draw_goes_on_from_the_ledger(ledger: Subject[WholeLedger], monkeypatch: pytest.MonkeyPatch):
     """Each step has a new owner. The list includes who has withdrawn after closing, or is decided."""
     monkeypatch.setattr(limits, "DRAWN_PER_DECISION", 2)

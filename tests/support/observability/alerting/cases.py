@@ -167,6 +167,9 @@ def _healthy_services() -> dict[str, str]:
     return {
         f'veltrix_http_requests_total{{{registration}, route="/r", method="POST", status="2xx"}}': rising(10),
         f'veltrix_http_requests_total{{{registration}, route="/r", method="POST", status="5xx"}}': flat(0),
+        f'veltrix_pages_total{{{registration}, outcome="served"}}': rising(10),
+        f'veltrix_pages_total{{{registration}, outcome="waiting"}}': flat(0),
+        f'veltrix_pages_total{{{registration}, outcome="failed"}}': flat(0),
         f'veltrix_http_turned_away_total{{{registration}, reason="overloaded"}}': flat(0),
         f'veltrix_http_turned_away_total{{{registration}, reason="too_many_requests"}}': flat(0),
         f"veltrix_http_connections_limited{{{registration}}}": flat(0),

@@ -8,6 +8,7 @@ from tests.support.observability.alerting.cases import Case, Fires, of
 
 _REQUESTS = f'veltrix_http_requests_total{{{of("registration")}, route="/r", method="POST", status="%s"}}'
 GOOD, BAD = _REQUESTS % "2xx", _REQUESTS % "5xx"
+_PAGES = f'veltrix_pages_total{{{of("registration")}, outcome="%s"}}'
 _DECIDED = f"veltrix_decision_seconds_%s{{{of('processing')}%s}}"
 _TOLD = f"veltrix_notice_delivery_seconds_%s{{{of('notification')}%s}}"
 
@@ -24,6 +25,7 @@ def burns(objective: str, failed: str, windows: dict[str, tuple[str, str, str]])
     ]
 
 
+_TENFOLD = {"6h": ("30m", "critical", "10.0"), "1d": ("2h", "warning", "10.0")}
 _5XX = "requests were answered with 5xx"
 
 
@@ -33,6 +35,32 @@ def case(claim: str, alert: str, series: dict[str, str], at: str, fires: Sequenc
 
 
 CASES = [
+    case(
+        "one error page in a thousand pages by the six hours' window",
+        "VeltrixPagesBudgetBurns",
+        {_PAGES % "served": "0+999x100", _PAGES % "failed": "0+1x100"},
+        "40m",
+        burns("pages", "visitors got error pages", _TENFOLD),
+    ),
+    case(
+        "a waiting page is no error page",
+        "VeltrixPagesBudgetBurns",
+        {_PAGES % "waiting": "0+600x100", _PAGES % "failed": "0x100"},
+        "40m",
+    ),
+    case(
+        "one waiting page in a hundred pages by the six hours' window",
+        "VeltrixWaitingBudgetBurns",
+        {_PAGES % "served": "0+990x100", _PAGES % "waiting": "0+10x100"},
+        "40m",
+        burns("waiting", "visitors got waiting pages", _TENFOLD),
+    ),
+    case(
+        "one page in two thousand may wait",
+        "VeltrixWaitingBudgetBurns",
+        {_PAGES % "served": "0+1999x100", _PAGES % "waiting": "0+1x100"},
+        "40m",
+    ),
     case(
         "more than one failure in a hundred for minutes, after quiet hours, pages by the hour's window",
         "VeltrixAcceptedBudgetBurns",

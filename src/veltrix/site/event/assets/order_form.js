@@ -149,7 +149,11 @@ function arrived({ link, registration }) {
   open(url, "_blank", "noopener");
 }
 
+// Unlike overload, an outage ends no sooner if pages back off.
+const isOutage = ({ type }) => /:(unavailable|outcome_unknown)$/.test(type);
+
 function decided(decision, retryAfter = 0) {
+  if (isOutage(decision)) retries = 0;
   if (decision.registration) arrived(decision);
   else if (decision.status === 429 || decision.status >= 500) {
     sendAgain(retryAfter, [429, 503].includes(decision.status));
@@ -176,6 +180,7 @@ async function pollDecision(known) {
       });
       seconds = Number(answer.headers.get("Retry-After"));
       const body = await answer.json();
+      if (isOutage(body)) errors = 0;
       if (answer.status === 202) {
         errors = 0;
         tell({ ...known, ...body });

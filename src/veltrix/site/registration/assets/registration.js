@@ -1,6 +1,6 @@
 // The page of an order: reloads it when something pending changes, and keeps its tickets for offline use.
 const page = document.querySelector("article[data-page]");
-const RETRY_MS = 10_000;
+const RETRY_MS = 3_000;
 const SAFARI_KEEPS_MS = 7 * 86_400_000; // after the last visit; all browsers on iOS use its engine
 let source = null;
 

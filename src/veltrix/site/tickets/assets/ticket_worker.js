@@ -26,6 +26,7 @@ async function open(request, tickets) {
     const fresh = await fetch(request, waits ? {} : { signal: AbortSignal.timeout(PATIENCE_MS) });
     // The link leads to nothing any more: the ticket has another holder, or the person was erased.
     if ([403, 404, 410].includes(fresh.status)) await cache.delete(tickets, { ignoreSearch: true });
+    if (waits && fresh.headers.has("veltrix-waiting")) return fresh;
     // A proxy's page that asks to wait may have the status 200.
     const isDown = fresh.status >= 500 || (!waits && fresh.headers.has("retry-after"));
     return isDown && kept ? kept : fresh;

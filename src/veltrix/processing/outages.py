@@ -1,0 +1,54 @@
+"""Remembers the latest outage of the ledger or the log, so that the ticker extends the holds whose buyers
+could neither pay nor confirm in time."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager
+
+from veltrix.domain import limits
+from veltrix.ports.errors import PortError
+from veltrix.ports.ledger import Due
+from veltrix.ports.system import Clock
+
+
+class LastOutage:
+    """`extended` has the registrations that got more time. Each gets it once, so that seats still become
+    free while one partition keeps failing."""
+
+    def __init__(self, clock: Clock) -> None:
+        self._clock = clock
+        self._began_ms = self._ended_ms = 0
+        self.extended: set[str] = set()
+
+    @contextmanager
+    def watching(self) -> Iterator[None]:
+        """Count the block's duration as part of an outage if the block fails or hangs."""
+        began_s, has_failed = self._clock.monotonic_s(), False
+        try:
+            yield
+        except PortError:
+            has_failed = True
+            raise
+        finally:
+            duration_ms = round((self._clock.monotonic_s() - began_s) * 1000)
+            if has_failed or duration_ms >= limits.OUTAGE_MIN_MS:
+                self._record(duration_ms)
+
+    def affects(self, due: Due) -> bool:
+        """Whether this is a hold that ran out during the outage, or before its buyer could continue."""
+        return (
+            due.hold_number > 0
+            and self._ended_ms - self._began_ms >= limits.OUTAGE_MIN_MS
+            and due.due_ms - self._began_ms >= -limits.OUTAGE_MIN_MS
+            and due.due_ms <= self._ended_ms + limits.OUTAGE_AFTERMATH_MS
+            and due.registration not in self.extended
+        )
+
+    def _record(self, duration_ms: int) -> None:
+        now_ms = self._clock.now_ms()
+        is_new = now_ms - duration_ms > self._ended_ms + limits.OUTAGE_AFTERMATH_MS
+        if is_new or len(self.extended) > limits.OUTAGE_HOLDS_REMEMBERED:
+            self._began_ms = now_ms - duration_ms
+            self.extended.clear()
+        self._ended_ms = now_ms

@@ -1,0 +1,196 @@
+"""Makes the pages of the site and the console wait during an outage, instead of failing.
+
+A GET request gets a waiting page that reloads itself. No page can submit a form without JavaScript, so a POST
+request is held. Only if the outage lasts does a waiting page return the submitted fields.
+
+A form never takes effect twice: its handler is run again only if the form's key makes that safe. Any other
+handler starts once the database responds, and retries single steps through `request.patience`.
+"""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable
+from contextlib import suppress
+from functools import partial, wraps
+from typing import Final
+from urllib.parse import parse_qsl, quote
+
+import msgspec
+
+from veltrix.commands.service_state import ServiceState
+from veltrix.commands.submitter import RandomBytes
+from veltrix.domain import limits
+from veltrix.ports.registration import Ports
+from veltrix.site.common.pages import EMBED_PATH_PREFIX, FORM_MEDIA_TYPES, Pages, wants_json
+from veltrix.web.event_streams import is_disconnected
+from veltrix.web.meters import Meters
+from veltrix.web.multipart import is_multipart
+from veltrix.web.operations import Operation
+from veltrix.web.patience import OUTAGE_CODES, WAITING_HEADER, Patience
+from veltrix.web.problem_responses import problem_response
+from veltrix.web.problems import Problem
+from veltrix.web.requests import ClientDisconnected, Handler, HttpRequest, HttpResponse, Sendable, media_type
+
+_TEMPORARY_CODES: Final = (*OUTAGE_CODES, "stopping", "too_many_requests")
+_CHECKOUT_PATHS: Final = ("/e/", EMBED_PATH_PREFIX)
+"""The checkout's forms work without the database, and change nothing unless they have a key."""
+_ORDER_PATHS: Final = ("/r/", "/i/", "/o/", "/pay/")
+"""The forms below these paths derive the ids of their commands from their key, if they have one."""
+
+
+class _HeldForm(Patience):
+    """A submitted form. `body` is None if it is too large to keep."""
+
+    def __init__(
+        self,
+        request: HttpRequest,
+        body: bytes | None,
+        may_wait: Callable[[], bool],
+        random_bytes: RandomBytes,
+    ) -> None:
+        self.body = body
+        self.has_waited = False
+        self.may_be_repeated = True
+        self._receive = request.receive
+        self._may_wait = may_wait
+        self._random_bytes = random_bytes
+
+    async def pause(self) -> bool:
+        if not self._may_wait():
+            return False
+        self.has_waited = True
+        await asyncio.sleep(limits.FORM_RETRY_S)
+        self.require_client()
+        return True
+
+    def require_client(self) -> None:
+        """A browser drops its request when the form is submitted again. Only the new one may take effect."""
+        if self.body is not None and is_disconnected(self._receive):
+            raise ClientDisconnected
+
+    def new_key(self) -> str:
+        return self._random_bytes.token(18).hex()
+
+
+class WaitingPages:
+    def __init__(
+        self, ports: Ports, state: ServiceState, random_bytes: RandomBytes, meters: Meters, pages: Pages
+    ) -> None:
+        self._queries = ports.queries
+        self._now_s = ports.clock.monotonic_s
+        self._state = state
+        self._random_bytes = random_bytes
+        self._meters = meters
+        self._pages = pages
+        self._forms_in_progress = 0
+
+    def wrap_operation(self, operation: Operation) -> Operation:
+        if not (operation.page and operation.method == "POST"):
+            return operation
+
+        @wraps(operation.handler)
+        async def handler(request: HttpRequest) -> Sendable:
+            if wants_json(request):  # the check-in page, which continues offline
+                return await operation.handler(request)
+            return await self._hold(operation.handler, request)
+
+        return msgspec.structs.replace(operation, handler=handler)
+
+    async def _hold(self, handler: Handler, request: HttpRequest) -> Sendable:
+        body, began_s = await _small_body(request), self._now_s()
+        form = _HeldForm(request, body, partial(self._may_wait, began_s), self._random_bytes)
+        request.patience, receive, path = form, request.receive, request.scope["path"]
+
+        async def attempt() -> Sendable:
+            if body is not None:
+                request.replay_body(body, receive)
+            return await handler(request)
+
+        self._forms_in_progress += 1
+        try:
+            if body is None or not path.startswith(_CHECKOUT_PATHS):
+                await form.retry(partial(self._queries.head, 0))
+                if self._now_s() - began_s >= limits.FORM_RETRY_S:
+                    await asyncio.sleep(2 * limits.TICK_INTERVAL_S)  # the ticker extends holds first
+                    form.require_client()
+                form.may_be_repeated = path.startswith(_ORDER_PATHS) and "key" in dict(_fields(request, body))
+            return await (form.retry(attempt) if form.may_be_repeated else attempt())
+        finally:
+            self._forms_in_progress -= 1
+            if form.has_waited:
+                self._meters.page_waited(self._now_s() - began_s)
+
+    def _may_wait(self, began_s: float) -> bool:
+        has_room = not self._state.stopping and self._forms_in_progress <= limits.FORMS_HELD_MAX
+        return has_room and self._now_s() < began_s + limits.FORM_HELD_MAX_S
+
+    async def render_problem(self, problem: Problem, request: HttpRequest) -> HttpResponse:
+        """Render a problem as a waiting page, an error page, or JSON for clients that accept only JSON."""
+        if wants_json(request):
+            return problem_response(problem, request)
+        response = None
+        if problem.code in _TEMPORARY_CODES and 0 < problem.retry_after_s <= limits.PAGE_RETRY_MAX_S:
+            with suppress(Problem, ClientDisconnected):  # the body has not arrived
+                response = await self._waiting_page(problem, request)
+        if response is None:
+            body = problem.body(self._pages.language(request), request.trace_id)
+            response = self._pages.page(request, "problem.html", problem=body, trace_id=request.trace_id)
+            response.status = problem.status
+        response.headers.extend(problem.headers)
+        return response
+
+    async def _waiting_page(self, problem: Problem, request: HttpRequest) -> HttpResponse | None:
+        wait_s = problem.retry_after_s
+        wait_s += self._random_bytes.token(1)[0] % (wait_s + 2)  # not all at once
+        form = request.patience if isinstance(request.patience, _HeldForm) else None
+        may_be_repeated = form is None or form.may_be_repeated
+        if request.method != "POST":
+            response = self._pages.page(request, "busy.html", sent=None, doubt="")
+            response.headers.append((b"refresh", b"%d" % wait_s))
+        elif request.headers.get(b"sec-fetch-site", b"same-origin") != b"same-origin":
+            return None  # our page would make another site's form look like ours
+        else:
+            body = form.body if form else await _small_body(request, limits.FORM_RETRY_S)
+            if body is None or is_multipart(request):
+                return (
+                    await _upload_again(request, form)
+                    if form and form.has_waited and may_be_repeated
+                    else None
+                )
+            doubt = Problem("outcome_unknown").body(self._pages.language(request), "").title
+            response = self._pages.page(
+                request,
+                "busy.html",
+                sent=_fields(request, body),
+                doubt="" if may_be_repeated else doubt,
+                wait_s=wait_s,
+                other_languages=(),  # a link would lose the fields
+            )
+        response.status = problem.status
+        if may_be_repeated:
+            response.headers.append(WAITING_HEADER)
+            self._meters.page_waited(wait_s)
+        return response
+
+
+async def _small_body(request: HttpRequest, timeout_s: float | None = None) -> bytes | None:
+    length = request.headers.get(b"content-length", b"")
+    if not length.isdigit() or int(length) > limits.FORM_HELD_MAX_BYTES:
+        return None
+    return await request.body(limits.FORM_HELD_MAX_BYTES, timeout_s)
+
+
+def _fields(request: HttpRequest, body: bytes | None) -> list[tuple[str, str]]:
+    if body and media_type(request.headers.get(b"content-type")) in FORM_MEDIA_TYPES:
+        with suppress(ValueError):
+            return parse_qsl(body.decode(), keep_blank_values=True, max_num_fields=limits.FORM_FIELDS_MAX)
+    return []
+
+
+async def _upload_again(request: HttpRequest, form: _HeldForm) -> HttpResponse:
+    """No page can hold a file, but after a 307 the browser sends the same request again."""
+    if form.body is None:
+        await request.drop_body()
+    location = quote(request.scope["path"]).encode() + b"?" + request.scope["query_string"]
+    return HttpResponse(307, b"", [(b"location", location)])

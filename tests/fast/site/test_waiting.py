@@ -1,0 +1,265 @@
+"""Pages and forms during an outage of the database or the log, without JavaScript and on virtual time."""
+
+from __future__ import annotations
+
+import asyncio
+import html
+import re
+from urllib.parse import urlencode
+
+import pytest
+
+from tests.support.clock import wall_clock
+from tests.support.console.browsing import a_console
+from tests.support.failing_database import FAULTS, FailingDatabase
+from tests.support.house import a_house, strong_key
+from tests.support.payments.shop import a_shop, bought, status
+from tests.support.site.outline import Outline
+from tests.support.site.ticket_form import blank_form, registrations
+from veltrix.domain import limits
+from veltrix.ports.errors import OutcomeUnknown, Unavailable
+from veltrix.server.service import RegistrationService
+from veltrix.web.meters import NoMeters
+
+FAILOVER_S = 21
+ADA = {"name": "Ada", "email": "ada@example.org", "s0.category": "std"}
+WEBHOOK = {"url": "https://example.org/hook", "description": "Two\nlines & <more>"}
+
+
+@pytest.fixture
+def database(monkeypatch):
+    return FailingDatabase(monkeypatch)
+
+
+async def follow(client, path):
+    """The first page that does not reload itself. Fails at an error page."""
+    while True:
+        page = await client.get(path, follow_redirects=True)
+        assert page.status_code == 200 or "veltrix-waiting" in page.headers, page.text
+        meta = re.search(r'http-equiv="refresh" content="(\d+)"', page.text)
+        if not (pause_s := page.headers.get("refresh") or (meta and meta[1])):
+            return page
+        await asyncio.sleep(int(pause_s))
+        path = page.url
+
+
+def carried(page):
+    fields = re.findall(r'<textarea name="(.*?)" hidden>\n(.*?)</textarea>', page.text, re.DOTALL)
+    return {name: html.unescape(value) for name, value in fields}
+
+
+async def webhook_form(sign_in):
+    owner = await sign_in()
+    await owner.open("/console/webhooks/new")
+    return owner.client, owner.hidden() | WEBHOOK
+
+
+async def webhook_count(house):
+    return len((await house.organizer.get("/v1/endpoints")).json()["items"])
+
+
+@pytest.mark.parametrize("fault", FAULTS)
+@pytest.mark.parametrize("starts_later", [False, True])
+async def test_a_new_visitor_orders_during_a_failover(database, fault, starts_later):
+    """The process has never served the event. The ticket appears within 5 s after the recovery."""
+    async with a_house() as house:
+        await house.adopted()
+        assert (await house.organizer.put("/v1/branding", json={"name": "Acme Hall"})).is_success
+        await asyncio.sleep(2)
+        event = await house.open_event(slug="gala")
+        if starts_later:
+            await house.service.stop()
+            house.service = RegistrationService(house.externals, house.service.settings)
+            await house.service.start()
+            house.organizer = house.client(house.key)
+        visitor = house.client()
+        await asyncio.sleep(10)
+        database.fail(fault, FAILOVER_S)
+        async with asyncio.timeout(FAILOVER_S + 5):
+            for path in ("/", "/e/acme", "/e/acme/gala", f"/e/{event}", f"/e/{event}?step=details"):
+                page = await asyncio.wait_for(visitor.get(path), 2 * limits.STALE_AFTER_WAIT_S)
+                assert (page.status_code, "Acme Hall" in page.text) == (200, True), path
+            ordered = await visitor.post(f"/e/{event}", data=Outline(page.text).hidden | ADA)
+            assert (ordered.status_code, database.fault) == (303, fault)
+            if fault != "slow":
+                assert ordered.headers["location"].startswith("/d/")
+            assert "You’re going" in (await follow(visitor, ordered.headers["location"])).text
+        assert len(await registrations(house, event)) == 1
+
+
+async def test_an_event_that_was_cancelled_before_the_outage_is_not_offered(database):
+    """Nobody has opened its page since the cancellation."""
+    async with a_house() as house:
+        event = await house.open_event()
+        await asyncio.sleep(2)
+        assert (await house.organizer.post(f"/v1/events/{event}/cancel")).is_success
+        await asyncio.sleep(2)
+        database.fail("refuses", 5)
+        assert 'id="closed"' in (await house.public.get(f"/e/{event}")).text
+
+
+async def test_events_beyond_the_limit_get_a_waiting_page(database, monkeypatch):
+    """The events that end first are preloaded."""
+    monkeypatch.setattr(limits, "EVENTS_PRELOADED_MAX", 1)
+    async with a_house() as house:
+        late, soon = await house.open_event(ends_at="2031-05-01T23:00"), await house.open_event()
+        await asyncio.sleep(2)
+        database.fail("refuses", 5)
+        assert (await house.public.get(f"/e/{soon}")).status_code == 200
+        assert "veltrix-waiting" in (await house.public.get(f"/e/{late}")).headers
+
+
+@pytest.mark.parametrize("fault", ["refuses", "hangs"])
+async def test_personal_pages_wait_instead_of_showing_an_old_status(database, fault):
+    """The order, the return from the provider and the console reload themselves, and count as waiting."""
+    outcomes, meters = [], NoMeters()
+    meters.page_sent = outcomes.append
+    async with a_console(meters=meters) as (house, _, sign_in):
+        client, link = (
+            (await sign_in()).client,
+            (await house.register(await house.open_event())).json()["link"],
+        )
+        paths = (f"/r/{link}", f"/r/{link}/paid", "/console")
+        await asyncio.gather(*map(client.get, paths))
+        outcomes.clear()
+        database.fail(fault, FAILOVER_S)
+        async with asyncio.timeout(FAILOVER_S + 5):
+            await asyncio.gather(*map(client.get, paths))
+            assert outcomes == ["waiting"] * 3
+            pages = await asyncio.gather(*(follow(client, path) for path in paths))
+        assert all("Party" in page.text for page in pages)
+        assert set(outcomes) == {"waiting", "served"}
+
+
+@pytest.mark.parametrize("fault", ["refuses", "hangs"])
+async def test_a_hold_that_runs_out_during_a_failover_can_still_be_paid(database, fault):
+    """The buyer pressed the button in time. An abandoned hold expires after its extension."""
+    async with a_shop(payment={"online": {"minutes": 5}}) as (house, _, event):
+        (_, link), (abandoned, _) = await bought(house, event), await bought(house, event, "Bob")
+        wall_clock.advance(290_000)
+        database.fail(fault, FAILOVER_S)
+        async with asyncio.timeout(FAILOVER_S + 5):
+            page = await house.public.post(f"/r/{link}/pay", data={"key": strong_key()})
+        assert 'id="provider"' in page.text
+        assert await status(house, abandoned) == "held"
+        wall_clock.advance(limits.OUTAGE_HOLD_S * 1000)
+        await asyncio.sleep(1)
+        assert await status(house, abandoned) == "expired"
+
+
+@pytest.mark.parametrize("error", [Unavailable("no leader"), OutcomeUnknown("no leader")], ids=type)
+async def test_forms_take_effect_once_while_the_log_elects_a_leader(error):
+    """With an unknown outcome, every attempt reaches the log, and is decided only after the election."""
+    async with a_console() as (house, _, sign_in):
+        event, other, owner = await house.open_event(), await house.open_event(), await sign_in()
+        link = (await house.register(other)).json()["link"]
+        await owner.open(f"/console/events/{other}/add")
+        order = await blank_form(house, event) | ADA
+        await house.pause()
+        house.log.fault, house.log.keeps = error, isinstance(error, OutcomeUnknown)
+        forms = asyncio.gather(
+            house.public.post(f"/e/{event}", data=order),
+            house.public.post(f"/r/{link}/cancel", data={"key": strong_key(), "sure": "yes"}),
+            owner.client.post(
+                owner.page.url,
+                data=owner.hidden() | ADA | {"key": "", "category": "std", "email": "b@example.org"},
+            ),
+        )
+        await asyncio.sleep(12)
+        house.log.fault = None
+        await house.decide()
+        assert [page.status_code for page in await asyncio.wait_for(forms, 5)] == [303] * 3
+        await asyncio.sleep(2)
+        assert [row["contact"]["name"] for row in await registrations(house, event)] == ["Ada"]
+        assert [row["status"] for row in await registrations(house, other)] == ["cancelled", "confirmed"]
+
+
+@pytest.mark.parametrize("fault", FAULTS)
+async def test_a_console_form_is_saved_after_a_failover(database, fault):
+    """The browser only sees a slow response."""
+    async with a_console() as (house, _, sign_in):
+        client, fields = await webhook_form(sign_in)
+        database.fail(fault, FAILOVER_S)
+        page = await asyncio.wait_for(client.post("/console/webhooks", data=fields), FAILOVER_S + 5)
+        assert (page.status_code, await webhook_count(house)) == (200, 1)
+
+
+async def test_a_long_outage_returns_the_fields_of_our_own_forms(database):
+    """Another site's form is not offered again, and an upload is repeated by the browser."""
+    async with a_console() as (house, _, sign_in):
+        client, fields = await webhook_form(sign_in)
+        database.fault = "refuses"
+        ours, foreign, upload = await asyncio.gather(
+            client.post("/console/webhooks", data=fields),
+            client.post("/console/webhooks", data=fields, headers={"sec-fetch-site": "same-site"}),
+            client.post("/console/branding?lang=de", files={"logo": b"x" * 300_000}),
+        )
+        database.fault = ""
+        assert (ours.headers["veltrix-waiting"], carried(ours)) == ("1", fields)
+        assert (foreign.status_code, carried(foreign)) == (503, {})
+        assert (upload.status_code, upload.headers["location"]) == (307, "/console/branding?lang=de")
+        assert await webhook_count(house) == 0
+
+
+async def test_a_console_form_that_fails_midway_is_not_submitted_again_automatically(database, monkeypatch):
+    """It may have taken effect. The page keeps the fields and says so."""
+    async with a_console() as (house, _, sign_in):
+        client, fields = await webhook_form(sign_in)
+        head = house.ledger.head
+
+        async def fail_afterwards(partition):
+            result = await head(partition)
+            database.fail("refuses", 60)
+            return result
+
+        await house.pause()
+        monkeypatch.setattr(house.ledger, "head", fail_afterwards)
+        page = await client.post("/console/webhooks", data=fields)
+        assert carried(page) == fields
+        assert "may not have arrived" in page.text
+        assert "veltrix-waiting" not in page.headers
+        assert "resubmit.js" not in page.text
+
+
+async def test_a_held_form_is_dropped_when_its_browser_leaves(database):
+    """A second click on the button abandons the first request."""
+    async with a_console() as (house, _, sign_in):
+        client, fields = await webhook_form(sign_in)
+        request = client.build_request("POST", "/console/webhooks", data=fields)
+        headers = [(name.lower(), value) for name, value in request.headers.raw]
+        scope = {
+            "type": "http",
+            "method": "POST",
+            "path": request.url.path,
+            "query_string": b"",
+            "headers": headers,
+        }
+        received, sent = asyncio.Queue(), asyncio.Queue()
+        received.put_nowait({"type": "http.request", "body": urlencode(fields).encode()})
+        asyncio.get_running_loop().call_later(2, received.put_nowait, {"type": "http.disconnect"})
+        database.fail("hangs", 4)
+        await house.service.app(scope, received.get, sent.put)
+        assert (sent.qsize(), await webhook_count(house)) == (0, 0)
+
+
+async def test_a_stopping_process_returns_the_fields():
+    """The next attempt reaches another process."""
+    async with a_house() as house:
+        event = await house.open_event()
+        await house.service.stop()
+        page = await house.public.post(f"/e/{event}", data=ADA)
+        assert (page.headers["veltrix-waiting"], carried(page)) == ("1", ADA)
+
+
+async def test_a_scan_fails_at_once_so_that_check_in_continues_offline(database):
+    """The page takes a 5xx response for a lost network, and only `X-Door: closed` for lost access."""
+    async with a_console() as (house, _, sign_in):
+        event, owner = await house.open_event(), await sign_in()
+        link = (await house.organizer.post(f"/v1/events/{event}/doors", json={})).json()
+        await owner.open(link["url"])
+        await owner.send({"name": "Gate"})
+        database.fail("refuses", 5)
+        scan = await owner.client.post(
+            f"/door/{event}/scans", json={}, headers={"accept": "application/json"}
+        )
+        assert (scan.status_code, "x-door" in scan.headers) == (503, False)

@@ -1,0 +1,52 @@
+"""Makes all memory adapters that stand for PostgreSQL fail together, for both registration and processing."""
+
+from __future__ import annotations
+
+import asyncio
+import inspect
+from functools import wraps
+
+from veltrix.adapters import memory
+from veltrix.adapters.memory.members import MemoryMembers
+from veltrix.ports.errors import Unavailable
+
+FAULTS = ("refuses", "hangs", "slow")
+TIMEOUT_S = 6
+"""After which the PostgreSQL adapter gives up."""
+_STORES = (
+    memory.MemoryAccess,
+    memory.MemoryDocuments,
+    memory.MemoryJournal,
+    memory.MemoryLedger,
+    memory.MemoryNotices,
+    memory.MemoryNotificationSettings,
+    memory.MemoryVault,
+    MemoryMembers,
+)
+
+
+class FailingDatabase:
+    """Create it before the house, and set `fault` to one of `FAULTS`."""
+
+    def __init__(self, monkeypatch) -> None:
+        self.fault = ""
+        for store in _STORES:
+            for name, method in inspect.getmembers(store, inspect.iscoroutinefunction):
+                if not name.startswith("_"):
+                    monkeypatch.setattr(store, name, self._failing(method))
+
+    def fail(self, fault: str, seconds: float) -> None:
+        self.fault = fault
+        asyncio.get_running_loop().call_later(seconds, setattr, self, "fault", "")
+
+    def _failing(self, method):
+        @wraps(method)
+        async def call(*arguments, **options):
+            for _ in range({"hangs": TIMEOUT_S, "slow": 2}.get(self.fault, 0)):
+                if self.fault:
+                    await asyncio.sleep(1)
+            if self.fault in ("refuses", "hangs"):
+                raise Unavailable("no primary")
+            return await method(*arguments, **options)
+
+        return call

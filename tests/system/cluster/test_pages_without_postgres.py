@@ -1,0 +1,85 @@
+"""Pages while a real PostgreSQL server is dead or frozen."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import subprocess
+import sys
+
+import httpx
+import pytest
+
+from tests.support.cluster.running import open_event
+from tests.support.house import strong_key
+from veltrix.domain import limits
+from veltrix.lab.browsers.pages import Result, read_page
+from veltrix.lab.cluster.local import LocalCluster
+
+pytestmark = [pytest.mark.slow, pytest.mark.timeout(900)]
+
+
+def new_api_key(config):
+    command = [
+        sys.executable,
+        "-m",
+        "veltrix",
+        "key",
+        "create",
+        "-c",
+        config,
+        "--organizer",
+        "acme",
+        "--json",
+    ]
+    return json.loads(subprocess.check_output(command))["key"]
+
+
+async def order(client, event, name):
+    """Order without JavaScript, and return the path that follows."""
+    page = (await client.get(f"/e/{event}?step=details")).raise_for_status()
+    form = read_page(page.content, b"").form
+    ordered = await client.post(
+        form.action, data={**form.values, "name": name, "email": f"{name}@example.org"}
+    )
+    assert ordered.status_code == 303, ordered.text
+    return ordered.headers["location"]
+
+
+async def ticket_page(client, path):
+    """Reload until the ticket appears, and return its path. Fails at an error page."""
+    while True:
+        page = await client.get(path, follow_redirects=True)
+        assert page.status_code == 200 or "veltrix-waiting" in page.headers, page.text
+        if read_page(page.content, b"").result is Result.TICKET:
+            return page.url.path
+        await asyncio.sleep(0.5)
+
+
+async def test_visitors_order_and_wait_while_postgres_is_down(console, engine_tools):
+    """Nobody has opened the event's page before. An earlier order's page waits, and its form is held."""
+    assert console.run("up", "--no-watch").returncode == 0
+    cluster = LocalCluster.open(console.directory, engine_tools)
+    postgres, url = (
+        cluster.plan.named("postgres"),
+        f"http://{cluster.plan.named('registration')[0].endpoint('http')}",
+    )
+    key = new_api_key(console.directory / "veltrix.toml")
+    faults = {"dead": (cluster.kill, cluster.start), "frozen": (cluster.pause, cluster.resume)}
+    async with httpx.AsyncClient(base_url=url, trust_env=False, timeout=90) as client:
+        other_event = await open_event(url, key)
+        for name, (begin, end) in faults.items():
+            event = await open_event(url, key, name)
+            earlier = await ticket_page(client, await order(client, other_event, f"before-{name}"))
+            await asyncio.sleep(5 * limits.PRELOAD_PAUSE_S)  # asking for the event would load it
+            begin(postgres)
+            assert f"/e/acme/{name}" in (await client.get("/e/acme")).text
+            queue = await order(client, event, name)
+            assert queue.startswith("/d/")
+            assert "veltrix-waiting" in (await client.get(earlier)).headers
+            fields = {"key": strong_key(), "sure": "yes"}
+            cancellation = asyncio.create_task(client.post(f"{earlier}/cancel", data=fields))
+            assert (await client.get(queue)).status_code == 200
+            end(postgres)
+            await ticket_page(client, queue)
+            assert (await cancellation).headers["location"].endswith("done=cancel")

@@ -1,0 +1,46 @@
+"""Chromium continues by itself after an outage of the database."""
+
+from __future__ import annotations
+
+from tests.support.browser import browser
+from tests.support.failing_database import FailingDatabase
+from tests.support.house import a_house, quick, until
+from tests.support.serving import served
+from tests.support.site.ticket_form import registrations
+from veltrix.domain import limits
+from veltrix.web.meters import NoMeters
+
+HEADING = "document.querySelector('h1')?.textContent"
+
+
+async def test_an_order_a_dialog_and_a_form_continue_after_outages(tmp_path, monkeypatch):
+    """The server holds no form here, so the scripts do the waiting."""
+    monkeypatch.setattr(limits, "FORM_HELD_MAX_S", 0)
+    database, outcomes, meters = FailingDatabase(monkeypatch), [], NoMeters()
+    meters.page_sent = outcomes.append
+    async with a_house(quick(line_shown_after_s=0.01), meters=meters) as house, served(house) as url:
+        await house.adopted()
+        event = await house.open_event()
+        await house.public.get(f"/e/{event}")
+        with browser(tmp_path) as tab:
+            await tab.look(width=320, dark=False, language="en")
+            database.fault = "refuses"
+            await tab.open(f"{url}/e/{event}?step=details")
+            await tab.fill({"Name": "Ada", "E-mail": "ada@example.org"})
+            await tab.click("Buy now")
+            await tab.until("!document.getElementById('line').hidden")
+            database.fault = ""
+            await tab.until(f"{HEADING}?.includes('You’re going') && document.readyState === 'complete'")
+
+            database.fault = "refuses"
+            await tab.run("document.querySelector('a[data-dialog][href*=cancel]').click()")
+            await until(lambda: "waiting" in outcomes)
+            database.fault = ""
+            await tab.until("Boolean(document.querySelector('dialog[open] form'))")
+
+            database.fault = "refuses"
+            await tab.leave("document.querySelector('dialog[open] form').submit()")
+            await tab.until(f"{HEADING} === 'One moment, please'")
+            database.fault = ""
+            await tab.until("Boolean(document.querySelector('article[data-page]'))")
+        assert [row["status"] for row in await registrations(house, event)] == ["cancelled"]
