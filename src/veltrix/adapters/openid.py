@@ -4,17 +4,17 @@ from __future__ import annotations
 
 import base64
 import ssl
-import warnings
 from typing import Any, Final
 from urllib.parse import quote_plus
 
-import httpx
+import httpx2
+from authlib.integrations.httpx_client import AsyncOAuth2Client, OAuthError
 
+from veltrix.outbound.route import DIRECT, Route, default_tls
 from veltrix.ports.errors import Rejected, Unavailable
 from veltrix.ports.identity import Identity, Request
 from veltrix.ports.system import Clock
 
-_TIMEOUT_S: Final = 10.0
 _FRESH_S: Final = 3_600.0
 _LEEWAY_S: Final = 60
 _SCOPE: Final = "openid email profile"
@@ -36,10 +36,12 @@ class OpenIdProvider:
         name: str,
         clock: Clock,
         tls: ssl.SSLContext | None = None,
+        route: Route = DIRECT,
     ) -> None:
         """`tls` trusts other certificate authorities than the usual ones."""
         self.name = name
-        self._tls: ssl.SSLContext | bool = tls or True
+        self._tls = tls or default_tls()
+        self._route = route
         self._issuer = issuer.rstrip("/")
         self._client_id = client_id
         self._secret = secret
@@ -62,16 +64,15 @@ class OpenIdProvider:
 
     async def identity(self, request: Request, code: str) -> Identity:
         """Whose account the code stands for. The token must be signed for us, and for this request."""
-        refused = _authlib().OAuthError
         described = await self._description()
         try:
             async with self._client(request) as client:
                 token = await client.fetch_token(
                     described["token_endpoint"], code=code, code_verifier=request.verifier
                 )
-        except httpx.HTTPError as error:
+        except httpx2.HTTPError as error:
             raise Unavailable(f"{self._issuer} does not answer: {type(error).__name__}") from error
-        except (refused, ValueError) as error:
+        except (OAuthError, ValueError) as error:
             raise Rejected(f"{self._issuer} refused the code: {error}") from error
         claims = await self._claims(token, request.nonce)
         name = claims.get("email") or claims.get("name") or claims["sub"]
@@ -134,11 +135,11 @@ class OpenIdProvider:
 
     async def _get(self, url: str) -> dict[str, Any]:
         try:
-            async with httpx.AsyncClient(timeout=_TIMEOUT_S, trust_env=False, verify=self._tls) as client:
+            async with self._route.client(self._tls) as client:
                 answer = await client.get(url)
             answer.raise_for_status()
             found = answer.json()
-        except (httpx.HTTPError, ValueError) as error:
+        except (httpx2.HTTPError, ValueError) as error:
             raise Unavailable(f"{self._issuer} does not answer: {type(error).__name__}") from error
         if not isinstance(found, dict):
             raise Rejected(f"{url} has no JSON object")
@@ -146,16 +147,14 @@ class OpenIdProvider:
 
     def _client(self, request: Request) -> Any:
         ways = self._described.get("token_endpoint_auth_methods_supported", ["client_secret_basic"])
-        return _authlib().AsyncOAuth2Client(
+        return AsyncOAuth2Client(
             self._client_id,
             self._secret,
             token_endpoint_auth_method=_basic if "client_secret_basic" in ways else "client_secret_post",
             scope=_SCOPE,
             redirect_uri=request.back_url,
             code_challenge_method="S256",
-            timeout=_TIMEOUT_S,
-            trust_env=False,
-            verify=self._tls,
+            **self._route.client_options(self._tls),
         )
 
 
@@ -185,13 +184,3 @@ def _known_keys(described: dict[str, Any]) -> list[Any]:
 def _issuer_of(issuer: str, claims: dict[str, Any]) -> str:
     """Who must have made a token with these claims."""
     return issuer.replace(_TENANT, str(claims.get("tid", "")))
-
-
-def _authlib() -> Any:
-    """Authlib's clients. They warn that httpx has a successor, which concerns us, but no operator's log."""
-    import authlib.deprecate  # sets a filter of its own
-
-    with warnings.catch_warnings():
-        warnings.simplefilter("ignore", authlib.deprecate.AuthlibDeprecationWarning)
-        from authlib.integrations import httpx_client
-    return httpx_client

@@ -11,14 +11,14 @@ from veltrix.adapters.smtp import AccountServers
 from veltrix.adapters.sql.notification_settings import SqlNotificationSettings
 from veltrix.adapters.sqlite import OutreachFile, SqliteNotices
 from veltrix.adapters.webhook import WebhookDestinations, WebhookPoster
-from veltrix.adapters.webhook.guard import GuardedSockets
 from veltrix.app.cluster_extra import require_extra
 from veltrix.app.data_directory import DataDirectory, master_key_of, signer_of
-from veltrix.app.service_settings import microsoft_login, notification_config
+from veltrix.app.service_settings import microsoft_login, notification_config, route_of
 from veltrix.config import Config
 from veltrix.notification.config import NotificationConfig
 from veltrix.notification.mail_routing import MailRouter
 from veltrix.notification.stores import NotificationStores
+from veltrix.outbound.guard import GuardedSockets
 from veltrix.ports.notification.accounts import MailAccounts
 from veltrix.ports.notification.admin_actions import ActionProgress
 from veltrix.ports.notification.notices import Deliveries
@@ -64,7 +64,7 @@ async def opened_notification_ports(config: Config) -> AsyncIterator[Notificatio
 
 def poster_of(config: Config) -> WebhookPoster:
     """Sends webhooks to allowed destinations only."""
-    return WebhookPoster(config.webhooks.allow_networks)
+    return WebhookPoster(config.webhooks.allow_networks, route_of(config))
 
 
 def mail_servers_of(config: Config, stack: AsyncExitStack) -> AccountServers:

@@ -13,7 +13,12 @@ from veltrix.adapters.drand.relays import DrandRelays
 from veltrix.adapters.isolation import Processes
 from veltrix.app.notification_ports import NoticeReads, notification_ports_of
 from veltrix.app.process import child_environment, http_processes_of
-from veltrix.app.service_settings import identity_provider_of, notification_config, payment_providers_of
+from veltrix.app.service_settings import (
+    identity_provider_of,
+    notification_config,
+    payment_providers_of,
+    route_of,
+)
 from veltrix.commands.settings import Settings
 from veltrix.config import Config
 from veltrix.config.model import ENVIRONMENT_PREFIX, FILE_VARIABLE, SETTINGS
@@ -77,7 +82,7 @@ def registration_of(
         people=ports.people,
         calibrator=None if config.clustered else _calibrator_of(config),
         http_processes=None if config.clustered else http_processes_of(config.http),
-        beacon=DrandRelays(config.draws.beacon_urls, settings.beacon_public_key),
+        beacon=DrandRelays(config.draws.beacon_urls, settings.beacon_public_key, route=route_of(config)),
     )
     return RegistrationService(externals, settings)
 

@@ -27,6 +27,7 @@ from veltrix.formatting.email_addresses import mailable_email
 from veltrix.notification.config import NotificationConfig
 from veltrix.observability.diagnosis import Diagnosis
 from veltrix.observability.metrics import Metrics
+from veltrix.outbound.route import Route
 from veltrix.ports.errors import Rejected
 from veltrix.ports.identity import IdentityProvider
 from veltrix.ports.notification.accounts import MicrosoftApp
@@ -36,6 +37,11 @@ from veltrix.ports.payment_provider import RateLimit
 from veltrix.ports.system import Clock
 from veltrix.ports.wallets import PassObjects, PassPushes
 from veltrix.wallets.pass_content import InvalidWalletCredentials, WalletPassFiles, WalletPassLinks
+
+
+def route_of(config: Config) -> Route:
+    proxy = config.outbound.proxy
+    return Route(proxy.reveal() if proxy else "", config.outbound.direct_hosts)
 
 
 def provider_rates(config: Config) -> dict[str, RateLimit]:
@@ -146,22 +152,26 @@ def _wallets_of(
         assert wallet.apple_certificate_file is not None, "it makes the passes"
         assert wallet.apple_key_file is not None, "it signs them"
         pushes = _pushes(
-            wallet.apple_push_url, apple.type, wallet.apple_certificate_file, wallet.apple_key_file
+            wallet.apple_push_url,
+            apple.type,
+            wallet.apple_certificate_file,
+            wallet.apple_key_file,
+            route_of(config),
         )
     if wallet.updates and wallet.google_account_file is not None:
-        objects = _objects(wallet.google_url, wallet.google_account_file)
+        objects = _objects(wallet.google_url, wallet.google_account_file, route_of(config))
     return pushes, objects
 
 
 # One for the process: its connections stay when settings are made again.
 @lru_cache(maxsize=1)
-def _pushes(url: str, pass_type: str, certificates: Path, key: Path) -> PassPushes:
-    return ApplePushes(url, pass_type, certificates, key)
+def _pushes(url: str, pass_type: str, certificates: Path, key: Path, route: Route) -> PassPushes:
+    return ApplePushes(url, pass_type, certificates, key, route)
 
 
 @lru_cache(maxsize=1)
-def _objects(url: str, account: Path) -> PassObjects:
-    return GoogleObjects(url, account, SystemClock())
+def _objects(url: str, account: Path, route: Route) -> PassObjects:
+    return GoogleObjects(url, account, SystemClock(), route)
 
 
 def _private_domains(config: Config) -> tuple[str, ...]:
@@ -200,14 +210,16 @@ def identity_provider_of(config: Config, clock: Clock) -> IdentityProvider | Non
     from veltrix.adapters.openid import OpenIdProvider  # its HTTP client takes long to import
 
     tls = None if chosen.ca_file is None else _tls_context(chosen.ca_file, "openid.ca_file")
-    return OpenIdProvider(chosen.issuer, chosen.client_id, chosen.password.reveal(), chosen.name, clock, tls)
+    return OpenIdProvider(
+        chosen.issuer, chosen.client_id, chosen.password.reveal(), chosen.name, clock, tls, route_of(config)
+    )
 
 
 def payment_providers_of(config: Config, metrics: Metrics | None = None) -> dict[str, BookedProvider]:
     """The payment providers that organizers may have accounts at, by name."""
     return {
-        "stripe": Stripe(config.payments.stripe_url, metrics),
-        "mollie": Mollie(config.payments.mollie_url, metrics),
+        "stripe": Stripe(config.payments.stripe_url, metrics, route_of(config)),
+        "mollie": Mollie(config.payments.mollie_url, metrics, route_of(config)),
     }
 
 
@@ -219,7 +231,9 @@ def channel_of(config: Config) -> MailTransport:
 
 
 def microsoft_login(config: Config) -> partial[MicrosoftTokens]:
-    return partial(MicrosoftTokens, config.smtp.microsoft_url, config.webhooks.allow_networks)
+    return partial(
+        MicrosoftTokens, config.smtp.microsoft_url, config.webhooks.allow_networks, route=route_of(config)
+    )
 
 
 def smtp_of(config: Config) -> SmtpChannel:

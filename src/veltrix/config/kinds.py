@@ -418,6 +418,19 @@ class Endpoints(_Listed):
 
 
 @dataclass(frozen=True)
+class HostNames(_Listed):
+    description: str = "list of hosts"
+
+    def parse(self, value: Any, base: Path) -> tuple[str, ...]:
+        if not isinstance(value, list):
+            raise refuse_type(value, "a list", 'a list such as ["example.org"]')
+        for item in value:
+            if not (isinstance(item, str) and re.fullmatch(r"[\w-]+(\.[\w-]+)*", item, re.ASCII)):
+                raise Wrong(f"contains {item!r}, which is not a host", 'write it like "example.org"')
+        return tuple(item.lower() for item in value)
+
+
+@dataclass(frozen=True)
 class PublicUrls(_Listed):
     """A short list of URLs, which may have paths."""
 

@@ -39,6 +39,7 @@ from veltrix.config.kinds import (
     password_file,
     setting,
 )
+from veltrix.config.outbound import Outbound
 from veltrix.config.replica import Replica, ReplicaDestination
 from veltrix.domain import limits
 
@@ -699,6 +700,7 @@ class Config:
     smtp: Smtp
     webhooks: Webhooks
     alerts: Alerts
+    outbound: Outbound
     imports: Imports
     logging: Logging
     kafka: Kafka
@@ -751,6 +753,7 @@ SECTIONS: Final[dict[str, type]] = {
     "smtp": Smtp,
     "webhooks": Webhooks,
     "alerts": Alerts,
+    "outbound": Outbound,
     "imports": Imports,
     "logging": Logging,
     "kafka": Kafka,

@@ -354,6 +354,7 @@ PROVIDER_RETRY_S: Final = 10
 REQUESTED_POLL_PAUSE_S: Final = 1.0  # between two polls of one payment that visitors cause
 CONFIRMATION_PAUSES_S: Final = (0.1, 0.2, 0.4, 0.8)  # of a buyer who returns just after the webhook
 REQUESTED_POLLS_QUEUE_S: Final = 1.0  # how much of the provider's time such polls may fill
+PROVIDER_RESPONSE_MAX_BYTES: Final = 16 * 1024**2
 PROVIDER_NOTICE_MAX_BYTES: Final = 100_000
 CHECKOUT_OPEN_DAYS_MAX: Final = 15  # a bank transfer at Mollie; cards and wallets take at most three days
 COMPARED_AGAIN_MIN_S: Final = 300  # after a restore, while forgotten checkouts may be open; then doubled
@@ -823,18 +824,18 @@ TICKETS_AGAIN_MAX: Final = 20  # registrations of an address in an event whose t
 ENDPOINT_GIVE_UP_S: Final = 5 * 24 * 3_600.0
 
 # -- webhooks ------------------------------------------------------------------------------------
-WEBHOOK_TIMEOUT_S: Final = 15.0
-WEBHOOK_CONNECT_S: Final = 5.0
+OUTBOUND_TIMEOUT_S: Final = 15.0
+OUTBOUND_CONNECT_S: Final = 5.0
 WEBHOOK_EXCERPT_BYTES: Final = 1024
 WEBHOOK_EXCERPT_S: Final = 1.0
-WEBHOOK_HEAD_MAX_BYTES: Final = 32 * 1024
-WEBHOOK_CONNECTIONS_PER_HOST: Final = 128
-WEBHOOK_CONNECTION_IDLE_S: Final = (
+OUTBOUND_HEAD_MAX_BYTES: Final = 32 * 1024
+OUTBOUND_CONNECTIONS_PER_HOST: Final = 128
+OUTBOUND_CONNECTION_IDLE_S: Final = (
     4.0  # many servers close after 5 s; a request sent then may or may not have arrived
 )
-WEBHOOK_LOOKUPS_MAX: Final = 8
+OUTBOUND_LOOKUPS_MAX: Final = 8
 WEBHOOK_LOOKUP_S: Final = 3.0
-WEBHOOK_NAMES_KEPT_S: Final = 10
+OUTBOUND_NAMES_KEPT_S: Final = 10
 WEBHOOK_URL_MAX_CHARS: Final = 2_048
 WEBHOOK_SECRETS_MAX: Final = 4
 WEBHOOK_OVERLAP_S: Final = 24 * 3_600
@@ -927,7 +928,7 @@ def check_relations() -> None:
     assert IMAGE_CPU_S < IMAGE_TOTAL_S, "likewise"
     assert SEND_TIMEOUT_S < NOTICE_LEASE_S, "a lease must outlive the attempt it covers"
     assert 2 * NOTICE_CLOCK_ANSWER_S < NOTICE_LEASE_S / 10, "an attempt ends before others see its lease end"
-    assert WEBHOOK_CONNECT_S < WEBHOOK_TIMEOUT_S < NOTICE_LEASE_S, "likewise"
+    assert OUTBOUND_CONNECT_S < OUTBOUND_TIMEOUT_S < NOTICE_LEASE_S, "likewise"
     assert len(MAIL_RETRY_S) == MAIL_ATTEMPTS_MAX, "one delay an attempt"
     assert len(WEBHOOK_RETRY_S) == WEBHOOK_ATTEMPTS_MAX, "one delay an attempt"
     assert WEBHOOK_ATTEMPTS_MAX < ATTEMPTS_KEPT_MAX, "every attempt of a schedule can be seen"

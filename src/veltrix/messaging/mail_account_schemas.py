@@ -35,7 +35,7 @@ _IMAP_PORTS: Final = {MailSecurity.TLS: 993, MailSecurity.STARTTLS: 143, MailSec
 _PROVIDERS: Final = {
     r"smtp\.(gmail|googlemail)\.com": MailBudget(per_day=500),
     r"smtp\.office365\.com": MailBudget(per_minute=30, per_day=10_000),
-    r"smtp\.(ionos\.[a-z.]+|1und1\.de)": MailBudget(per_hour=500),
+    r"smtp\.(ionos\.[a-z.]+|1und1\.de)": MailBudget(per_hour=50),  # that of new mailboxes
     r"smtp\.(biz)?mail\.yahoo\.com": MailBudget(per_day=500),
     r"smtp\.mail\.me\.com": MailBudget(per_day=1_000),
     r"ssl0\.ovh\.net|smtp\.mail\.ovh\.net": MailBudget(per_hour=200),

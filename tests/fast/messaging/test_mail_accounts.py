@@ -370,6 +370,23 @@ async def test_imap_signs_in_with_a_token_and_fetches_only_reports(tmp_path):
         assert "Cannot be read" in await (await office.sign_in()).open("/console/mail-account")
 
 
+async def test_an_inbox_that_microsoft_refuses_is_blamed_on_the_permission(tmp_path):
+    """Microsoft accepts the token, and refuses only the next command."""
+
+    async def serve(reader, writer):
+        writer.write(b"* OK ready\r\n")
+        with closing(writer), suppress(ConnectionError):
+            while line := await reader.readline():
+                tag, command = line.split()[:2]
+                if command == b"CAPABILITY":
+                    writer.write(b"* CAPABILITY IMAP4rev1 AUTH=XOAUTH2\r\n")
+                writer.write(tag + (b" BAD not connected\r\n" if command == b"EXAMINE" else b" OK done\r\n"))
+
+    async with await asyncio.start_server(serve, "127.0.0.1", 0) as server, a_post_office(tmp_path) as office:
+        imap = {"host": "127.0.0.1", "port": server.sockets[0].getsockname()[1], "security": "none"}
+        assert "may not use" in (await office.save(microsoft=APP, password=SECRET, imap=imap)).text
+
+
 def test_limits_are_prefilled_for_known_providers():
     """Given limits win, and stored ones stay with their host."""
 
@@ -378,6 +395,7 @@ def test_limits_are_prefilled_for_known_providers():
         return parse_account(msgspec.convert(body, MailAccountIn), stored, ())
 
     assert not parsed("smtp.example.org").budget
+    assert parsed("smtp.ionos.de").budget == MailBudget(per_hour=50)
     stored = parsed("smtp.office365.com", sending_limits={"per_day": 0, "per_hour": 99})
     assert stored.budget == parsed("smtp.office365.com", stored).budget == MailBudget(30, 99, 0)
     assert parsed("SMTP.gmail.com", stored).budget == MailBudget(per_day=500)

@@ -1,7 +1,9 @@
 """The installed package."""
 
 import re
+import sys
 import tomllib
+from importlib import metadata
 
 import veltrix
 from tests.support.paths import ROOT
@@ -36,3 +38,45 @@ def test_the_image_runs_what_is_tested():
     assert names - locks[0].keys() == set(), "run make lock"
     for other in locks[1:]:
         assert {name for name in locks[0].keys() & other.keys() if locks[0][name] != other[name]} == set()
+
+
+def test_every_imported_package_is_declared():
+    """A package that arrives only with another one can vanish in an update."""
+    project = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["project"]
+    groups = (project["dependencies"], *project["optional-dependencies"].values())
+    declared = {re.match(r"[\w-]+", requirement)[0] for group in groups for requirement in group}
+    declared.add("grafana-foundation-sdk")  # only `make provisioning` builds dashboards
+    statement = re.compile(
+        r"^ *(?:from (\w+)[\w.]* import |import (\w+)[\w.]*(?: as \w+)?(?:  #|$))", re.MULTILINE
+    )
+    imported = {
+        "".join(names)
+        for file in (ROOT / "src").rglob("*.py")
+        for names in statement.findall(file.read_text("utf-8"))
+    }
+    provided = {
+        module
+        for module, packages in metadata.packages_distributions().items()
+        if declared & {package.lower().replace("_", "-") for package in packages}
+    }
+    assert imported - provided - sys.stdlib_module_names == {"veltrix"}
+
+
+def test_copyleft_dependencies_are_named_in_the_manual_and_on_the_image():
+    """The manual lists exactly the shipped packages whose metadata names such a licence."""
+    shipped = re.findall(
+        r"^(\S+)==\S+ \\", (ROOT / "requirements-image.lock").read_text("utf-8"), re.MULTILINE
+    )
+    copyleft = {
+        name
+        for name in shipped
+        for field, value in metadata.metadata(name).items()
+        if field in ("License", "License-Expression", "Classifier") and re.search(r"GPL|\bMPL\b", value)
+    }
+    listed = dict(
+        re.findall(r"\| `(\S+)` \| (\S+)", (ROOT / "docs/operators/licences.md").read_text("utf-8"))
+    )
+    assert listed.keys() == copyleft
+    assert all(
+        licence in (ROOT / "deploy/image/Dockerfile").read_text("utf-8") for licence in listed.values()
+    )

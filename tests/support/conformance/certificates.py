@@ -42,11 +42,13 @@ class Authority:
         self.file_without_key_usage = directory / f"{name}-without-key-usage.pem"
         self._write(self.file_without_key_usage, plain.sign(self._key, hashes.SHA256()))
 
-    def issue(self, name: str) -> tuple[Path, Path]:
-        """A certificate for 127.0.0.1, for servers and clients; its file and its key's."""
+    def issue(self, name: str, *hosts: str) -> tuple[Path, Path]:
+        """A certificate for 127.0.0.1 and `hosts`, for servers and clients; its file and its key's."""
         key = ec.generate_private_key(ec.SECP256R1())
         subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, name)])
-        address = x509.SubjectAlternativeName([x509.IPAddress(ipaddress.ip_address("127.0.0.1"))])
+        address = x509.SubjectAlternativeName(
+            [x509.IPAddress(ipaddress.ip_address("127.0.0.1")), *map(x509.DNSName, hosts)]
+        )
         usage = x509.ExtendedKeyUsage([ExtendedKeyUsageOID.SERVER_AUTH, ExtendedKeyUsageOID.CLIENT_AUTH])
         builder = self._builder(subject, key).add_extension(address, critical=False)
         certificate = self._directory / f"{name}.pem"

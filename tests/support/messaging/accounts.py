@@ -19,12 +19,12 @@ from tests.support.notification.mail_server import MailServer, certificate, serv
 from tests.support.notification.stage import NoPoster
 from veltrix.adapters.smtp import AccountServers
 from veltrix.adapters.spool import Spool
-from veltrix.adapters.webhook.guard import GuardedSockets, Names
 from veltrix.adapters.webhook.microsoft import MicrosoftTokens
 from veltrix.notification.config import NotificationConfig
 from veltrix.notification.mail_routing import MailRouter
 from veltrix.notification.service import NotificationService
 from veltrix.notification.stores import NotificationStores
+from veltrix.outbound.guard import GuardedSockets, Names
 
 
 class Resolver:

@@ -10,12 +10,13 @@ import msgspec
 
 from veltrix.domain import limits
 from veltrix.domain.draw_protocol import QUICKNET
+from veltrix.outbound.route import DIRECT, Route, default_tls
 from veltrix.ports.errors import Unavailable
 
 if TYPE_CHECKING:
     import ssl
 
-    import httpx
+    import httpx2
 
 
 class _Round(msgspec.Struct):
@@ -32,7 +33,9 @@ class DrandRelays:
         urls: Sequence[str],
         public_key: str = QUICKNET.public_key,
         timeout_s: float = limits.BEACON_TIMEOUT_S,
+        route: Route = DIRECT,
     ) -> None:
+        self._route = route
         self._urls = urls
         self._public_key = public_key
         self._timeout_s = timeout_s
@@ -61,29 +64,25 @@ class DrandRelays:
                 failures.append(f"{url} sent a wrong signature")
         raise Unavailable(f"no relay of drand has round {wanted}: {'; '.join(failures)}")
 
-    def _create_client(self) -> httpx.AsyncClient:
-        import httpx  # takes long to import, and so do the certificates to load
-
-        self._tls = self._tls or httpx.create_ssl_context(trust_env=False)
-        return httpx.AsyncClient(
-            verify=self._tls,
-            timeout=self._timeout_s,
-            trust_env=False,
-            headers={"accept-encoding": "identity"},
-        )
+    def _create_client(self) -> httpx2.AsyncClient:
+        """Blocks while the library and the certificates are loaded."""
+        self._tls = self._tls or default_tls()
+        client = self._route.client(self._tls)
+        client.headers["accept-encoding"] = "identity"
+        return client
 
     def _is_valid(self, round_number: int, signature: str) -> bool:
         from veltrix.adapters.drand.signatures import is_valid_signature  # few processes need the library
 
         return is_valid_signature(self._public_key, round_number, signature)
 
-    async def _fetch(self, client: httpx.AsyncClient, url: str, wanted: int | str) -> _Round:
-        import httpx
+    async def _fetch(self, client: httpx2.AsyncClient, url: str, wanted: int | str) -> _Round:
+        import httpx2
 
         body = b""
         try:
             async with (
-                asyncio.timeout(self._timeout_s),  # httpx limits only the wait for each chunk
+                asyncio.timeout(self._timeout_s),  # httpx2 limits only the wait for each chunk
                 client.stream("GET", f"{url}/{QUICKNET.chain_hash}/public/{wanted}") as response,
             ):
                 if response.status_code != 200:
@@ -93,7 +92,7 @@ class DrandRelays:
                     if len(body) > limits.BEACON_RESPONSE_MAX_BYTES:
                         raise Unavailable("sent too much")
             return msgspec.json.decode(body, type=_Round)
-        except (httpx.HTTPError, httpx.InvalidURL, TimeoutError) as error:
+        except (httpx2.HTTPError, httpx2.InvalidURL, TimeoutError) as error:
             raise Unavailable(f"did not answer ({type(error).__name__})") from error
         except (msgspec.DecodeError, UnicodeDecodeError, RecursionError) as error:
             raise Unavailable("sent no round") from error

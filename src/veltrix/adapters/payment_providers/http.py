@@ -10,6 +10,7 @@ from urllib.parse import urlencode
 import msgspec
 
 from veltrix.adapters.payment_providers.transport import Transport
+from veltrix.outbound.route import Route
 from veltrix.ports.errors import OutcomeUnknown, Rejected, Unavailable
 from veltrix.ports.payment_provider import Opening, RefundOrder, TooManyRequests
 
@@ -56,13 +57,13 @@ class ProviderHttp:
     """Requests to one provider."""
 
     def __init__(
-        self, name: str, base_url: str, headers: dict[str, str], metrics: ProviderMetrics | None
+        self, name: str, base_url: str, headers: dict[str, str], metrics: ProviderMetrics | None, route: Route
     ) -> None:
         self._name = name
         self._base_url = base_url.rstrip("/")
         self._headers = headers
         self._metrics = metrics
-        self._transport = Transport(name)
+        self._transport = Transport(name, route)
 
     async def ask(
         self,

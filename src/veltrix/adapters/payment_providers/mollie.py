@@ -22,6 +22,7 @@ from veltrix.adapters.payment_providers.http import (
 from veltrix.adapters.payment_providers.methods import open_with_methods
 from veltrix.domain.currencies import MINOR_DIGITS
 from veltrix.domain.languages import best_tag
+from veltrix.outbound.route import DIRECT, Route
 from veltrix.ports.errors import Rejected
 from veltrix.ports.payment_books import KnownPayment, Page, Payout, PayoutState
 from veltrix.ports.payment_provider import (
@@ -222,8 +223,10 @@ class _Profile(msgspec.Struct):
 class Mollie:
     """Mollie's API, version 2. `url` is another address, for tests."""
 
-    def __init__(self, url: str = _URL, metrics: ProviderMetrics | None = None) -> None:
-        self._http = ProviderHttp("Mollie", url, {}, metrics)
+    def __init__(
+        self, url: str = _URL, metrics: ProviderMetrics | None = None, route: Route = DIRECT
+    ) -> None:
+        self._http = ProviderHttp("Mollie", url, {}, metrics, route)
 
     async def open(self, account: ProviderAccount, opening: Opening) -> ProviderPayment:
         """Create a payment. Mollie refuses a webhook that it cannot reach; without one, polls find the

@@ -16,6 +16,7 @@ from veltrix.adapters.payment_providers.http import Invalid, ProviderHttp, Provi
 from veltrix.adapters.payment_providers.methods import open_with_methods
 from veltrix.domain.currencies import MINOR_DIGITS
 from veltrix.domain.languages import best_tag
+from veltrix.outbound.route import DIRECT, Route
 from veltrix.ports.errors import OutcomeUnknown, Rejected, Unavailable
 from veltrix.ports.payment_books import KnownPayment, Page, Payout, PayoutState
 from veltrix.ports.payment_provider import (
@@ -246,8 +247,10 @@ class _Event(msgspec.Struct):
 class Stripe:
     """Stripe's API. `url` is another address, for tests."""
 
-    def __init__(self, url: str = _URL, metrics: ProviderMetrics | None = None) -> None:
-        self._http = ProviderHttp("Stripe", url, {"stripe-version": VERSION}, metrics)
+    def __init__(
+        self, url: str = _URL, metrics: ProviderMetrics | None = None, route: Route = DIRECT
+    ) -> None:
+        self._http = ProviderHttp("Stripe", url, {"stripe-version": VERSION}, metrics, route)
 
     async def open(self, account: ProviderAccount, opening: Opening) -> ProviderPayment:
         """Create a Checkout session. Its parameters follow from the opening alone, or Stripe would refuse a

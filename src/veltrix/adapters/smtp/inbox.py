@@ -116,11 +116,13 @@ def _session(
             client.starttls(tls)
         try:
             _log_in(client, account, token)
+            # Microsoft accepts a token without the permission, and then refuses this command.
+            status, _ = client.select("INBOX", readonly=True)
         except client.abort:
             raise
         except client.error:
             return AccountFault.OAUTH_PERMISSION if token else AccountFault.LOGIN
-        if client.select("INBOX", readonly=True)[0] != "OK":
+        if status != "OK":
             return AccountFault.UNREACHABLE
         start = InboxPosition(int(client.response("UIDVALIDITY")[1][0] or 0))
         if after is None:

@@ -2,18 +2,17 @@
 
 from __future__ import annotations
 
-import ssl
 from pathlib import Path
 from typing import TYPE_CHECKING, Final
 
 import msgspec
 
+from veltrix.outbound.route import DIRECT, Route, default_tls
 from veltrix.ports.errors import Rejected, Unavailable
 
 if TYPE_CHECKING:
-    import httpx  # takes long to import, and few processes need it
+    import httpx2  # takes long to import, and few processes need it
 
-_TIMEOUT_S: Final = 20.0
 _OK: Final = 200
 _GONE: Final = 410
 _BUSY: Final = 429
@@ -27,21 +26,24 @@ class _Refused(msgspec.Struct):
 class ApplePushes:
     """Sends empty messages about passes of one type, with their certificate. APNs speaks only HTTP/2."""
 
-    def __init__(self, url: str, pass_type: str, certificates: Path, key: Path) -> None:
+    def __init__(
+        self, url: str, pass_type: str, certificates: Path, key: Path, route: Route = DIRECT
+    ) -> None:
+        self._route = route
         self._url = url.rstrip("/")
         self._type = pass_type
         self._files = certificates, key
-        self._client: httpx.AsyncClient | None = None
+        self._client: httpx2.AsyncClient | None = None
 
     async def tell(self, phone: str) -> bool:
         """Ask one phone."""
-        import httpx
+        import httpx2
 
         try:
             answer = await self._connected().post(
                 f"{self._url}/3/device/{phone}", headers={"apns-topic": self._type}, content=b"{}"
             )
-        except httpx.HTTPError as error:
+        except httpx2.HTTPError as error:
             raise Unavailable(f"Apple's push service does not answer: {type(error).__name__}") from error
         if answer.status_code == _OK:
             return True
@@ -61,13 +63,9 @@ class ApplePushes:
             await self._client.aclose()
             self._client = None
 
-    def _connected(self) -> httpx.AsyncClient:
-        import httpx
-
+    def _connected(self) -> httpx2.AsyncClient:
         if self._client is None:
-            tls = ssl.create_default_context()
+            tls = default_tls()
             tls.load_cert_chain(*self._files)
-            self._client = httpx.AsyncClient(
-                verify=tls, http1=False, http2=True, timeout=_TIMEOUT_S, trust_env=False
-            )
+            self._client = self._route.client(tls, http2=True)
         return self._client

@@ -8,13 +8,13 @@ from typing import TYPE_CHECKING, Any, Final
 
 import msgspec
 
+from veltrix.outbound.route import DIRECT, Route
 from veltrix.ports.errors import Rejected, Unavailable
 from veltrix.ports.system import Clock
 
 if TYPE_CHECKING:
-    import httpx  # takes long to import, and few processes need it
+    import httpx2  # takes long to import, and few processes need it
 
-_TIMEOUT_S: Final = 20.0
 _SCOPE: Final = "https://www.googleapis.com/auth/wallet_object.issuer"
 _GRANT: Final = "urn:ietf:params:oauth:grant-type:jwt-bearer"
 _LASTS_S: Final = 3_600
@@ -39,11 +39,12 @@ class _Token(msgspec.Struct):
 class GoogleObjects:
     """Stores classes and objects as an operator's service account. `account` is its key file."""
 
-    def __init__(self, url: str, account: Path, clock: Clock) -> None:
+    def __init__(self, url: str, account: Path, clock: Clock, route: Route = DIRECT) -> None:
+        self._route = route
         self._url = url.rstrip("/") + "/walletobjects/v1"
         self._account = msgspec.json.decode(account.read_bytes(), type=_Account)
         self._clock = clock
-        self._client: httpx.AsyncClient | None = None
+        self._client: httpx2.AsyncClient | None = None
         self._token = ""
         self._until_s = 0.0
 
@@ -66,7 +67,7 @@ class GoogleObjects:
             await self._client.aclose()
             self._client = None
 
-    async def _ask(self, method: str, url: str, content: Mapping[str, Any]) -> httpx.Response:
+    async def _ask(self, method: str, url: str, content: Mapping[str, Any]) -> httpx2.Response:
         """The answer, with a new token if Google does not take the old one any more."""
         answer = await self._send(method, url, headers=await self._headers(), json=content)
         if answer.status_code != _UNAUTHORIZED:
@@ -101,12 +102,12 @@ class GoogleObjects:
         claims |= {"iat": now_s, "exp": now_s + _LASTS_S}
         return jwt.encode({"alg": "RS256"}, claims, RSAKey.import_key(account.private_key))
 
-    async def _send(self, method: str, url: str, **more: Any) -> httpx.Response:
-        import httpx
+    async def _send(self, method: str, url: str, **more: Any) -> httpx2.Response:
+        import httpx2
 
         if self._client is None:
-            self._client = httpx.AsyncClient(timeout=_TIMEOUT_S, trust_env=False)
+            self._client = self._route.client()
         try:
             return await self._client.request(method, url, **more)
-        except httpx.HTTPError as error:
+        except httpx2.HTTPError as error:
             raise Unavailable(f"Google does not answer: {type(error).__name__}") from error

@@ -9,9 +9,9 @@ from typing import Final
 
 from yarl import URL
 
-from veltrix.adapters.webhook.addresses import Allowed, literal
-from veltrix.adapters.webhook.guard import Names
 from veltrix.domain import limits
+from veltrix.outbound.addresses import Allowed, literal
+from veltrix.outbound.guard import Names
 from veltrix.ports.notification.channel import Finding, Unfit
 
 _LOCAL: Final = re.compile(r"(?:.*\.)?(?:localhost|local|internal|localdomain)\.?", re.IGNORECASE)
@@ -20,7 +20,7 @@ _PORT_MAX: Final = 65_535
 
 
 class WebhookDestinations:
-    """Applies the rules of `guard.py`, and parses URLs with the same library as the client."""
+    """Applies the rules of `outbound/guard.py`, and parses URLs with the same library as the client."""
 
     def __init__(self, networks: Iterable[str] = (), *, names: Names | None = None) -> None:
         self._allowed = Allowed(networks)

@@ -13,9 +13,10 @@ from urllib.parse import quote, urlencode
 
 import msgspec
 
-from veltrix.adapters.webhook.addresses import Allowed
-from veltrix.adapters.webhook.client import NotSent, Unanswered, WebhookClient
 from veltrix.domain import limits
+from veltrix.outbound.addresses import Allowed
+from veltrix.outbound.client import HttpClient, NotSent, Unanswered
+from veltrix.outbound.route import DIRECT, Route
 from veltrix.ports.notification.accounts import AccountFault, MicrosoftApp, NoToken
 
 _SCOPE: Final = "https://outlook.office365.com/.default"
@@ -32,7 +33,10 @@ class MicrosoftTokens:
     """Implements `AccessTokens`. Each is used for half of its lifetime. Like a webhook's, `url` must be
     public or within `networks`."""
 
-    def __init__(self, url: str, networks: Iterable[str], app: MicrosoftApp, secret: str) -> None:
+    def __init__(
+        self, url: str, networks: Iterable[str], app: MicrosoftApp, secret: str, route: Route = DIRECT
+    ) -> None:
+        self._route = route
         self._allowed = Allowed(networks)
         self._url = f"{url.rstrip('/')}/{quote(app.tenant, safe='')}/oauth2/v2.0/token"
         self._form = {
@@ -55,9 +59,9 @@ class MicrosoftTokens:
         self._renew_s = 0.0
 
     async def _request(self) -> _Token:
-        client = WebhookClient(self._allowed, body_max_bytes=limits.MAIL_TOKEN_MAX_BYTES)
+        client = HttpClient(self._allowed, self._route, body_max_bytes=limits.MAIL_TOKEN_MAX_BYTES)
         try:
-            answer = await client.post(self._url, _FORM, urlencode(self._form).encode())
+            answer = await client.request("POST", self._url, _FORM, urlencode(self._form).encode())
             if answer.status in _REFUSED:
                 raise NoToken(AccountFault.OAUTH_APP, "check the tenant, the client ID and the client secret")
             return msgspec.json.decode(answer.beginning, type=_Token, strict=False)

@@ -8,12 +8,13 @@ import time
 from collections.abc import Callable, Iterable
 from typing import Final
 
-from veltrix.adapters.webhook.addresses import Allowed
 from veltrix.adapters.webhook.answers import excerpt, meaning, retry_after_s
-from veltrix.adapters.webhook.client import NotSent, Unanswered, WebhookClient
-from veltrix.adapters.webhook.guard import Names
 from veltrix.adapters.webhook.signing import BadSecret, signatures
 from veltrix.domain import limits
+from veltrix.outbound.addresses import Allowed
+from veltrix.outbound.client import HttpClient, NotSent, Unanswered
+from veltrix.outbound.guard import Names
+from veltrix.outbound.route import DIRECT, Route
 from veltrix.ports.notification.channel import Attempt, Post, Sent
 
 _MEDIA_TYPE: Final = "application/cloudevents+json"
@@ -32,14 +33,15 @@ class WebhookPoster:
     def __init__(
         self,
         networks: Iterable[str] = (),
+        route: Route = DIRECT,
         *,
         names: Names | None = None,
         tls_context: ssl.SSLContext | None = None,
-        timeout_s: float = limits.WEBHOOK_TIMEOUT_S,
+        timeout_s: float = limits.OUTBOUND_TIMEOUT_S,
         clock_s: Callable[[], float] = time.monotonic,
     ) -> None:
-        self._client = WebhookClient(
-            Allowed(networks), names=names, tls_context=tls_context, timeout_s=timeout_s
+        self._client = HttpClient(
+            Allowed(networks), route, names=names, tls_context=tls_context, timeout_s=timeout_s
         )
         self._clock_s = clock_s
 
@@ -62,7 +64,7 @@ class WebhookPoster:
             headers["traceparent"] = post.trace
         began_s = self._clock_s()
         try:
-            answer = await self._client.post(post.url, headers, post.body)
+            answer = await self._client.request("POST", post.url, headers, post.body)
         except NotSent as error:
             return Attempt(Sent.NOT_SENT, str(error), latency_s=self._clock_s() - began_s)
         except Unanswered as error:

@@ -10,7 +10,7 @@ from email.utils import formatdate, make_msgid, parseaddr
 from functools import partial
 from typing import TypeAlias
 
-from veltrix.app.service_settings import smtp_of
+from veltrix.app.service_settings import route_of, smtp_of
 from veltrix.config import Config
 from veltrix.config.kinds import Secret
 from veltrix.domain import limits
@@ -36,13 +36,13 @@ def alert_destinations(config: Config) -> dict[str, Send]:
 
 async def send_heartbeat(config: Config) -> None:
     if config.alerts.heartbeat_url:
-        await _request("GET", config.alerts.heartbeat_url, b"", {})
+        await _request(config, "GET", config.alerts.heartbeat_url, b"", {})
 
 
 async def _send_to_chat(config: Config, url: Secret, _subject: str, text: str) -> None:
     site = config.http.url()
     message = f"{text[: limits.ALERT_CHAT_MAX_CHARS]}\n\n{site}"
-    await _request("POST", url, *chat_body(WebhookFormat(config.alerts.chat_format), message, site))
+    await _request(config, "POST", url, *chat_body(WebhookFormat(config.alerts.chat_format), message, site))
 
 
 async def _send_mail(config: Config, mailbox: str, subject: str, text: str) -> None:
@@ -67,18 +67,18 @@ def _address(mailbox: str) -> str:
     return address
 
 
-async def _request(method: str, url: Secret, body: bytes, headers: Mapping[str, str]) -> None:
+async def _request(config: Config, method: str, url: Secret, body: bytes, headers: Mapping[str, str]) -> None:
     """The URL is the operator's own, so it may be in a private network. Errors do not repeat it."""
-    import httpx  # takes long to import
+    import httpx2  # takes long to import
 
     try:
         async with (
-            asyncio.timeout(limits.WEBHOOK_TIMEOUT_S),
+            asyncio.timeout(limits.OUTBOUND_TIMEOUT_S),
             # Loading the certificate authorities would block the event loop.
-            await asyncio.to_thread(httpx.AsyncClient, timeout=None, trust_env=False) as client,
+            await asyncio.to_thread(route_of(config).client) as client,
             client.stream(method, url.reveal(), content=body, headers=headers) as response,
         ):
             if not response.is_success:
                 raise Unavailable(f"the server answered {response.status_code}")
-    except (httpx.HTTPError, TimeoutError) as error:
+    except (httpx2.HTTPError, TimeoutError) as error:
         raise Unavailable(f"the server did not answer ({type(error).__name__})") from None

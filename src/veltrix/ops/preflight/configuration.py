@@ -130,13 +130,13 @@ def _mail(config: Config) -> Iterator[Finding]:
             "the lease may end before the result of an attempt is recorded: mails are sent twice",
             f"set notification.lease above {smtp.timeout_s + record_s:g} s",
         )
-    if config.notification.lease_s <= limits.WEBHOOK_TIMEOUT_S:
+    if config.notification.lease_s <= limits.OUTBOUND_TIMEOUT_S:
         yield danger(
             "webhook_lease",
             "notification.lease",
             f"{config.notification.lease_s:g} s",
-            f"webhooks may take {limits.WEBHOOK_TIMEOUT_S:g} s: slow receivers get each of them twice",
-            f"set it above {limits.WEBHOOK_TIMEOUT_S:g} s",
+            f"webhooks may take {limits.OUTBOUND_TIMEOUT_S:g} s: slow receivers get each of them twice",
+            f"set it above {limits.OUTBOUND_TIMEOUT_S:g} s",
         )
 
 

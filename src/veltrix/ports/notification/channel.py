@@ -108,7 +108,7 @@ class WebhookTransport(Protocol):
     """Posts webhooks. Never raises an error for what the other side does."""
 
     async def post(self, post: Post) -> Attempt:
-        """Try once, within `limits.WEBHOOK_TIMEOUT_S` in all, answer included."""
+        """Try once, within `limits.OUTBOUND_TIMEOUT_S` in all, answer included."""
         ...
 
     async def close(self) -> None:

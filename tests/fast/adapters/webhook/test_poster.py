@@ -18,11 +18,11 @@ from tests.support.notification.stage import Dice
 from tests.support.webhook import receiver as acts
 from tests.support.webhook.receiver import SECRET, a_closing_port, a_receiver
 from veltrix.adapters.webhook import Names, WebhookDestinations, WebhookPoster
-from veltrix.adapters.webhook.addresses import Allowed
-from veltrix.adapters.webhook.exchange import Answered, Exchange
-from veltrix.adapters.webhook.guard import Guard
 from veltrix.domain import limits
 from veltrix.messaging.webhook_endpoints import new_secret, verification_key
+from veltrix.outbound.addresses import Allowed
+from veltrix.outbound.exchange import Answered, Exchange
+from veltrix.outbound.guard import Guard
 from veltrix.ports.notification.channel import Post, Sent
 from veltrix.ports.notification.settings import Scheme
 
@@ -225,7 +225,7 @@ async def test_a_body_that_drips_or_breaks_changes_nothing(poster, behaviour):
 
 async def test_connections_are_kept_and_bounded(poster, monkeypatch):
     """Posts in a row share a connection; of many at once each gets its turn, on a bounded number."""
-    monkeypatch.setattr(limits, "WEBHOOK_CONNECTIONS_PER_HOST", 4)
+    monkeypatch.setattr(limits, "OUTBOUND_CONNECTIONS_PER_HOST", 4)
     async with a_receiver() as receiver:
         for _ in range(5):
             assert (await poster.post(a_post(receiver.url))).sent is Sent.ACCEPTED
@@ -261,13 +261,13 @@ async def test_the_way_to_a_receiver_counts_as_well(monkeypatch):
         url = receiver.url.replace("127.0.0.1", "slow.example.org")
         assert (await poster.post(a_post(url))).sent is Sent.ACCEPTED
     await poster.close()
-    assert left_s[0] <= limits.WEBHOOK_TIMEOUT_S - 0.15
+    assert left_s[0] <= limits.OUTBOUND_TIMEOUT_S - 0.15
 
 
 async def test_a_host_that_is_busy_sends_nothing_in_vain(monkeypatch):
     """Who gets no connection in time was not sent; nothing of it arrived."""
-    monkeypatch.setattr(limits, "WEBHOOK_CONNECTIONS_PER_HOST", 1)
-    monkeypatch.setattr(limits, "WEBHOOK_CONNECT_S", 0.3)
+    monkeypatch.setattr(limits, "OUTBOUND_CONNECTIONS_PER_HOST", 1)
+    monkeypatch.setattr(limits, "OUTBOUND_CONNECT_S", 0.3)
     poster = WebhookPoster(LOOPBACK, timeout_s=1.0)
     async with a_receiver(acts.hang) as receiver:
         attempts = await asyncio.gather(*(poster.post(a_post(receiver.url)) for _ in range(2)))

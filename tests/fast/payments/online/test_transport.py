@@ -16,6 +16,8 @@ RESPONSES = {
     "/ok": b"HTTP/1.1 200 OK\r\ncontent-length: 2\r\n\r\n{}",
     "/moved": b"HTTP/1.1 307 Moved\r\nlocation: /ok\r\ncontent-length: 0\r\n\r\n",
     "/truncated": b"HTTP/1.1 200 OK\r\ncontent-length: 9\r\n\r\n{}",
+    "/long": b"HTTP/1.1 200 OK\r\ntransfer-encoding: chunked\r\n\r\n50000\r\n%s\r\n0\r\n\r\n"
+    % (b"x" * 0x50000),
     "/garbled": b"nonsense\r\n\r\n",
 }
 
@@ -51,12 +53,22 @@ def trusted(provider, monkeypatch):
     return provider
 
 
-async def test_only_the_bundled_authorities_are_trusted(provider, monkeypatch):
-    """The environment adds none."""
-    monkeypatch.setenv("SSL_CERT_FILE", provider.ca_file)
-    with pytest.raises(Unavailable, match="Certificate"):
+async def test_an_unknown_authority_is_refused(provider):
+    """The key is not sent."""
+    with pytest.raises(Unavailable, match="certificate"):
         await provider.post("/ok")
     assert provider.paths == []
+
+
+async def test_a_line_break_in_a_key_sends_nothing(trusted):
+    """The rest of the key would be another header."""
+    with pytest.raises(Unavailable, match="header"):
+        await transport.Transport("Stripe").send("GET", trusted.url, {"authorization": "a\r\nb: c"}, b"")
+
+
+async def test_a_long_chunked_response_is_read_completely(trusted):
+    """Only webhooks stop after an excerpt."""
+    assert await trusted.post("/long") == (200, b"x" * 0x50000)
 
 
 async def test_proxy_variables_and_redirects_are_ignored(trusted, monkeypatch):
@@ -83,5 +95,5 @@ async def test_a_timeout_after_sending_has_an_unknown_outcome(trusted, monkeypat
         await asyncio.sleep(0.01)
     time = loop.time
     monkeypatch.setattr(loop, "time", lambda: time() + 60)
-    with pytest.raises(OutcomeUnknown, match="Timeout"):
+    with pytest.raises(OutcomeUnknown, match="in time"):
         await request

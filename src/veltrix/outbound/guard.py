@@ -1,4 +1,4 @@
-"""Resolves host names, and makes sockets only for addresses that webhooks may go to.
+"""Resolves host names, and selects the addresses that webhooks may go to.
 
 The check uses the address that the socket is about to connect to, after the name was resolved. So it cannot
 be bypassed by a name that had another address when the endpoint was saved, or by an unusual notation.
@@ -15,8 +15,8 @@ from typing import Any, Final
 
 import aiohappyeyeballs
 
-from veltrix.adapters.webhook.addresses import Allowed
 from veltrix.domain import limits
+from veltrix.outbound.addresses import Allowed
 
 HAPPY_EYEBALLS_S: Final = 0.25
 
@@ -33,19 +33,18 @@ class Forbidden(OSError):
 
 
 class Guard:
-    """Makes sockets for allowed addresses; with `listed_only` only for those in the operator's networks."""
+    """Selects allowed addresses; with `listed_only` only those in the operator's networks."""
 
     def __init__(self, allowed: Allowed, *, listed_only: bool = False) -> None:
         self._allowed = allowed
         self._listed_only = listed_only
 
-    def __call__(self, info: AddrInfo) -> socket.socket:
-        """A socket for this address. Raises `Forbidden`."""
-        family, kind, protocol, _, address = info
-        why = self.refusal(address[0])
-        if why is not None:
-            raise Forbidden(address[0], why)
-        return socket.socket(family, kind, protocol)
+    def select(self, infos: list[AddrInfo]) -> list[AddrInfo]:
+        """The allowed addresses. Raises `Forbidden` if there are none."""
+        if allowed := [info for info in infos if self.refusal(info[4][0]) is None]:
+            return allowed
+        address = infos[0][4][0]
+        raise Forbidden(address, self.refusal(address) or "")
 
     def refusal(self, host: str) -> str | None:
         """Why an address is not allowed; None if it is."""
@@ -58,12 +57,12 @@ class Guard:
 class Names:
     """Resolves host names on its own threads, so that a slow name server does not block others.
 
-    Results are cached for `limits.WEBHOOK_NAMES_KEPT_S`, and simultaneous requests for a name share one
+    Results are cached for `limits.OUTBOUND_NAMES_KEPT_S`, and simultaneous requests for a name share one
     lookup. Tests pass `ask` instead of the operating system's resolver.
     """
 
     def __init__(self, ask: Look | None = None) -> None:
-        self._threads = ThreadPoolExecutor(limits.WEBHOOK_LOOKUPS_MAX, "webhook-names")
+        self._threads = ThreadPoolExecutor(limits.OUTBOUND_LOOKUPS_MAX, "webhook-names")
         self._ask = ask or self._ask_system
         self._asked: dict[tuple[str, int], tuple[float, asyncio.Task[list[AddrInfo]]]] = {}
 
@@ -76,7 +75,7 @@ class Names:
             self._forget(now_s)
             task = loop.create_task(self._looked(host, port), name=f"webhook-name/{host}")
             task.add_done_callback(_seen)
-            known = self._asked[host, port] = (now_s + limits.WEBHOOK_NAMES_KEPT_S, task)
+            known = self._asked[host, port] = (now_s + limits.OUTBOUND_NAMES_KEPT_S, task)
         try:
             return await asyncio.shield(known[1])
         except (OSError, UnicodeError):
@@ -122,11 +121,8 @@ class GuardedSockets:
     async def connect(self, host: str, port: int, encrypted: bool) -> socket.socket:
         """Raises `Forbidden`, or another `OSError`."""
         guard = Guard(self._allowed, listed_only=not encrypted)
-        infos = await self._names.look(host, port)
-        allowed = [info for info in infos if guard.refusal(info[4][0]) is None]
-        return await aiohappyeyeballs.start_connection(
-            allowed or infos[:1], happy_eyeballs_delay=HAPPY_EYEBALLS_S, socket_factory=guard
-        )
+        infos = guard.select(await self._names.look(host, port))
+        return await aiohappyeyeballs.start_connection(infos, happy_eyeballs_delay=HAPPY_EYEBALLS_S)
 
     async def close(self) -> None:
         await self._names.close()

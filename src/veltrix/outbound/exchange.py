@@ -1,10 +1,4 @@
-"""An HTTP/1.1 connection for webhooks, with one request at a time.
-
-aiohttp takes about 0.2 ms of CPU for a POST, mostly for features that are not needed here (cookies,
-redirects, encodings, several timers); this takes a tenth with httptools' parser. It reads at most
-`WEBHOOK_HEAD_MAX_BYTES` of headers and the first KiB of the body. If the body is longer, the connection is
-closed.
-"""
+"""An HTTP/1.1 connection with one request at a time. It needs a fraction of a client library's CPU time."""
 
 from __future__ import annotations
 
@@ -34,10 +28,12 @@ class Answered:
 
 
 class Exchange(asyncio.Protocol):
-    """A connection."""
+    """A connection. With `body_max_bytes`, an answer counts only with its whole body. Without, the status is
+    enough, and only an excerpt of the body is read."""
 
-    def __init__(self, body_max_bytes: int = limits.WEBHOOK_EXCERPT_BYTES) -> None:
-        self._body_max_bytes = body_max_bytes
+    def __init__(self, body_max_bytes: int | None = None) -> None:
+        self._needs_body = body_max_bytes is not None
+        self._body_max_bytes = body_max_bytes or limits.WEBHOOK_EXCERPT_BYTES
         self.idle_since_s = 0.0
         self._transport: asyncio.Transport | None = None
         self._parser: httptools.HttpResponseParser | None = None
@@ -49,7 +45,8 @@ class Exchange(asyncio.Protocol):
     def _begin(self) -> None:
         self._status = 0
         self._retry_after: str | None = None
-        self._beginning = b""
+        self._beginning = bytearray()
+        self._ends_at_close = True
         self._head_bytes = 0
         self._hurried = False
 
@@ -66,7 +63,7 @@ class Exchange(asyncio.Protocol):
         self._begin()
         self._parser = httptools.HttpResponseParser(self)
         self._answer = loop.create_future()
-        self._timer = loop.call_later(timeout_s, self._late, "no answer in time")
+        self._timer = loop.call_later(timeout_s, self._cut_off, "no answer in time")
         try:
             self._transport.write(request)
             return await self._answer
@@ -104,15 +101,15 @@ class Exchange(asyncio.Protocol):
             self._fail("no answer: not valid HTTP")
             return
         if not self._status:
-            if self._head_bytes > limits.WEBHOOK_HEAD_MAX_BYTES:
+            if self._head_bytes > limits.OUTBOUND_HEAD_MAX_BYTES:
                 self._fail("no answer: its headers are too long")
-        elif not self._answer.done() and not self._hurried:
+        elif not (self._answer.done() or self._hurried or self._needs_body):
             self._hurried = True  # the outcome is known, so wait only briefly for the body
             assert self._timer is not None
             loop = asyncio.get_running_loop()
             latest_s = min(self._timer.when(), loop.time() + limits.WEBHOOK_EXCERPT_S)
             self._timer.cancel()
-            self._timer = loop.call_at(latest_s, self._late, "")
+            self._timer = loop.call_at(latest_s, self._cut_off, "")
 
     def eof_received(self) -> bool:
         """The end of a body without a length."""
@@ -123,10 +120,12 @@ class Exchange(asyncio.Protocol):
         self._reusable = False
         if self._answer is None or self._answer.done():
             return
-        if self._status:
-            self._finish()  # the status is known, so the outcome is too
+        if self._status and self._ends_at_close and not exc:
+            self._finish()
         else:
-            self._fail("no answer: the connection broke" if exc else "no answer: the connection was closed")
+            self._cut_off(
+                "no answer: the connection broke" if exc else "no answer: the connection was closed"
+            )
 
     # -- httptools -----------------------------------------------------------------------------------
 
@@ -136,9 +135,11 @@ class Exchange(asyncio.Protocol):
             self._reusable = False
 
     def on_header(self, name: bytes, value: bytes) -> None:
-        """Keep `Retry-After`, and ignore the other headers."""
+        """Keep `Retry-After`, and note whether the body has a length."""
         if name.lower() == b"retry-after":
             self._retry_after = value.decode("latin-1")
+        elif name.lower() in (b"content-length", b"transfer-encoding"):
+            self._ends_at_close = False
 
     def on_headers_complete(self) -> None:
         """The headers are complete, and with them the outcome."""
@@ -156,8 +157,7 @@ class Exchange(asyncio.Protocol):
         free = self._body_max_bytes - len(self._beginning)
         self._beginning += body[:free]
         if len(body) > free:
-            self._reusable = False
-            self._finish()
+            self._cut_off("no answer: its body is too long")
 
     def on_message_complete(self) -> None:
         """The answer is complete. After an informational one (1xx) another follows."""
@@ -170,16 +170,16 @@ class Exchange(asyncio.Protocol):
 
     # -- ends ----------------------------------------------------------------------------------------
 
-    def _late(self, why: str) -> None:
+    def _cut_off(self, why: str) -> None:
         self._reusable = False
-        if self._status:
+        if self._status and not self._needs_body:
             self._finish()
         else:
             self._fail(why)
 
     def _finish(self) -> None:
         if self._answer is not None and not self._answer.done():
-            self._answer.set_result(Answered(self._status, self._retry_after, self._beginning))
+            self._answer.set_result(Answered(self._status, self._retry_after, bytes(self._beginning)))
 
     def _fail(self, why: str) -> None:
         self._reusable = False

@@ -11,8 +11,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from tests.support.house import until
-from veltrix.adapters.webhook.exchange import Answered, Exchange, Unanswered
 from veltrix.domain import limits
+from veltrix.outbound.exchange import Answered, Exchange, Unanswered
 
 REQUEST = b"POST / HTTP/1.1\r\nhost: x\r\ncontent-length: 2\r\n\r\n{}"
 Talk = Callable[[asyncio.StreamReader, asyncio.StreamWriter], Awaitable[None]]
@@ -122,7 +122,7 @@ async def test_who_stops_waiting_leaves_no_answer_behind():
         b"HTTP/1.1 200 OK\r\ncontent-length: 1\r\ncontent-length: 2\r\n\r\nxx",
         b"HTTP/1.1 200 OK\r\ncontent-length: -1\r\n\r\n",
         b"HTTP/1.1 99999 OK\r\n\r\n", b"ICY 200 OK\r\n\r\n", b"\x16\x03\x01\x02\x00", b"\x00" * 64,
-        b"HTTP/1.1 200 OK\r\nx: " + b"y" * (limits.WEBHOOK_HEAD_MAX_BYTES + 1),
+        b"HTTP/1.1 200 OK\r\nx: " + b"y" * (limits.OUTBOUND_HEAD_MAX_BYTES + 1),
     ],
 )  # fmt: skip
 async def test_what_is_no_answer_is_unanswered(answer):

@@ -9,8 +9,8 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from veltrix.adapters.webhook import addresses
-from veltrix.adapters.webhook.addresses import Allowed, literal, special_use
+from veltrix.outbound import addresses
+from veltrix.outbound.addresses import Allowed, literal, special_use
 
 PUBLIC = Allowed()
 NETWORKS = [

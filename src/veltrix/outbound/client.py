@@ -1,4 +1,4 @@
-"""Sends POST requests, and tells failures before the request apart from unknown outcomes.
+"""The client for frequent requests: webhooks and payments. It tells unsent requests from unknown outcomes.
 
 Before the first byte of the request is sent (no name, no connection, no TLS) it certainly did not arrive.
 After that only an answer tells, and without one the outcome is unknown. Time, connections and memory are
@@ -8,6 +8,7 @@ limited, whatever the other side does.
 from __future__ import annotations
 
 import asyncio
+import socket
 import ssl
 from collections.abc import Mapping
 from contextlib import suppress
@@ -18,13 +19,14 @@ from weakref import WeakValueDictionary
 import aiohappyeyeballs
 from yarl import URL
 
-from veltrix.adapters.webhook.addresses import Allowed
-from veltrix.adapters.webhook.exchange import Answered, Exchange, Unanswered
-from veltrix.adapters.webhook.guard import HAPPY_EYEBALLS_S, AddrInfo, Forbidden, Guard, Names
 from veltrix.domain import limits
+from veltrix.outbound.addresses import Allowed
+from veltrix.outbound.exchange import Answered, Exchange, Unanswered
+from veltrix.outbound.guard import HAPPY_EYEBALLS_S, AddrInfo, Forbidden, Guard, Names
+from veltrix.outbound.route import DIRECT, Route, default_tls, open_tunnel
 from veltrix.ports.tls_errors import ca_remedy
 
-__all__ = ["Answered", "NotSent", "Unanswered", "WebhookClient"]
+__all__ = ["Answered", "HttpClient", "NotSent", "Unanswered"]
 
 
 class NotSent(Exception):
@@ -32,7 +34,7 @@ class NotSent(Exception):
 
 
 class Target(NamedTuple):
-    """The destination of a URL, and the first lines of every request to it."""
+    """The destination of a URL, and the first lines of every request to it, without the method."""
 
     secure: bool
     host: str
@@ -40,29 +42,34 @@ class Target(NamedTuple):
     head: bytes
 
 
-class WebhookClient:
-    """Connections to receivers of webhooks: reused for a while, and limited for each host."""
+class HttpClient:
+    """Connections are reused for a while, and limited for each host. No redirect is followed.
+
+    `allowed` is None for URLs that the operator has chosen. `body_max_bytes` is as for `Exchange`.
+    """
 
     def __init__(
         self,
-        allowed: Allowed,
+        allowed: Allowed | None,
+        route: Route = DIRECT,
         *,
         names: Names | None = None,
         tls_context: ssl.SSLContext | None = None,
-        timeout_s: float = limits.WEBHOOK_TIMEOUT_S,
-        body_max_bytes: int = limits.WEBHOOK_EXCERPT_BYTES,
+        timeout_s: float = limits.OUTBOUND_TIMEOUT_S,
+        body_max_bytes: int | None = None,
     ) -> None:
         self._body_max_bytes = body_max_bytes
-        self._guards = {True: Guard(allowed), False: Guard(allowed, listed_only=True)}
+        self._allowed = allowed
+        self._route = route
         self._names = names
         self._tls_context = tls_context
         self._timeout_s = timeout_s
-        self._connect_s = min(limits.WEBHOOK_CONNECT_S, timeout_s)
+        self._connect_s = min(limits.OUTBOUND_CONNECT_S, timeout_s)
         self._idle: dict[tuple[bool, str, int], list[Exchange]] = {}
         self._slots: WeakValueDictionary[tuple[str, int], asyncio.Semaphore] = WeakValueDictionary()
         self._sweeping: asyncio.TimerHandle | None = None
 
-    async def post(self, url: str, headers: Mapping[str, str], body: bytes) -> Answered:
+    async def request(self, method: str, url: str, headers: Mapping[str, str], body: bytes) -> Answered:
         """Send the body and wait for the answer, within the time-out. Raises only `NotSent` or
         `Unanswered`."""
         deadline_s = asyncio.get_running_loop().time() + self._timeout_s
@@ -71,12 +78,11 @@ class WebhookClient:
         except ValueError as error:
             raise NotSent(f"the URL cannot be used: {error}") from None
         lines = "".join([f"{name}: {value}\r\n" for name, value in headers.items()])
-        request = b"%s%scontent-length: %d\r\n\r\n%s" % (
-            target.head,
-            lines.encode("latin-1"),
-            len(body),
-            body,
-        )
+        if not (lines.isascii() and lines.count("\r") == lines.count("\n") == len(headers)):
+            raise NotSent("a header has characters that no request can have")
+        if body or method == "POST":
+            lines += f"content-length: {len(body)}\r\n"
+        request = b"%s %s%s\r\n%s" % (method.encode(), target.head, lines.encode(), body)
         slot = await self._slot(target.host, target.port)
         try:
             exchange = self._kept(target) or await self._connected(target, deadline_s)
@@ -104,7 +110,7 @@ class WebhookClient:
         """Wait for one of the host's connection slots, first come first served."""
         slot = self._slots.get((host, port))
         if slot is None:
-            slot = self._slots[host, port] = asyncio.Semaphore(limits.WEBHOOK_CONNECTIONS_PER_HOST)
+            slot = self._slots[host, port] = asyncio.Semaphore(limits.OUTBOUND_CONNECTIONS_PER_HOST)
         if not slot.locked():
             await slot.acquire()
             return slot
@@ -118,7 +124,7 @@ class WebhookClient:
     def _kept(self, target: Target) -> Exchange | None:
         """The idle connection that was used last, if there is any."""
         kept = self._idle.get((target.secure, target.host, target.port))
-        oldest_s = asyncio.get_running_loop().time() - limits.WEBHOOK_CONNECTION_IDLE_S
+        oldest_s = asyncio.get_running_loop().time() - limits.OUTBOUND_CONNECTION_IDLE_S
         while kept:
             exchange = kept.pop()
             if exchange.reusable and exchange.idle_since_s > oldest_s:
@@ -131,12 +137,12 @@ class WebhookClient:
         exchange.idle_since_s = loop.time()
         self._idle.setdefault((target.secure, target.host, target.port), []).append(exchange)
         if self._sweeping is None:
-            self._sweeping = loop.call_later(limits.WEBHOOK_CONNECTION_IDLE_S, self._sweep)
+            self._sweeping = loop.call_later(limits.OUTBOUND_CONNECTION_IDLE_S, self._sweep)
 
     def _sweep(self) -> None:
         """Close connections that were idle too long, and schedule the next sweep if any are left."""
         loop = asyncio.get_running_loop()
-        oldest_s = loop.time() - limits.WEBHOOK_CONNECTION_IDLE_S
+        oldest_s = loop.time() - limits.OUTBOUND_CONNECTION_IDLE_S
         for key, kept in list(self._idle.items()):
             stale = [each for each in kept if each.idle_since_s <= oldest_s or not each.reusable]
             for exchange in stale:
@@ -145,7 +151,7 @@ class WebhookClient:
             if not kept:
                 del self._idle[key]
         self._sweeping = (
-            loop.call_later(limits.WEBHOOK_CONNECTION_IDLE_S, self._sweep) if self._idle else None
+            loop.call_later(limits.OUTBOUND_CONNECTION_IDLE_S, self._sweep) if self._idle else None
         )
 
     async def _connected(self, target: Target, deadline_s: float) -> Exchange:
@@ -153,8 +159,7 @@ class WebhookClient:
         latest_s = asyncio.get_running_loop().time() + self._connect_s
         try:
             async with asyncio.timeout_at(min(latest_s, deadline_s)):
-                infos = await self._infos(target)
-                return await self._connect(target, infos)
+                return await self._connect(target)
         except TimeoutError:
             raise NotSent("no connection in time") from None
         except Forbidden as error:
@@ -167,29 +172,43 @@ class WebhookClient:
         except (OSError, RuntimeError) as error:  # uvloop has errors of its own for sockets
             raise NotSent(f"no connection: {error}") from None
 
-    async def _infos(self, target: Target) -> list[AddrInfo]:
-        """The present addresses of the host. Raises `Forbidden` if none of them is allowed."""
+    async def _addresses(self, host: str, port: int, guard: Guard | None) -> list[AddrInfo]:
+        """The host's present addresses that the guard allows. Raises `Forbidden` if there are none."""
         self._names = self._names or Names()
         try:
-            infos = await self._names.look(target.host, target.port)
+            infos = await self._names.look(host, port)
         except (OSError, UnicodeError):
             raise NotSent("the name does not resolve") from None
-        guard = self._guards[target.secure]
-        refusals = [guard.refusal(info[4][0]) for info in infos]
-        if infos and all(refusals):  # if some are allowed, the guard checks each socket
-            raise Forbidden(infos[0][4][0], refusals[0] or "")
-        return infos
+        return infos if guard is None else guard.select(infos)
 
-    async def _connect(self, target: Target, infos: list[AddrInfo]) -> Exchange:
-        loop = asyncio.get_running_loop()
-        connected = await aiohappyeyeballs.start_connection(
-            infos,
-            loop=loop,
-            happy_eyeballs_delay=HAPPY_EYEBALLS_S,
-            socket_factory=self._guards[target.secure],
-        )
+    async def _socket(self, host: str, port: int, guard: Guard | None) -> socket.socket:
+        infos = await self._addresses(host, port, guard)
+        return await aiohappyeyeballs.start_connection(infos, happy_eyeballs_delay=HAPPY_EYEBALLS_S)
+
+    async def _tunnel(self, proxy: URL, target: Target, guard: Guard | None) -> socket.socket:
+        """With a guard, the proxy gets checked addresses, because it might resolve the name differently."""
+        hosts = [target.host]
+        if guard is not None:
+            hosts = [info[4][0] for info in await self._addresses(target.host, target.port, guard)]
+        while True:
+            connection = await self._socket(proxy.raw_host or "", proxy.port or 0, None)
+            try:
+                await open_tunnel(connection, proxy, hosts.pop(0), target.port)
+            except BaseException as error:
+                connection.close()
+                if not (hosts and isinstance(error, OSError)):
+                    raise
+            else:
+                return connection
+
+    async def _connect(self, target: Target) -> Exchange:
+        guard = None if self._allowed is None else Guard(self._allowed, listed_only=not target.secure)
+        if target.secure and (proxy := self._route.proxy_for(target.host)):
+            connected = await self._tunnel(proxy, target, guard)
+        else:
+            connected = await self._socket(target.host, target.port, guard)
         try:
-            _, exchange = await loop.create_connection(
+            _, exchange = await asyncio.get_running_loop().create_connection(
                 lambda: Exchange(self._body_max_bytes),
                 sock=connected,
                 ssl=self._tls() if target.secure else None,
@@ -203,7 +222,7 @@ class WebhookClient:
 
     def _tls(self) -> ssl.SSLContext:
         if self._tls_context is None:
-            self._tls_context = ssl.create_default_context()
+            self._tls_context = default_tls()
         return self._tls_context
 
 
@@ -216,7 +235,7 @@ def _target(text: str) -> Target:
         raise ValueError(f"{url.scheme or 'it'} is neither https nor http with a host")
     named = f"[{host}]" if ":" in host else host
     shown = named if url.is_default_port() else f"{named}:{port}"
-    head = f"POST {url.raw_path_qs} HTTP/1.1\r\nhost: {shown}\r\n"
+    head = f"{url.raw_path_qs} HTTP/1.1\r\nhost: {shown}\r\n"
     if any(character in "\r\n" for character in head.replace("\r\n", "", 2)) or not head.isascii():
         raise ValueError("it has characters that no request can have")
     return Target(url.scheme == "https", host, port, head.encode("ascii"))

@@ -1,0 +1,1 @@
+"""Outgoing HTTP: certificates, time-outs, the proxy, and the guard against private addresses."""

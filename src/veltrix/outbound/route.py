@@ -1,0 +1,79 @@
+"""The certificates, time-outs and proxy that all outgoing HTTP requests share."""
+
+from __future__ import annotations
+
+import asyncio
+import base64
+import re
+import socket
+import ssl
+from dataclasses import dataclass, field
+from typing import TYPE_CHECKING, Any, Final
+
+import certifi
+from yarl import URL
+
+from veltrix.domain import limits
+
+if TYPE_CHECKING:
+    import httpx2  # takes long to import, and few processes need it
+
+_STATUS_LINE: Final = re.compile(rb"HTTP/1\.[01] (\d{3})")
+
+
+def default_tls() -> ssl.SSLContext:
+    """Trusts the system's authorities, or those in `SSL_CERT_FILE`, and Mozilla's: some systems have none."""
+    context = ssl.create_default_context()
+    context.load_verify_locations(certifi.where())
+    return context
+
+
+@dataclass(frozen=True, slots=True)
+class Route:
+    """HTTPS requests use the `proxy`, except those to `direct_hosts` and their subdomains."""
+
+    proxy: str = field(default="", repr=False)
+    direct_hosts: tuple[str, ...] = ()
+
+    def proxy_for(self, host: str) -> URL | None:
+        is_direct = any(f".{host}".endswith(f".{direct}") for direct in self.direct_hosts)
+        return URL(self.proxy) if self.proxy and not is_direct else None
+
+    def client(self, tls: ssl.SSLContext | None = None, *, http2: bool = False) -> httpx2.AsyncClient:
+        """A client for URLs that the operator has chosen. It has no address guard."""
+        import httpx2
+
+        return httpx2.AsyncClient(**self.client_options(tls, http2=http2))
+
+    def client_options(self, tls: ssl.SSLContext | None = None, *, http2: bool = False) -> dict[str, Any]:
+        """The arguments of `httpx2.AsyncClient` and its subclasses."""
+        import httpx2
+
+        options: dict[str, Any] = {"verify": tls or default_tls(), "http1": not http2, "http2": http2}
+        if self.proxy:
+            direct = dict.fromkeys(f"https://*{host}" for host in self.direct_hosts)
+            options["mounts"] = direct | {"https://": httpx2.AsyncHTTPTransport(proxy=self.proxy, **options)}
+        timeout = httpx2.Timeout(limits.OUTBOUND_TIMEOUT_S, connect=limits.OUTBOUND_CONNECT_S)
+        return options | {"timeout": timeout, "trust_env": False}
+
+
+DIRECT: Final = Route()
+
+
+async def open_tunnel(connection: socket.socket, proxy: URL, host: str, port: int) -> None:
+    """Ask the connected proxy for a tunnel (RFC 9110, 9.3.6). Raises `OSError`."""
+    authority = f"[{host}]:{port}" if ":" in host else f"{host}:{port}"
+    request = f"CONNECT {authority} HTTP/1.1\r\nhost: {authority}\r\n"
+    if proxy.user:
+        login = base64.b64encode(f"{proxy.user}:{proxy.password or ''}".encode()).decode()
+        request += f"proxy-authorization: Basic {login}\r\n"
+    loop, head = asyncio.get_running_loop(), b""
+    await loop.sock_sendall(connection, f"{request}\r\n".encode())
+    while b"\r\n\r\n" not in head:
+        received = await loop.sock_recv(connection, limits.OUTBOUND_HEAD_MAX_BYTES)
+        head += received
+        if not received or len(head) > limits.OUTBOUND_HEAD_MAX_BYTES:
+            raise OSError("the proxy did not answer")
+    status = match[1].decode() if (match := _STATUS_LINE.match(head)) else "without HTTP"
+    if not status.startswith("2"):
+        raise OSError(f"the proxy answered {status}")
