@@ -147,6 +147,13 @@ class Category:
     """The keys of a ticket's days. None is the whole event; without any, it is valid only for its slots."""
     withdrawn: bool = field(default=False, metadata=ADDED_LATER)
     """The organizer ended its sale at once, instead of scheduling the end. Only the rules set this."""
+    admits: int = field(default=1, metadata=ADDED_LATER)
+    """People per ticket: several for a group (`groups.py`), none for a donation, which has no pools."""
+
+    @property
+    def seat_count(self) -> int:
+        """How many seats one ticket adds to a registration."""
+        return self.admits or 1
 
     @property
     def may_cost(self) -> bool:
@@ -455,6 +462,11 @@ class EventSpec:
             if category.key == key:
                 return category
         return None
+
+    def is_donation(self, key: str) -> bool:
+        """Whether the category with that key admits nobody."""
+        category = self.category(key)
+        return category is not None and not category.admits
 
     def check_in_list(self, key: str) -> CheckInList | None:
         """The check-in list with that key, if there is one."""

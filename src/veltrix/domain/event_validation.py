@@ -37,6 +37,7 @@ from veltrix.domain.event import (
 from veltrix.domain.events.faults import Fault as Fault
 from veltrix.domain.events.local_times import instant_ms
 from veltrix.domain.events.programme import SlotRow
+from veltrix.domain.group_validation import check_admits
 from veltrix.domain.money.refunds import check_steps
 from veltrix.domain.slots.timetable import event_slots
 from veltrix.domain.spots.validation import check_hall
@@ -72,6 +73,7 @@ def check_spec(spec: EventSpec, pools_most: int = limits.POOLS_PER_CATEGORY_MAX)
         *_check_valid_days(spec),
         *_check_invitations(spec),
         *_check_draw(spec),
+        *check_admits(spec),
         # Released rules fix which of the earlier settings are checked, and in which order.
         *_check_ranges(spec, *(name for name in SETTINGS if SETTINGS[name].since > limits.BASE_RULES)),
     ]
@@ -108,10 +110,11 @@ def check_change(
             faults.append(Fault(f"categories.{before.key}.pools", "pools_fixed"))
         if (after.addon_to is None) != (before.addon_to is None):
             faults.append(Fault(f"categories.{before.key}.addon_to", "published_fixed"))
-        if after.currency != before.currency:
-            faults.append(Fault(f"categories.{before.key}.currency", "published_fixed"))
-        if after.card != before.card:
-            faults.append(Fault(f"categories.{before.key}.card", "published_fixed"))
+        faults.extend(
+            Fault(f"categories.{before.key}.{name}", "published_fixed")
+            for name in ("currency", "card", "admits")
+            if getattr(after, name) != getattr(before, name)
+        )
     return faults
 
 
@@ -265,7 +268,7 @@ def _check_category(category: Category, pools: set[str], pools_most: int) -> Ite
     if not _KEY.fullmatch(category.key):
         yield Fault("categories", "invalid_key", {"given": category.key})
     yield from _check_text(f"{name}.title", category.title, limits.TEXT_MAX_CHARS)
-    if not 1 <= len(category.pools) <= pools_most:
+    if category.admits and not 1 <= len(category.pools) <= pools_most:
         yield Fault(
             f"{name}.pools",
             "pools_of_category",

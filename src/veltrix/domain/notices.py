@@ -629,6 +629,11 @@ def _attendees(fact: Fact, registration: Registration) -> Iterator[Addressee]:
     )
     expired = _expired_addons(registration) if fact.kind is FactKind.ADDON_EXPIRED else frozenset()
     tickets = {ticket}
+    if (
+        fact.kind in (FactKind.REGISTRATION_SEAT_CANCELLED, FactKind.REGISTRATION_MOVED)
+        and fact.reason != SPOTS_CHANGED
+    ):
+        tickets.update(seat.number for seat in registration.seats if seat.part_of == fact.seat)
     if fact.reason == SPOTS_CHANGED and fact.previous is not None:
         tickets.update(dict(registration.spots().items() - fact.previous.spots().items()))
     for seat in registration.seats:

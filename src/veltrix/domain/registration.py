@@ -207,6 +207,15 @@ class Seat:
     """Replaces the order's time and days of purchase in this ticket's price."""
     rebooked: bool | UnsetType = UNSET
     """The ticket has moved to another date, and its access code stays used at this one."""
+    part_of: int | UnsetType = UNSET
+    """For the further people of a group ticket, the number of its first seat."""
+    donation: bool | UnsetType = UNSET
+    """Its category admits nobody."""
+
+    @property
+    def admits(self) -> bool:
+        """Whether it stands for a person, and so has a ticket code."""
+        return self.addon is UNSET and self.donation is UNSET
 
     @property
     def kind(self) -> str:
@@ -575,6 +584,24 @@ class Registration:
         """The active seats that are not add-ons."""
         return [seat for seat in self.seats if seat.active and seat.addon is UNSET]
 
+    def group_of(self, seat: Seat) -> list[Seat]:
+        """All seats of this seat's group ticket, beginning with the priced one. Any other seat is alone."""
+        first = seat.part_of or seat.number
+        return [other for other in self.seats if first in (other.number, other.part_of)]
+
+    def returned_with(self, seat: Seat) -> list[Seat]:
+        """The seat's group, and the group's active add-ons."""
+        group = self.group_of(seat)
+        numbers = {ticket.number for ticket in group}
+        return group + [
+            other for other in self.active_seats() if other.addon and other.addon.ticket in numbers
+        ]
+
+    @property
+    def is_donation(self) -> bool:
+        """Whether it has nothing but donations."""
+        return {seat.donation for seat in self.seats if seat.active} == {True}
+
     def ticket_kinds(self) -> tuple[str, ...]:
         return tuple(ticket.kind for ticket in self.tickets())
 
@@ -597,11 +624,13 @@ class Registration:
         return [seat.number for seat in self.seats if seat.addon is UNSET].index(ticket) + 1
 
     def categories_of(self, ticket: int) -> list[str]:
-        """The categories of an active ticket and its add-ons."""
+        """The categories of an active ticket and its add-ons. Empty for a donation, which has no attendee."""
         return [
             seat.category
             for seat in self.seats
-            if seat.active and (seat.number == ticket if seat.addon is UNSET else seat.addon.ticket == ticket)
+            if seat.active
+            and not seat.donation
+            and (seat.number == ticket if seat.addon is UNSET else seat.addon.ticket == ticket)
         ]
 
     def checked_in(self) -> bool:

@@ -181,7 +181,10 @@ class EventState:
                 self._always_offered.clear()
             spec = self.event.spec
             offered = 1 <= len(categories) <= spec.seats_per_registration and all(
-                category is not None and category.window is None and category.addon_to is None
+                category is not None
+                and category.window is None
+                and category.addon_to is None
+                and category.admits == 1
                 for category in map(spec.category, categories)
             )
             offered = self._always_offered[categories] = offered and not spec.has_day_tickets

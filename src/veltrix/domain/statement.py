@@ -436,7 +436,8 @@ def if_moved(
     `as_checkout` is `Fix.ONE_ADMISSION`."""
     registration = _with_day_refunds(event, registration)
     seats = {other.number: other for other in registration.seats}
-    seat, ticket = seats[seat.number], seats[seat.number if seat.addon is UNSET else seat.addon.ticket]
+    seat = seats[seat.part_of or seat.number]
+    ticket = registration.group_of(seats[seat.addon.ticket])[0] if seat.addon else seat
     moved = repriced(event, registration, seat, target, ticket_code_at(event.spec, ticket, now_ms))
     after = _draft(event, registration)
     after.seats = seats_with(after, moved)

@@ -84,11 +84,12 @@ class DoorRefundOperations:
         registration, ticket = await self._find(event, body.ticket)
         if not rights.admits_sold(event.spec, registration, [ticket]):
             raise Problem(Refusal.NOT_ON_LIST.value)
-        seats = tuple(seat.number for seat in with_addons(registration, ticket))
+        group = registration.group_of(ticket)
+        seats = tuple(seat.number for member in group for seat in with_addons(registration, member))
         is_valid = (
             ticket.active and registration.status in ACTIVE and event.status is not EventStatus.CANCELLED
         )
-        if is_valid and ticket.checked_in_ms is not None:
+        if is_valid and any(member.checked_in_ms is not None for member in group):
             raise Problem(Refusal.ALREADY_CHECKED_IN.value)
         commands = DoorCommands(self._submitter, request, entry, f"POST {_PATH}", body.scan_id, ticket.number)
         recorded = await self._recorded(commands)

@@ -5,7 +5,7 @@ from __future__ import annotations
 from typing import Annotated, Literal
 
 import msgspec
-from msgspec import Meta
+from msgspec import UNSET, Meta, UnsetType
 
 from veltrix.domain import limits
 from veltrix.domain.account import MoneySource
@@ -31,6 +31,7 @@ class DoorSeatIn(msgspec.Struct, forbid_unknown_fields=True):
     slot: Key | None = None
     spot: Annotated[str, Meta(min_length=1, max_length=200)] | None = None
     addons: Annotated[list[DoorAddOnIn], Meta(max_length=limits.ADDONS_PER_TICKET_MAX)] = []
+    joins_group: bool | UnsetType = UNSET
 
 
 class DoorSaleIn(msgspec.Struct, forbid_unknown_fields=True):

@@ -20,7 +20,7 @@ from veltrix.domain.identifiers import REGISTRATION, is_id
 from veltrix.domain.journal import EntryKind
 from veltrix.domain.money.pricing import seats_across_steps
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.registration import Arrangement, Registration
+from veltrix.domain.registration import SEATED, Arrangement, Registration
 from veltrix.domain.statement import statement_of
 from veltrix.door.access import DoorAccess
 from veltrix.door.commands import DoorCommands, ignoring, registration_after
@@ -32,6 +32,7 @@ from veltrix.ports.paging import history_of
 from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock
 from veltrix.records.restores import Pause, RestoreStore
+from veltrix.schemas.group_seats import with_whole_groups
 from veltrix.schemas.registration_requests import check_line
 from veltrix.web.operations import ORGANIZER, Idempotency, Operation
 from veltrix.web.problems import FieldFault, Problem, invalid_body
@@ -100,7 +101,9 @@ class DoorSaleOperations:
             await self._submitter.gateway.require_rules(entry.partition, limits.BOX_OFFICE_RULES)
         commands = DoorCommands(self._submitter, request, entry, f"POST {_PATH}", body.scan_id, body)
         registration = await commands.register(await self._order(commands, body, source), source)
-        for index in range(len(body.seats)) if body.check_in else ():
+        for index in [
+            index for index, seat in enumerate(registration.seats) if body.check_in and seat.admits
+        ]:
             with ignoring(Refusal.NOT_ON_LIST, Refusal.LIST_NOT_OPEN):
                 scanned = await commands.check_in(registration, index, body.check_in_list)
                 registration = registration_after(scanned) or registration
@@ -161,9 +164,9 @@ class DoorSaleOperations:
         event = commands.entry.event
         view = await self._queries.event(event.id)
         free = {} if view is None else {pool.key: pool.free for pool in view.pools}
-        wanted = [seat.category for seat in body.seats]
-        steps = seats_across_steps(event.spec, wanted, self._clock.now_ms(), free)
-        seats = [replace(seat, category=step) for seat, step in zip(body.seats, steps, strict=True)]
+        wanted = with_whole_groups(event.spec, body.seats)
+        steps = seats_across_steps(event.spec, [seat.category for seat in wanted], self._clock.now_ms(), free)
+        seats = [replace(seat, category=step) for seat, step in zip(wanted, steps, strict=True)]
         rights = await self._access.rights(commands.request.organizer_key)
         rights.require_sale(event.spec, seats)
         order = await commands.new_order(seats, body.name, body.email)
@@ -228,7 +231,7 @@ class DoorSaleOperations:
             statement.due_minor,
             paid_minor=paid_minor,
             paid_by=payment.payment.source if payment else None,
-            can_undo=rights.may_undo and bool(tickets) and paid_minor == statement.paid_minor,
+            can_undo=rights.may_undo and registration.status in SEATED and paid_minor == statement.paid_minor,
             other_spots=any(seat.wished_spot for seat in registration.seats),
             tickets=tickets,
             codes=codes if rights.may_print else [],

@@ -328,7 +328,7 @@ def _registration_tickets(
         statement = statement_of(event, registration)
         due_minor, cash_minor = statement.due_minor, statement.reversible_cash_minor
     for index, seat in enumerate(registration.seats):
-        if seat.addon is not UNSET:
+        if not seat.admits:
             continue
         status = _ticket_status(registration, seat)
         ticket = DoorTicket(seat.number, seat.holder, registration.id, status, seat.category)

@@ -23,6 +23,7 @@ from veltrix.door.commands import DoorCommands
 from veltrix.door.sale_schemas import DoorSeatIn
 from veltrix.ports.access import Scope
 from veltrix.ports.queries import Queries
+from veltrix.schemas.group_seats import with_whole_groups
 from veltrix.schemas.registration_requests import (
     Email,
     Key,
@@ -112,13 +113,15 @@ class WalkInOperations:
             raise Problem(Refusal.PAYMENT_REFUSED.value)
         commands = DoorCommands(self._submitter, request, cached_event, _ROUTE, body.scan_id, body)
         rights = await self._access.rights(request.organizer_key)
-        seats = [DoorSeatIn(key) for key in body.steps or (body.category,) * body.count]
+        seats = with_whole_groups(
+            cached_event.event.spec, map(DoorSeatIn, body.steps or (body.category,) * body.count)
+        )
         rights.require_sale(cached_event.event.spec, seats)
         if body.undo:
             return await self._submitter.decided(request, await self._undo(commands))
         order = await commands.new_order(seats, body.name, body.email)
         registration = await commands.register(order, MoneySource.AT_DOOR if body.paid else None)
-        scans = [await commands.check_in(registration, index, body.list) for index in range(body.count)]
+        scans = [await commands.check_in(registration, index, body.list) for index in range(len(seats))]
         return await self._submitter.decided(request, scans[0])
 
     def _validate(self, body: WalkInBody, cached_event: CachedEvent) -> None:
@@ -127,7 +130,9 @@ class WalkInOperations:
         spec = cached_event.event.spec
         faults = list(buyer_faults(body.scan_id, body.name, body.email, self._settings))
         offered = [
-            category.key for category in spec.categories if category.addon_to is None and not category.hidden
+            category.key
+            for category in spec.categories
+            if category.addon_to is None and category.admits and not category.hidden
         ]
         if body.category not in offered:
             faults.append(FieldFault("/category", "wrong_value", {"expected": ", ".join(offered)}))

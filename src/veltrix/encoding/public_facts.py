@@ -66,6 +66,8 @@ class PublicSeat(msgspec.Struct):
     check_ins: list[PublicCheckIns] | UnsetType = UNSET
     slot: str | UnsetType = UNSET
     spot: str | UnsetType = UNSET
+    part_of: int | UnsetType = UNSET
+    donation: bool | UnsetType = UNSET
 
 
 class PublicPayment(msgspec.Struct):
@@ -286,6 +288,8 @@ def _public_seat(seat: Seat, spot: str | None) -> PublicSeat:
         or UNSET,
         seat.slot,
         spot or UNSET,
+        seat.part_of,
+        seat.donation,
     )
 
 

@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 from collections.abc import Iterable
+from functools import lru_cache
+from itertools import groupby
 
+from veltrix.domain import limits
 from veltrix.domain.event import EventSpec
-from veltrix.domain.spots.hall import TABLE_MARK, hall_of, split_spot
+from veltrix.domain.spots.hall import TABLE_MARK, WHEELCHAIR_POOL, Hall, hall_of, split_spot
 from veltrix.texts import texts
 
 
@@ -29,6 +32,23 @@ def ticket_spots_label(spec: EventSpec, keys: Iterable[str], language: str) -> s
     hall, named = hall_of(spec), list(keys)
     companions = [hall.companion_of(hall.spots[key]) for key in named if hall and key in hall.spots]
     return spots_label(named + [spot.key for spot in companions if spot], language)
+
+
+@lru_cache(maxsize=limits.SEAT_LISTS_CACHED)
+def area_label(hall: Hall, pool: str, language: str) -> str:
+    """The sections and rows of a price area. Empty if the hall has no other area."""
+    if hall.capacities.keys() <= {pool, WHEELCHAIR_POOL}:
+        return ""
+    labels = []
+    for section in hall.sections:
+        by_area = groupby(section.rows, lambda row: any(spot and spot.pool == pool for spot in row.cells))
+        runs = [[row.name for row in rows] for is_in_area, rows in by_area if is_in_area]
+        if count := sum(map(len, runs)):
+            ranges = ", ".join("\N{EN DASH}".join(dict.fromkeys((run[0], run[-1]))) for run in runs)
+            text = texts(language, "formats")["tables" if ranges.startswith(TABLE_MARK) else "rows"]
+            label = text.format(count=count, rows=ranges.replace(TABLE_MARK, ""))
+            labels.append(f"{section.name} · {label}" if section.name else label)
+    return "; ".join(labels)
 
 
 def _listed(numbers: list[str]) -> str:

@@ -45,7 +45,11 @@ def join_url_for(event: Event, registration: Registration, seat: int | None = No
 def may_join(event: Event, registration: Registration) -> bool:
     """Whether it has valid tickets. Without paying, anybody can make a test order or choose to pay at the
     door. Only the organizer can let somebody join who pays later."""
-    if registration.status is not RegistrationStatus.CONFIRMED or registration.is_practice:
+    if (
+        registration.status is not RegistrationStatus.CONFIRMED
+        or registration.is_practice
+        or registration.is_donation
+    ):
         return False
     payment = registration.payment
     if (

@@ -6,6 +6,7 @@ from __future__ import annotations
 from typing import Final
 
 from msgspec import UnsetType
+from msgspec.structs import replace
 
 from veltrix.commands.event_cache import CachedEvent
 from veltrix.domain import limits
@@ -28,6 +29,7 @@ from veltrix.ports.paging import registration_pages
 from veltrix.ports.queries import Filter, Queries
 from veltrix.ports.system import Clock
 from veltrix.registrations.register import add_seat_choices
+from veltrix.schemas.group_seats import with_whole_groups
 from veltrix.schemas.registration_requests import RegisterBody
 from veltrix.web.problems import Problem
 
@@ -90,6 +92,7 @@ class DryRun:
         if row.person not in self._event.people:
             self._event.people[row.person] = await self._load_person(row.person)
         event, now_ms = self._entry.event, self._clock.now_ms()
+        request = replace(request, seats=with_whole_groups(event.spec, request.seats))
         categories = tuple(seat.category for seat in request.seats)
         body = Register(row.person, _EMPTY_PAYLOAD, categories, form_version, None, Source.IMPORT)
         body.arrangement = arrangement

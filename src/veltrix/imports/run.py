@@ -23,6 +23,7 @@ from veltrix.commands.submitter import CommandSubmitter, RequestIdentity
 from veltrix.domain import limits
 from veltrix.domain.commands import Envelope, Register
 from veltrix.domain.currencies import MINOR_DIGITS
+from veltrix.domain.groups import seat_count
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import Arrangement, Registration, RegistrationStatus, Source
 from veltrix.domain.rules.bridge.versions import GUEST_LIST_RULES
@@ -46,6 +47,7 @@ from veltrix.ports.errors import PortError
 from veltrix.ports.registration import Ports
 from veltrix.records.locks import HeldLock, Locks
 from veltrix.registrations.register import RegisterHandler, validate_registration
+from veltrix.schemas.group_seats import with_whole_groups
 from veltrix.schemas.registration_requests import UNANSWERED, RegisterBody, check_answers
 from veltrix.schemas.registration_responses import arrival_text, decision_ref
 from veltrix.spreadsheets.reader_protocol import AMOUNT_KEY, ORDER_KEY, Guess
@@ -263,20 +265,22 @@ class ImportRun:
             if row.left_out is not None:
                 continue
             try:
-                checked.body = row.body()
+                checked.body, spec = row.body(), self._entry.event.spec
+                for seat in checked.body.seats if row.registration else ():  # an export lists each person
+                    seat.joins_group = seat_count(spec, seat.category) > 1 or UNSET
                 body = sanitize_body(row.body())  # a copy, because the fingerprint is made of the original
                 form, private_domains = self._form, self._settings.current.private_domains
-                email, checked.version, categories = validate_registration(
+                email, checked.version = validate_registration(
                     body,
                     form,
-                    self._entry.event.spec.starts_local,
+                    spec,
                     private_domains,
                     incomplete=self._options.incomplete,
                 )
                 checked.wanted = RowIdentity(
                     self._entry.hashes.person(email),
                     name_key(body.contact.name),
-                    tuple(sorted(categories)),
+                    tuple(sorted(seat.category for seat in with_whole_groups(spec, checked.body.seats))),
                     self._submitter.command_id(self._request_of(row), self._entry),
                     str(body.metadata.get(ORDER_KEY, "")),
                 )

@@ -6,6 +6,7 @@ from collections.abc import Iterable
 
 from veltrix.domain.commands import Register
 from veltrix.domain.event import EventSpec
+from veltrix.domain.groups import first_seats
 from veltrix.domain.spots.hall import Hall
 from veltrix.domain.spots.occupancy import Occupancy
 
@@ -25,7 +26,8 @@ class SpotPlanner:
         }
         pools = list(pool_by_ticket.values())
         if pools and self._occupancy.has_room_for(pools):
-            spots = self._occupancy.choose(pools, near=list(filter(None, wishes)))
+            firsts = first_seats(self._spec, (register.categories[index] for index in pool_by_ticket))
+            spots = self._occupancy.choose(pools, near=list(filter(None, wishes)), firsts=firsts)
             self._occupancy.take(spots)
             for index, spot in zip(pool_by_ticket, spots, strict=True):
                 wishes[index] = spot

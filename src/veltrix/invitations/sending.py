@@ -294,6 +294,7 @@ def _prices(spec: EventSpec, now_ms: int) -> list[int]:
             category.price_minor
             for category in spec.categories
             if category.addon_to is None
+            and category.admits
             and not (category.hidden or category.key in locked or _is_over(category.window, now_ms))
         }
     )

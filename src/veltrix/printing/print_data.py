@@ -148,7 +148,7 @@ def printed_tickets(
         | ({"code": seat.ticket} if fields.codes and seat.ticket else {})
         | _colour_fields(fields.colours.get(seat.category))
         for seat in seats
-        if seat.addon_to is None
+        if seat.addon_to is None and not event.spec.is_donation(seat.category)
     ]
 
 

@@ -48,6 +48,7 @@ from veltrix.domain.money.unpaid import is_provisional
 from veltrix.domain.outcomes import ENTRY_REFUSALS, UNPAID_REFUSALS, Refusal
 from veltrix.domain.registration import ACTIVE, FormerHolder, Registration, RegistrationStatus
 from veltrix.domain.rules.bridge.versions import HELD_TRANSFER_RULES, TICKETING_RULES
+from veltrix.domain.rules.transfers import splits_off
 from veltrix.encoding.encryption import NONCE_BYTES, Person, encrypt_person
 from veltrix.formatting.email_addresses import canonical_email, cleaned_email
 from veltrix.formatting.venues import join_url_for
@@ -475,7 +476,9 @@ class RegistrationOperations:
             of_contact=subject.link is not None and subject.seat is None and subject.as_contact,
         )
         event, registration = subject.entry.event, subject.registration
-        if body.seat is not None and await self.transfer_splits_off(registration, subject.entry.partition):
+        if body.seat is not None and await self.transfer_splits_off(
+            registration, body.seat, subject.entry.partition
+        ):
             move_answers_to_seat(person, event.spec.form)
         command_id = self._submitter.command_id(request, subject.entry)
         form_version = event.spec.form.version
@@ -493,12 +496,10 @@ class RegistrationOperations:
         is_invoiced = await self._invoices.is_invoiced_elsewhere(registration)
         return Transfer(registration.id, person_hash, box, body.seat, invoiced=is_invoiced or UNSET)
 
-    async def transfer_splits_off(self, registration: Registration, partition: int) -> bool:
+    async def transfer_splits_off(self, registration: Registration, seat: int, partition: int) -> bool:
         """Whether a ticket transferred from this registration becomes a registration of its own."""
-        if registration.status is RegistrationStatus.HELD:
-            return await self._submitter.gateway.has_rules(partition, HELD_TRANSFER_RULES)
-        confirmed = registration.status is RegistrationStatus.CONFIRMED
-        return confirmed and await self._submitter.gateway.has_rules(partition, TICKETING_RULES)
+        since = HELD_TRANSFER_RULES if registration.status is RegistrationStatus.HELD else TICKETING_RULES
+        return splits_off(registration, seat) and await self._submitter.gateway.has_rules(partition, since)
 
     @change_operation(
         "extend",

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 from typing import Final
 
-from msgspec import UNSET
-
 from veltrix.domain.event import Event
 from veltrix.domain.registration import RegistrationStatus
 from veltrix.ports.access import Scope
@@ -48,7 +46,7 @@ class AttendanceOperations:
         page, rows = registrations[:limit], []
         for registration, decrypted in zip(page, await decrypt_registrations(self._vault, page), strict=True):
             for index, seat in enumerate(registration.seats):
-                if seat.addon is not UNSET or seat.passed_on or registration.is_practice:
+                if not seat.admits or seat.passed_on or registration.is_practice:
                     continue
                 days = days_attended(event.spec, seat)
                 cancelled = not seat.active or registration.status is RegistrationStatus.CANCELLED

@@ -8,8 +8,6 @@ from collections.abc import Iterable
 from dataclasses import replace
 from typing import Final
 
-from msgspec import UNSET
-
 from veltrix.domain.account import MoneySource, RefundStatus
 from veltrix.domain.journal import EntryKind
 from veltrix.domain.registration import ACTIVE, SEATED, PaymentMethod, Registration, RegistrationStatus
@@ -39,7 +37,7 @@ class EventTotals:
         for seat in registration.seats:
             if seat.has_place and (seated or registration.status is RegistrationStatus.WAITLISTED):
                 counts["taken" if seated else "waiting"][seat.category] += times
-                self._tickets[hour] += times * (seated and seat.addon is UNSET)
+                self._tickets[hour] += times * (seated and seat.admits)
                 counts["checked_in"][seat.category] += times * (seat.checked_in_ms is not None)
             elif seat.active and seated:
                 counts["waiting"][seat.category] += times

@@ -25,6 +25,7 @@ from veltrix.domain.facts import ERASURE, FactKind, NumberedFact
 from veltrix.domain.identifiers import partition_of
 from veltrix.domain.money.payment_reference import payment_references
 from veltrix.domain.registration import ACTIVE, SEATED, PaymentState, Registration, RegistrationStatus
+from veltrix.domain.spots.hall import TABLE_MARK
 from veltrix.domain.statement import Statement, statement_of
 from veltrix.encoding.encryption import Answer, Person
 from veltrix.encoding.file_answers import file_name
@@ -431,11 +432,11 @@ def _seated_at(entries: Iterable[_IndexEntry], text: str) -> set[str]:
     """The registrations on a seat, such as `E/9` or `Stalls/E/9`, or in a row, such as `E/`."""
     if "/" not in text:
         return set()
-    wanted = "/" + text.strip().removeprefix("/").casefold()
+    wanted = "/" + text.strip().removeprefix("/").replace(TABLE_MARK, "").casefold()
     return {
         entry.registration.id
         for entry in entries
-        for spot in map(str.casefold, entry.registration.spots().values())
+        for spot in (key.replace(TABLE_MARK, "").casefold() for key in entry.registration.spots().values())
         if f"/{spot}".endswith(wanted) or f"/{spot.rpartition('/')[0]}/".endswith(wanted)
     }
 

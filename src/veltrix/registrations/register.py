@@ -20,7 +20,7 @@ from veltrix.commands.intake import DemandEstimator, QueueEntry
 from veltrix.commands.settings import LiveSettings
 from veltrix.commands.submitter import CommandSubmitter, RequestIdentity, canonical_json
 from veltrix.domain.commands import ChosenAddOn, Envelope, Guest, Register
-from veltrix.domain.event import Event, Form
+from veltrix.domain.event import Event, EventSpec, Form
 from veltrix.domain.money.pricing import ordered_minor
 from veltrix.domain.money.transfer_calendar import offers_transfer
 from veltrix.domain.outcomes import UNPAID_REFUSALS, Refusal
@@ -42,6 +42,7 @@ from veltrix.ports.system import Clock
 from veltrix.records.answer_files import AnswerFileStore
 from veltrix.registrations.consents import record_permissions
 from veltrix.registrations.invitation_links import InvitationLinks
+from veltrix.schemas.group_seats import with_whole_groups
 from veltrix.schemas.registration_requests import (
     NOT_ASKED,
     UNANSWERED,
@@ -75,32 +76,35 @@ _EXAMPLE: Final = {
 def validate_registration(
     body: RegisterBody,
     form: Form,
-    starts_local: str,
+    spec: EventSpec,
     private_domains: tuple[str, ...],
     *,
     incomplete: bool = False,
     named: bool = False,
     moved: bool = False,
-) -> tuple[str, int, tuple[str, ...]]:
-    """Validate a registration; return the canonical e-mail address, the form version and the category of each
-    seat. Raises `Problem`.
+) -> tuple[str, int]:
+    """Validate a registration; return the canonical e-mail address and the form version. Raises `Problem`.
 
     `incomplete`: required questions may be unanswered. `named`: each ticket needs a named attendee.
     `moved`: another date has accepted the order, so no answer or address can refuse it.
     """
     email, faults = check_register(body, private_domains)
     version = form.version if body.form_version is None else body.form_version
-    categories, answered = [], bool(body.answers)
+    answered = bool(body.answers)
     for seat in body.seats:
-        categories.append(seat.category)
         answered = answered or bool(seat.answers)
     # Only the current form is known here. Answers to older versions are checked only for size, and the
     # decider checks whether the version is still accepted.
     if (answered or form.questions) and version == form.version:
-        chosen = [(seat.category, *dict(seat.all_addons())) for seat in body.seats]
+        chosen = [
+            () if spec.is_donation(seat.category) else (seat.category, *dict(seat.all_addons()))
+            for seat in body.seats
+        ]
         faults += check_answers(form, body.answers, [seat.answers or {} for seat in body.seats], chosen)
     if answered:
-        faults += check_limits(form, starts_local, body.answers, (seat.answers or {} for seat in body.seats))
+        faults += check_limits(
+            form, spec.starts_local, body.answers, (seat.answers or {} for seat in body.seats)
+        )
     if incomplete:
         faults = [fault for fault in faults if fault.code not in (*UNANSWERED, NOT_ASKED)]
     elif faults:
@@ -109,10 +113,10 @@ def validate_registration(
             fault for fault in faults if fault.code not in UNANSWERED or not fault.field.startswith(later)
         ]
     if named:
-        faults = [*faults, *_missing_attendee_faults(body)]
+        faults = [*faults, *_missing_attendee_faults(body, spec)]
     if faults and not moved:
         raise Problem("invalid_body", errors=faults)
-    return email, version, tuple(categories)
+    return email, version
 
 
 def add_seat_choices(body: RegisterBody, register: Register) -> None:
@@ -130,21 +134,23 @@ def add_seat_choices(body: RegisterBody, register: Register) -> None:
         )
 
 
-def _check_wishes(event: Event, wishes: tuple[str | None, ...]) -> None:
+def _check_wishes(event: Event, body: RegisterBody) -> None:
     hall = hall_of(event.spec)
-    unknown = [index for index, wish in enumerate(wishes) if wish and not (hall and wish in hall.spots)]
+    unknown = [
+        index for index, seat in enumerate(body.seats) if seat.spot and not (hall and seat.spot in hall.spots)
+    ]
     if unknown:
         raise Problem(
             "invalid_body", errors=[FieldFault(f"/seats/{index}/spot", "no_spot") for index in unknown]
         )
 
 
-def _missing_attendee_faults(body: RegisterBody) -> list[FieldFault]:
+def _missing_attendee_faults(body: RegisterBody, spec: EventSpec) -> list[FieldFault]:
     """A fault for each ticket without an attendee. The first ticket is the contact's and needs none."""
     return [
         FieldFault(f"/seats/{index}/attendee", "no_attendee")
         for index, seat in enumerate(body.seats)
-        if index and seat.attendee is None and not seat.answers_later
+        if index and seat.attendee is None and not (seat.answers_later or spec.is_donation(seat.category))
     ]
 
 
@@ -375,11 +381,13 @@ class RegisterHandler:
         )
         canonical_body, code = canonical_json(body), body.access_code
         body = body if is_clean_json(canonical_body) else sanitize_body(body)
-        moved = instead_of is not None
-        form, email, form_version, categories = self._validate(event, body, source, incomplete, moved)
+        form, email, form_version = self._validate(event, body, source, incomplete, instead_of is not None)
+        if dates == 1 and instead_of is None:  # other dates may have other plans
+            _check_wishes(event, body)
         command_id = command_id or self._submitter.command_id(request, cached_event)
         if form.questions and form.file_keys:
             body = await self._files.attach(event, command_id, body)
+        body = msgspec.structs.replace(body, seats=with_whole_groups(event.spec, body.seats))
         key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
         hashes = cached_event.hashes
         person, nonce = person_of(body, locale), self._submitter.random_bytes.token(NONCE_BYTES)
@@ -389,7 +397,7 @@ class RegisterHandler:
         register = Register(
             hashes.person(email or command_id),  # a sale of the box office may have no address
             encrypt_person(person, key, nonce, event.id, command_id, key_id, form_version),
-            categories,
+            tuple([seat.category for seat in body.seats]),
             form_version,
             None if code is None else resolve_code_name(cached_event, code),
             source,
@@ -397,8 +405,6 @@ class RegisterHandler:
         if guests is not None:
             register.guests = guests
         await self._add_choices(cached_event, body, register)
-        if register.spots and dates == 1 and instead_of is None:  # other dates may have other plans
-            _check_wishes(event, register.spots)
         if body.invoice and self._wish is not None:
             register.invoice = await self._wish(
                 cached_event, command_id, body, register, locale, dates, instead_of is not None
@@ -409,23 +415,23 @@ class RegisterHandler:
 
     def _validate(
         self, event: Event, body: RegisterBody, source: Source, incomplete: bool, moved: bool
-    ) -> tuple[Form, str, int, tuple[str, ...]]:
+    ) -> tuple[Form, str, int]:
         """Return the form that applies to `source`, and the results of `validate_registration` for it."""
         # Organizers and imported lists may use choices that are no longer offered.
         form = (
             event.spec.form if source is Source.PUBLIC else event.spec.form.with_choices().with_files_later()
         )
         needs_names = source is Source.PUBLIC and event.spec.attendee_names
-        email, form_version, categories = validate_registration(
+        email, form_version = validate_registration(
             body,
             form,
-            event.spec.starts_local,
+            event.spec,
             self._settings.current.private_domains,
             incomplete=incomplete,
             named=needs_names,
             moved=moved,
         )
-        return form, email, form_version, categories
+        return form, email, form_version
 
     async def _check_payable(self, event: Event, register: Register) -> None:
         """Handle an organizer without an account for online payments: refuse a buyer who chose to pay online,

@@ -82,7 +82,7 @@ class ReportTotals:
             state = _seat_state(registration, seat)
             if state is None:
                 continue
-            is_ticket = seat.addon is UNSET
+            is_ticket = seat.admits
             row = self._sales.setdefault((quarter, seat.category, is_ticket), [0] * 5)
             row[state] += times
             if state == _SEATED:

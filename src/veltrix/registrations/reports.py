@@ -212,7 +212,9 @@ def _unanswered(
     total = counts.registrations if question.scope is QuestionScope.REGISTRATION else counts.tickets
     if question.asked_with:
         ticket_keys = {
-            category_spec.key for category_spec in event.spec.categories if category_spec.addon_to is None
+            category_spec.key
+            for category_spec in event.spec.categories
+            if category_spec.addon_to is None and category_spec.admits
         }
         if (
             category

@@ -123,7 +123,7 @@ class RegistrationRows:
         for seat, seat_out in zip(registration.seats, row.seats, strict=True):
             attendee = seat_out.attendee or None
             ticket_code = None
-            if seat.active and seat.addon is UNSET and registration.status is RegistrationStatus.CONFIRMED:
+            if seat.active and seat.admits and registration.status is RegistrationStatus.CONFIRMED:
                 ticket_code = self._signer.ticket(registration.event, seat.number, seat.holder)
             has_own_holder = (
                 seat_out.number in decrypted.seats

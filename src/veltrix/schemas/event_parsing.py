@@ -235,7 +235,7 @@ def _parse_optional_text(pointer: str, text: TextOrString | None, faults: list[F
 
 def _parse_category(pointer: str, body: CategoryIn, event: EventIn, faults: list[FieldFault]) -> Category:
     pools = tuple(body.pools)
-    if not pools and len(event.pools) == 1:
+    if not pools and body.admits and len(event.pools) == 1:
         pools = (event.pools[0].key,)
     price = body.price or PriceIn()
     title = body.title if body.title is not None else body.key
@@ -266,6 +266,7 @@ def _parse_category(pointer: str, body: CategoryIn, event: EventIn, faults: list
         None if body.card is None else CardTerms(body.card.visits, body.card.months, body.card.ticket),
         body.needs_approval,
         valid_days=None if body.days is None else tuple(body.days),
+        admits=body.admits,
     )
 
 

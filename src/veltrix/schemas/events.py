@@ -104,6 +104,7 @@ class CategoryIn(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True)
     card: CardBody | None = None
     needs_approval: bool = False
     days: Annotated[list[Key], Meta(max_length=limits.EVENT_DAYS_MAX)] | None = None
+    admits: Annotated[int, Meta(ge=0, le=limits.SEATS_PER_REGISTRATION_MAX)] = 1
 
 
 class WindowIn(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
@@ -318,7 +319,7 @@ class PoolOut(msgspec.Struct):
     capacity: int
 
 
-class CategoryOut(msgspec.Struct):
+class CategoryOut(msgspec.Struct, omit_defaults=True):
     """A kind of ticket."""
 
     key: str
@@ -340,6 +341,12 @@ class CategoryOut(msgspec.Struct):
     card: CardBody | None
     needs_approval: bool
     days: list[str] | UnsetType = UNSET
+    admits: int = 1
+
+    @property
+    def is_for_people(self) -> bool:
+        """Whether it is neither an add-on nor a donation."""
+        return self.addon_to is None and self.admits > 0
 
 
 class WindowOut(msgspec.Struct):
@@ -653,6 +660,7 @@ def _category_out(category: Category) -> CategoryOut:
         else CardBody(category.card.visits, category.card.months, category.card.ticket),
         category.needs_approval,
         days=UNSET if category.valid_days is None else list(category.valid_days),
+        admits=category.admits,
     )
 
 

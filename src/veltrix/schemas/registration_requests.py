@@ -108,6 +108,7 @@ class SeatIn(msgspec.Struct, forbid_unknown_fields=True):
         Annotated[list[TimedAddOnIn], Meta(max_length=limits.TIMED_ADDONS_PER_TICKET_MAX)] | UnsetType
     ) = UNSET
     spot: SpotKey | UnsetType = UNSET
+    joins_group: bool | UnsetType = UNSET
 
     def all_addons(self) -> list[tuple[str, str | None]]:
         """The category and the slot of each add-on."""
@@ -354,8 +355,8 @@ def _age(birthday: str, local_time: str) -> int:
 
 
 def is_asked(question: Question, categories: Collection[str]) -> bool:
-    """Whether the question applies to a seat with these categories, add-ons included."""
-    return not question.asked_with or any(key in categories for key in question.asked_with)
+    """Whether the question applies to a seat with these categories, add-ons included. A donation has none."""
+    return any(not question.asked_with or key in question.asked_with for key in categories)
 
 
 def _check_scope(

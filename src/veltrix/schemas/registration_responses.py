@@ -87,6 +87,8 @@ class SeatOut(msgspec.Struct):
     slot: str | UnsetType = UNSET
     spot: str | UnsetType = UNSET
     wished_spot: str | UnsetType = UNSET
+    part_of: int | UnsetType = UNSET
+    donation: bool | UnsetType = UNSET
 
 
 class ContactOut(msgspec.Struct):
@@ -391,6 +393,8 @@ def _seat_out(registration: Registration, seat: Seat, signer: Signer | None) -> 
         Price(seat.price_minor, seat.currency),
         _ACTIVE if seat.active else _CANCELLED,
         slot=seat.slot,
+        part_of=seat.part_of,
+        donation=seat.donation,
     )
     if seat.spot is not UNSET and registration.spot_of(seat):
         body.spot, body.wished_spot = seat.spot, seat.wished_spot
@@ -402,7 +406,7 @@ def _seat_out(registration: Registration, seat: Seat, signer: Signer | None) -> 
         body.addon_to = seat.addon.ticket
         if seat.active:
             body.status = _ADDON_STATUS.get(seat.addon.status, _ACTIVE)
-    elif signer is not None and seat.active and not seat.is_transferred:
+    elif signer is not None and seat.active and seat.admits and not seat.is_transferred:
         body.ticket = signer.ticket(registration.event, seat.number, seat.holder)
     return body
 
@@ -582,7 +586,7 @@ def is_missing_details(registration: Registration, index: int, person: Person, s
     """Whether a further ticket of the registration lacks an attendee name or an answer that the organizer
     requires."""
     seat, tickets = registration.seats[index], registration.tickets()
-    if seat.box is not None or not seat.active or seat.addon is not UNSET or seat is registration.seats[0]:
+    if seat.box is not None or not seat.active or not seat.admits or seat is registration.seats[0]:
         return False
     has_name = index < len(person.attendees) and person.attendees[index] is not None
     if (spec.attendee_names or registration.invitation) and not has_name and len(tickets) > 1:

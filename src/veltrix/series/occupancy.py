@@ -26,7 +26,9 @@ class Occupancy(NamedTuple):
 def occupancy_of(view: EventView) -> Occupancy:
     """Count an event's ticket seats, without add-ons. Pools that only limit a part of the seats are not
     counted again."""
-    tickets = [category for category in view.event.spec.categories if category.addon_to is None]
+    tickets = [
+        category for category in view.event.spec.categories if category.addon_to is None and category.admits
+    ]
     pool_keys = set(counted_pools([ticket.pools for ticket in tickets]))
     pools = [pool for pool in view.pools if pool.key in pool_keys]
     capacity, taken, free = (sum(getattr(pool, name) for pool in pools) for name in Occupancy._fields)
@@ -44,13 +46,16 @@ def _limited_by_entry_times(view: EventView, tickets: Sequence[Category], free: 
 
 def categories_at(view: EventView, tickets: Iterable[str]) -> tuple[str, ...]:
     """The price steps that the tickets of a pass, or of another date, would get now."""
-    return steps_with_room(view.event.spec, tickets, {pool.key: pool.free for pool in view.pools})
+    return steps_with_room(view.event.spec, list(tickets), {pool.key: pool.free for pool in view.pools})
 
 
 def free_seats_for(view: EventView, ticket: str) -> int:
     """The number of free seats in the price step of a ticket that has most; 0 for an unknown ticket."""
     free, steps = {pool.key: pool.free for pool in view.pools}, all_steps(view.event.spec, ticket)
-    most = max((min(free.get(key, 0) for key in step.pools) for step in steps), default=0)
+    most = max(
+        (min((free.get(key, 0) for key in step.pools), default=limits.CAPACITY_MAX) for step in steps),
+        default=0,
+    )
     return _limited_by_entry_times(view, steps, most)
 
 

@@ -10,8 +10,8 @@ import msgspec
 
 from veltrix.manual.search import search, words_of
 from veltrix.server.openapi import OpenApiBuilder
+from veltrix.site.common.event_view import paragraphs
 from veltrix.site.common.pages import Pages
-from veltrix.site.common.registration_view import group_operations
 from veltrix.web.authorization import Audience
 from veltrix.web.operations import Operation, html_page
 from veltrix.web.problems import Problem
@@ -72,3 +72,49 @@ def _with_words(operations: Sequence[dict[str, Any]], words: Sequence[str]) -> l
         return all(word in text for word in words)
 
     return list(filter(matches, operations))
+
+
+def group_operations(description: dict[str, Any]) -> list[tuple[str, list[dict[str, Any]]]]:
+    """The operations of the API by topic, from its OpenAPI description."""
+    groups: dict[str, list[dict[str, Any]]] = {tag["name"]: [] for tag in description["tags"]}
+    for path, methods in description["paths"].items():
+        for method, operation in methods.items():
+            bodies = [
+                {
+                    "media_type": media_type,
+                    "example": content["example"]
+                    if isinstance(content["example"], str)
+                    else msgspec.json.format(msgspec.json.encode(content["example"]), indent=2).decode(),
+                }
+                for media_type, content in operation.get("requestBody", {}).get("content", {}).items()
+                if "example" in content  # not for files
+            ]
+            groups[operation["tags"][-1]].append(
+                {
+                    "id": operation["operationId"],
+                    "method": method.upper(),
+                    "path": path,
+                    "summary": operation["summary"],
+                    "description": paragraphs(operation.get("description", "")),
+                    "parameters": [
+                        {
+                            "name": parameter["name"],
+                            "where": parameter["in"],
+                            "required": parameter.get("required", False),
+                            "meaning": parameter.get("description", ""),
+                            "value": "",
+                        }
+                        for parameter in operation["parameters"]
+                    ],
+                    "bodies": bodies,
+                    "rows": min(24, max((body["example"].count("\n") + 2 for body in bodies), default=3)),
+                    "answers": [
+                        {"status": status, "lines": response["description"].replace("- `", "`").split("\n")}
+                        for status, response in operation["responses"].items()
+                    ],
+                    "streams": any(
+                        parameter["name"] == "Last-Event-ID" for parameter in operation["parameters"]
+                    ),
+                }
+            )
+    return list(groups.items())

@@ -9,8 +9,10 @@ from enum import StrEnum, auto
 from tests.support.matrix.sales import (
     BEFORE_EVENT,
     DAYS,
+    DONATION,
     FIRST_DAY,
     NEXT_STEP,
+    ORDINARY,
     PARTY_SIZE,
     SLOT_DELAY,
     SLOT_LENGTH,
@@ -100,8 +102,12 @@ FEATURE_GROUPS: tuple[dict[str, Sale], ...] = (
         "day ticket in a mixed party": _DAY_TICKET | Sale(mixed_party=True),
         "entry time": Sale(event={"programme": [_slots("entry", TESTED)]}, seat={"slot": "entry/2"}),
         "appointment": _APPOINTMENT,
+        "donation": Sale(event={"categories": [category(DONATION, 3000, admits=0, pools=[])]}),
     },
-    {"seats": Sale(event={"hall": "[room]\nA-C: 1-8", "choose_spots": True}, seat={"spot": "/C/{}"})},
+    {
+        "seats": Sale(event={"hall": "[room]\nA-C: 1-8", "choose_spots": True}, seat={"spot": "/C/{}"}),
+        "tables": Sale(event={"hall": "[room]\n#1-6: 1-4"}),
+    },
     {"extra": Sale(event={"categories": [_extra("meal", 1500)]}, seat={"addons": ["meal"]})},
     {"question": Sale(event=_question("diet", "text"), seat={"answers": {"diet": "vegan"}})},
     {"file": Sale(event=_question(FILE_QUESTION, "file"), seat={"answers": {FILE_QUESTION: UPLOAD}})},
@@ -136,6 +142,11 @@ FEATURE_GROUPS: tuple[dict[str, Sale], ...] = (
         "online payment": Sale(event={"payment": {"online": {"minutes": 600}}}, order={"payment": "online"}),
     },
     {"invoice": Sale(order={"invoice": BILLING_ADDRESS})},
+    {
+        "group ticket": Sale(
+            event={"categories": [category(ORDINARY, 6000, admits=3)]}, ticket_type={"admits": 3}
+        )
+    },
 )
 """The features of one group are alternatives, so a combination takes at most one of them."""
 FEATURES = {name: sale for group in FEATURE_GROUPS for name, sale in group.items()}
@@ -194,9 +205,10 @@ INTERLUDES = {
     "type is withdrawn": Interlude(Sale(ticket_type=_CLOSED)),
     "type is hidden": Interlude(Sale(ticket_type={"hidden": True, "needs_code": True})),
     "order limit falls": Interlude(
-        Sale(event={"seats_per_registration": 1}), not_with=("second ticket cheaper", "group discount")
+        Sale(event={"seats_per_registration": 1}),
+        not_with=("second ticket cheaper", "group discount", "group ticket"),
     ),
-    "personal limit falls": Interlude(Sale(event={"seats_per_person": 1})),
+    "personal limit falls": Interlude(Sale(event={"seats_per_person": 1}), not_with=("group ticket",)),
     "invitation is required": Interlude(Sale(event={"invited_only": True})),
     "question is added": Interlude(Sale(event=_question("club", "text", version=2))),
 }

@@ -20,7 +20,11 @@ from tests.support.matrix.sales import BASE, Sale
 
 MAIN_INTERLUDES = ("nothing", "day passes", "day is cancelled")
 """Even a sample plays these with every way and every feature."""
-FIXED_COMBINATIONS = (("second ticket cheaper", "limited code", "late joiners"), ("extra", "bank transfer"))
+FIXED_COMBINATIONS = (
+    ("second ticket cheaper", "limited code", "late joiners"),
+    ("extra", "bank transfer"),
+    ("tables", "group ticket"),
+)
 DRAW_DELAY = timedelta(minutes=20)
 """From the interlude until a draw closes."""
 _SHARING_WAYS = [way for way in Way if way not in (*DRAWS, *SERIES_WAYS)]

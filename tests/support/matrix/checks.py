@@ -9,6 +9,7 @@ from tests.support.matrix.model import Outcome
 from tests.support.matrix.sales import (
     DAY_LENGTH,
     DAYS,
+    DONATION,
     FIRST_DAY,
     SECOND_DAY,
     SLOT_DELAY,
@@ -27,7 +28,7 @@ def places_of(*orders: Json) -> list[Json]:
 
 
 def tickets_of(order: Json) -> list[Json]:
-    return [seat for seat in places_of(order) if "addon_to" not in seat]
+    return [seat for seat in places_of(order) if "addon_to" not in seat and "part_of" not in seat]
 
 
 def amount(name: str, *orders: Json) -> int:
@@ -58,11 +59,18 @@ def check_refusal(shop: Shop, before: list[Json], orders: list[Json], mails: lis
 
 async def check_order(shop: Shop, order: Json, outcome: Outcome) -> None:
     wanted = [part for ticket in outcome.tickets for part in (ticket.seat, *extras_of(ticket.seat))]
-    expect("places", _names(places_of(order)), _names(wanted))
+    admitting = [ticket.seat for ticket in outcome.tickets if ticket.seat["category"] != DONATION]
+    expect("places", _names(places_of(order)), _names(wanted + admitting * (shop.sale.admits - 1)))
     expect("the total", amount("total", order), outcome.total_minor)
     if "hall" in shop.sale.event:
-        spots = {seat.get("spot") for seat in tickets_of(order)} - {None}
-        expect("the number of reserved seats", len(spots), len(outcome.tickets))
+        spots = {seat.get("spot") for seat in places_of(order)} - {None}
+        expect("the number of reserved seats", len(spots), len(admitting) * shop.sale.admits)
+        rows = {
+            (seat.get("part_of", seat["number"]), seat["spot"].rpartition("/")[0])
+            for seat in places_of(order)
+            if "spot" in seat
+        }
+        expect("rows or tables, one for each ticket", len(rows), len(admitting))
     for seat, ticket in zip(tickets_of(order), outcome.tickets, strict=True):
         if "spot" in ticket.seat:
             expect("the reserved seat", seat["spot"], ticket.seat["spot"])
@@ -151,7 +159,8 @@ async def check_invoice(shop: Shop, orders: list[Json], *, was_requested: bool) 
 async def check_return(shop: Shop, own_path: str, order: Json, outcome: Outcome) -> None:
     """The buyer returns the first ticket where they got it."""
     ticket = tickets_of(order)[0]
-    if shop.cell.way is Way.BOX_OFFICE:
+    expect("has a ticket code", "ticket" in ticket, ticket["category"] != DONATION)
+    if shop.cell.way is Way.BOX_OFFICE and "ticket" in ticket:
         body = {"ticket": ticket["ticket"], "scan_id": shop.client.new_id()}
         refund = (await shop.post(f"{shop.path}/door-refunds", body))["cash_minor"]
     else:

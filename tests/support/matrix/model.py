@@ -14,6 +14,7 @@ from tests.support.matrix.exceptions import Difference, Excludes, Policy, Rule, 
 from tests.support.matrix.sales import (
     DAY_LENGTH,
     DAYS,
+    DONATION,
     FIRST_DAY,
     NEXT_STEP,
     ORDINARY,
@@ -82,7 +83,7 @@ class Model:
         seats = without(self._sale.party, *lacking)
         if Rule.LEAVES_FILES in self._differences:
             seats = without(seats, FILE_QUESTION)
-        return seats[:1] if self._cell.way is Way.PASS else seats
+        return seats[-1:] if self._cell.way is Way.PASS else seats
 
     # Validity
 
@@ -175,6 +176,8 @@ class Model:
 
     def _share(self, seat: Json) -> Fraction:
         """The part of a ticket's days that is charged. A recorded past visit costs the full price."""
+        if seat["category"] == DONATION:
+            return Fraction(1)
         had_place = self._cell.way in AMENDING_WAYS and seat["category"] == ORDINARY
         joins_late = self._sale.event.get("prorated") and not (
             had_place or self._is_freely_priced(seat) or Rule.PAYS_FOR_PAST_DAYS in self._differences
@@ -190,7 +193,11 @@ class Model:
         return Rule.STATED_PRICE in self._differences and "price_minor" in seat
 
     def _is_freely_priced(self, seat: Json) -> bool:
-        return self._is_stated(seat) or "minimum_minor" in self._sale.categories[seat["category"]]
+        return (
+            self._is_stated(seat)
+            or seat["category"] == DONATION
+            or "minimum_minor" in self._sale.categories[seat["category"]]
+        )
 
     def _total(self, tickets: list[Ticket], party_size: int) -> int:
         """The dearest tickets count first. Each gets the better of its code and the quantity discount."""

@@ -106,7 +106,7 @@ async def _use_tickets(shop: Shop, orders: list[Json], mails: list[Mail], outcom
     expect("the status after paying", order["status"], "confirmed")
     if len(outcome.tickets) > 1 and interlude.until == BEFORE_EVENT and not interlude.cancels_day:
         await checks.check_return(shop, own_path, order, outcome)
-    code = checks.tickets_of(order)[-1]["ticket"]
+    code = [seat["ticket"] for seat in checks.places_of(order) if "ticket" in seat][-1]
     if arrival:
         yield arrival
         expect("admitted at the mailed time", await checks.door_admits(shop, code), True)

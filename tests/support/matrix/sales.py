@@ -18,6 +18,8 @@ SLOT_DELAY = timedelta(hours=3)
 BEFORE_EVENT = datetime(2031, 3, 14, 10, tzinfo=UTC)
 TESTED, ORDINARY, NEXT_STEP = "tested", "ordinary", "regular"
 """Ticket types. Features and interludes change only the tested one, which may have a next price step."""
+DONATION = "donation"
+"""If the event has this type, it replaces the first ticket of the party."""
 PARTY_SIZE = 2
 
 
@@ -46,13 +48,20 @@ class Sale:
         return {"key": "early", "capacity": 0} in self.event["pools"]
 
     @property
+    def admits(self) -> int:
+        """How many people a tested or an ordinary ticket is for. The party and the quota count tickets."""
+        return self.ticket_type.get("admits", 1)
+
+    @property
     def party(self) -> list[Json]:
         seats = [self.seat] * PARTY_SIZE
         if self.mixed_party:
             seats[0] = {"category": ORDINARY} | select(self.seat, "spot")
+        if DONATION in self.categories:
+            seats[0] = {"category": DONATION}
         return [
-            seat | {"spot": seat["spot"].format(number)} if "spot" in seat else seat
-            for number, seat in enumerate(seats, 1)
+            seat | {"spot": seat["spot"].format(1 + index * self.admits)} if "spot" in seat else seat
+            for index, seat in enumerate(seats)
         ]
 
     def event_body(self) -> Json:
@@ -62,7 +71,7 @@ class Sale:
         ]
         body = self.event | {
             "categories": list(self.categories.values()),
-            "pools": [*self.event["pools"], {"key": "quota", "capacity": self.quota}],
+            "pools": [*self.event["pools"], {"key": "quota", "capacity": self.quota * self.admits}],
         }
         if NEXT_STEP in self.categories:
             body = self._with_equal_steps(body)
@@ -79,7 +88,7 @@ class Sale:
             if TESTED in part["categories"]:
                 part["categories"].append(NEXT_STEP)
         step = next(category for category in body["categories"] if category["key"] == NEXT_STEP)
-        step |= select(self.ticket_type, "days", "hidden", "needs_code", "closes_at")
+        step |= select(self.ticket_type, "days", "hidden", "needs_code", "closes_at", "admits")
         return body
 
 

@@ -7,6 +7,7 @@ from contextlib import suppress
 from functools import partial
 
 from tests.support.matrix.axes import Way
+from tests.support.matrix.checks import tickets_of
 from tests.support.matrix.sales import ORDINARY, PARTY_SIZE, TESTED, Json, extras_of, select, without
 from tests.support.matrix.shop import WORK_S, RefusedError, Shop, expect
 
@@ -21,7 +22,8 @@ async def checkout(shop: Shop) -> Script:
 
 async def _invite(shop: Shop) -> str:
     await shop.post(
-        f"{shop.path}/invitations", {"addresses": shop.contact["email"], "companions": PARTY_SIZE - 1}
+        f"{shop.path}/invitations",
+        {"addresses": shop.contact["email"], "companions": PARTY_SIZE * shop.sale.admits - 1},
     )
     return await shop.mailed(r"/i/(\w+)")
 
@@ -121,7 +123,9 @@ async def companion(shop: Shop) -> Script:
 
 async def change_of_type(shop: Shop) -> Script:
     """The order is unpaid, so that a cheaper ticket leaves no cancellation fee."""
-    order = await shop.order(seats=[{"category": ORDINARY}] * PARTY_SIZE, payment="at_door")
+    order = await shop.order(
+        seats=[select(shop.sale.party[0], "category"), {"category": ORDINARY}], payment="at_door"
+    )
     yield
     body = shop.sale.party[-1] | {"seat": order["seats"][-1]["number"]}
     await shop.post_supported(f"{order['own_path']}/move", body, public=True)
@@ -130,7 +134,7 @@ async def change_of_type(shop: Shop) -> Script:
 async def added_extra(shop: Shop) -> Script:
     order = await shop.buy(seats=without(shop.sale.party, "addons", "timed_addons"))
     yield
-    for ticket, seat in zip(order["seats"], shop.sale.party, strict=True):
+    for ticket, seat in zip(tickets_of(order), shop.sale.party, strict=True):
         for extra in extras_of(seat):
             with suppress(RefusedError):
                 await shop.post(
@@ -166,7 +170,7 @@ async def visit_with_pass(shop: Shop) -> Script:
         fields["access_code"] = None
     order = await shop.buy(sale["event"], [select(sale["offers"][0], "category")], **fields)
     yield
-    seat = {name: value for name, value in shop.sale.party[0].items() if name != "category"}
+    seat = {name: value for name, value in shop.sale.party[-1].items() if name != "category"}
     await shop.post_supported(
         f"{order['own_path']}/visits", seat | shop.sale.order | {"event": shop.events[0]}, public=True
     )

@@ -16,7 +16,7 @@ from urllib.parse import urlencode
 from tests.support.matrix.axes import SERIES_WAYS, UPLOAD, Way
 from tests.support.matrix.cells import Cell
 from tests.support.matrix.exceptions import differences_of, lacking_fields
-from tests.support.matrix.sales import FIRST_DAY, Json, extras_of, without
+from tests.support.matrix.sales import FIRST_DAY, Json, extras_of, select, without
 from tests.support.money_stories.transport import Response, Transport
 
 WORK_S = 3
@@ -221,7 +221,15 @@ class Shop:
         fields = fields | {"step": "details", "redraw": "details", "seats": len(self.sale.party)}
         fields |= Counter(f"n.{seat['category']}" for seat in self.sale.party)
         fields |= {"code": self.sale.order["access_code"]} if "access_code" in self.sale.order else {}
-        for index, seat in enumerate(self.sale.party):
+        people = [
+            person
+            for seat in self.sale.party
+            for person in [
+                seat,
+                *[select(seat, "category")] * (self.sale.categories[seat["category"]].get("admits", 1) - 1),
+            ]
+        ]
+        for index, seat in enumerate(people):
             fields |= {"slot": seat["slot"]} if "slot" in seat else {}
             values = {name: seat[name] for name in ("category", "spot") if name in seat}
             values |= (

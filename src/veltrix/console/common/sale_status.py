@@ -47,7 +47,7 @@ def room_of(event: EventOut, seats: Seats) -> Room:
 
 
 def _tickets(event: EventOut) -> list[CategoryOut]:
-    return [category for category in event.categories if category.addon_to is None]
+    return [category for category in event.categories if category.is_for_people]
 
 
 def _periods(spans: Iterable[CategoryOut | WindowOut]) -> list[tuple[float, float]]:

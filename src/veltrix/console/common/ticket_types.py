@@ -49,6 +49,11 @@ class TicketType(NamedTuple):
         return self.last.addon_to is not None
 
     @property
+    def seat_count(self) -> int:
+        """Pools and totals count seats, but organizers count a group ticket once."""
+        return self.last.admits or 1
+
+    @property
     def may_cost(self) -> bool:
         return any(step.price.amount_minor or step.minimum_minor is not None for step in self.categories)
 
@@ -85,7 +90,7 @@ def vat_rate(event: EventOut) -> float:
     """The event's rate in percent: the most common one of its paid tickets, or else of its extras."""
     types = ticket_types(event)
     paid = [ticket for ticket in types if ticket.may_cost]
-    deciding = [ticket for ticket in paid if not ticket.is_extra] or paid or types
+    deciding = [ticket for ticket in paid if ticket.last.is_for_people] or paid or types
     counts = Counter(ticket.last.tax_percent for ticket in deciding)
     return max(counts, key=lambda rate: (counts[rate], rate))
 
@@ -103,7 +108,7 @@ def currency_of(event: EventOut) -> str:
 
 def house_pool(event: EventOut) -> str:
     """The pool that all tickets share, such as the hall; empty if there is none."""
-    tickets = [category for category in event.categories if category.addon_to is None]
+    tickets = [category for category in event.categories if category.is_for_people]
     return next((pool.key for pool in event.pools if all(pool.key in ticket.pools for ticket in tickets)), "")
 
 
@@ -126,7 +131,7 @@ def area_of(event: EventOut, ticket: TicketType) -> str:
 
 def seats_pool(event: EventOut, ticket: TicketType) -> str:
     """The pool that limits a ticket which has no limit of its own; empty if there is none."""
-    return "" if ticket.is_extra else area_of(event, ticket) or house_pool(event)
+    return "" if not ticket.last.is_for_people else area_of(event, ticket) or house_pool(event)
 
 
 def seat_limit(event: EventOut, ticket: TicketType, listed: Sequence[TicketType]) -> int:

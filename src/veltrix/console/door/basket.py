@@ -15,6 +15,7 @@ from msgspec.structs import replace
 
 from veltrix.domain import limits
 from veltrix.domain.event import Category, EventSpec
+from veltrix.domain.groups import first_seats
 from veltrix.domain.money.pricing import TicketChoice, is_past_step, price_steps, prorated, quote
 from veltrix.domain.policies import SalesChannel, is_offered, slot_offered_until_ms
 from veltrix.domain.slots.timetable import Slot, event_slots
@@ -24,6 +25,7 @@ from veltrix.door.sale_schemas import DoorAddOnIn, DoorSeatIn
 from veltrix.formatting.number_parsing import whole_number
 from veltrix.kit.seat_maps import MapTicket
 from veltrix.ports.queries import EventView
+from veltrix.schemas.group_seats import with_whole_groups
 
 
 class Offer(NamedTuple):
@@ -40,21 +42,25 @@ class Basket:
     ) -> None:
         """Offers what the link's lists admit. `list_key` narrows that to one list, if it admits a ticket."""
         spec, free = view.event.spec, {pool.key: pool.free for pool in view.pools}
-        self._fields = fields
+        self._fields, self._spec = fields, spec
         self.offers: list[Offer] = []
         for category in spec.categories:
             # A stale page's choice stays, so that the rules refuse the basket instead of selling a part.
             if category.hidden or not (is_sold_now(spec, category, now_ms, free) or self._count(category)):
                 continue
             steps, slots = price_steps(spec, category.key), event_slots(spec, category.key)
-            left = max(min(free.get(pool, 0) for pool in step.pools) for step in steps)
+            left = max(
+                min((free.get(pool, 0) for pool in step.pools), default=limits.CAPACITY_MAX) for step in steps
+            )
             coming = [
                 slot
                 for slot in slots
                 if now_ms < slot_offered_until_ms(slot, SalesChannel.BOX_OFFICE) and view.free_in(slot)
             ]
             left = min(left, sum(map(view.free_in, coming))) if slots else left
-            self.offers.append(Offer(prorated(spec, category, now_ms), max(0, left), coming))
+            self.offers.append(
+                Offer(prorated(spec, category, now_ms), max(0, left) // category.seat_count, coming)
+            )
         self.offers = _admitted(spec, self.offers, rights)
         admitted = _admitted(spec, self.offers, DoorRights([list_key] if list_key else []))
         self.is_filtered = admitted != self.offers and any(
@@ -85,7 +91,8 @@ class Basket:
             return
         wanted = self.order()
         wishes = [wanted[ticket].spot for ticket, _ in numbered]
-        for (ticket, _), key in zip(numbered, occupancy.choose(pools, wishes), strict=True):
+        firsts = first_seats(self._spec, (wanted[ticket].category for ticket, _ in numbered))
+        for (ticket, _), key in zip(numbered, occupancy.choose(pools, wishes, firsts=firsts), strict=True):
             self.seats[ticket].spot = key
 
     def order(self) -> list[DoorSeatIn]:
@@ -114,9 +121,10 @@ class Basket:
         for category, _, _ in sorted(self.offers, key=lambda offer: offer.category.addon_to is not None):
             count, slot = self._count(category), self._fields.get(f"slot.{category.key}") or None
             if category.addon_to is None:
-                seats += [DoorSeatIn(category.key, slot) for _ in range(count)]
+                seats += with_whole_groups(self._spec, [DoorSeatIn(category.key, slot) for _ in range(count)])
                 continue
-            allowing = [seat for seat in seats if seat.category in category.addon_to] or seats
+            people = [seat for seat in seats if not self._spec.is_donation(seat.category)]
+            allowing = [seat for seat in people if seat.category in category.addon_to] or people
             for seat in islice(cycle(sorted(allowing, key=lambda seat: len(seat.addons))), count):
                 seat.addons.append(DoorAddOnIn(category.key, slot))
         return seats

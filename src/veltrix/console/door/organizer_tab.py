@@ -222,7 +222,7 @@ def _list_titles(visitor: Visitor, event: EventOut) -> dict[str, str]:
     fmt, cancelled = visitor.fmt, {day.key for day in event.days if day.cancelled}
     titles = {day.key: fmt.when(day.starts_at, event.time_zone, short=True) for day in event.days}
     titles |= {entry.key: text_of(entry.title, visitor) for entry in event.check_in_lists}
-    extras = {category.key for category in event.categories if category.addon_to is not None}
+    extras = {category.key for category in event.categories if not category.is_for_people}
     for item in event.programme:
         if item.slots and item.slots.categories[0] in extras:
             titles[item.slots.key] = f"{text_of(item.title, visitor)} · {item.time}"

@@ -210,7 +210,7 @@ def _programme_titles(visitor: Visitor, event: EventOut, ticket: TicketType) -> 
 
 def _waiting(event: EventOut, totals: EventSummary) -> int:
     """The people on the waitlist. An order may have several."""
-    tickets = {category.key for category in event.categories if category.addon_to is None}
+    tickets = {category.key for category in event.categories if category.is_for_people}
     return sum(row.waiting for row in totals.tickets if row.category in tickets)
 
 

@@ -57,7 +57,8 @@ class AddPersonPages:
         of_event, of_seat = (
             answers_in(part, fields, [category, *addons, *timed]) for part in new_parts(event)
         )
-        seat: dict[str, object] = {"category": category, "answers": of_seat, **slot}
+        is_donation = any(ticket.key == category and not ticket.admits for ticket in event.categories)
+        seat: dict[str, object] = {"category": category, "answers": {} if is_donation else of_seat, **slot}
         seat |= {"addons": addons} if addons else {}
         body: dict[str, object] = {
             "contact": {"name": fields.get("name", ""), "email": fields.get("email", "")},

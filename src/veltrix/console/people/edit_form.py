@@ -46,7 +46,7 @@ def parts_of(event: EventOut, view: RegistrationView) -> list[Part]:
     parts = [Part("", "", questions, answers, contact.name, email=contact.email)]
     for seat in view.registration.seats:
         attendee = seat.attendee or AttendeeOut("", None)
-        if seat.status != "cancelled" and not seat.addon_to and not attendee.email:
+        if seat.status != "cancelled" and not (seat.addon_to or seat.donation) and not attendee.email:
             pointer, prefix = f"/seats/{len(parts) - 1}", f"{seat.number}."
             given = seat.answers or {}
             categories = {

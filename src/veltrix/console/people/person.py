@@ -167,6 +167,10 @@ async def _question(visitor: Visitor, order: Order, fields: Fields, queries: Que
         name = "erase_owed" if money else name
     if action == "cancel" and _is_paid_elsewhere(order, fields.get("seat", "")):
         note = visitor.text["asks"]["paid_elsewhere_text"]
+    if name == "cancel_ticket" and (
+        further := sum(str(seat.part_of) == fields["seat"] for seat in order.tickets)
+    ):
+        note += " " + visitor.text["asks"]["whole_group_text"].format(count=further + 1)
     if action == "move":
         note = await _change_of_money(visitor, order, fields, queries)
     if action in ("cancel", "erase") and await _is_removal_published(order, queries):
@@ -174,7 +178,9 @@ async def _question(visitor: Visitor, order: Order, fields: Fields, queries: Que
     guests = {
         seat.attendee.email
         for seat in order.registration.seats
-        if seat.attendee and seat.status != "cancelled" and fields.get("seat", "") in ("", str(seat.number))
+        if seat.attendee
+        and seat.status != "cancelled"
+        and fields.get("seat", "") in ("", str(seat.number), str(seat.part_of))
     }
     people = _MAILED.get(action, len(set(filter(None, (contact.email, *guests)))))
     return ask(
@@ -210,7 +216,7 @@ def _question_name(order: Order, fields: Fields, amount: int | ParseFailure) -> 
     if (
         action == "cancel"
         and fields.get("seat")
-        and [str(seat.number) for seat in order.tickets] != [fields["seat"]]
+        and [str(seat.number) for seat in order.tickets if not seat.part_of] != [fields["seat"]]
     ):
         return "cancel_ticket"
     if action == "cancel" and payment and payment.paid_minor:

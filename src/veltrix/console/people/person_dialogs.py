@@ -144,11 +144,13 @@ async def _spots_form(visitor: Visitor, order: Order, fields: Fields) -> _Form:
 def _ticket_form(order: Order, action: str, fields: Fields, prices: dict[str, int]) -> _Form:
     seat = next((seat for seat in order.registration.seats if str(seat.number) == fields.get("seat")), None)
     wants_extra = action == "addons" or bool(action == "move" and seat and seat.addon_to)
+    admits = {category.key: category.admits for category in order.event.categories}
     categories = [
         category
         for category in order.event.categories
         if (category.addon_to is not None) == wants_extra
         and category.key in prices
+        and (wants_extra or not seat or category.admits == admits[seat.category])
         and not (seat and category.key == seat.category and not seat.slot)
     ]
     own = seat.slot if seat and action == "move" else UNSET

@@ -74,7 +74,7 @@ class PersonRows:
                 holder.email,
                 "" if holder.is_buyer else buyer.name,
                 self._tickets(own),
-                sum(not seat.addon_to for seat in own),
+                sum(not (seat.addon_to or seat.donation) for seat in own),
                 self._badges(order, own, with_amounts=holder.is_buyer or len(own) == len(seats)),
                 self._amount(order, own, is_whole=len(own) == len(seats)),
                 order.tags or (),
@@ -98,7 +98,8 @@ class PersonRows:
         )
 
     def _tickets(self, seats: Sequence[SeatOut]) -> str:
-        counts = Counter(self._titles.get(seat.category, seat.category) for seat in seats)
+        tickets = {seat.part_of or seat.number: seat.category for seat in seats}
+        counts = Counter(self._titles.get(key, key) for key in tickets.values())
         parts = [f"{count} × {title}" if count > 1 else title for title, count in counts.items()]
         if spots := [seat.spot for seat in seats if seat.spot]:
             parts.append(spots_label(spots, self._visitor.language))

@@ -130,17 +130,22 @@ def _ticket(visitor: Visitor, order: Order, seat: SeatOut, answers: Answered) ->
 def _ticket_menu(visitor: Visitor, order: Order, seat: SeatOut) -> Iterator[Action]:
     words, categories = visitor.text["person"], order.event.categories
     extras = sum(category.addon_to is not None for category in categories)
-    if seat.slot or (extras if seat.addon_to else len(categories) - extras) > 1:
+    kinds = {category.key: (category.addon_to is None, category.admits) for category in categories}
+    if not seat.part_of and (seat.slot or list(kinds.values()).count(kinds[seat.category]) > 1):
         yield Action(words["move"], order.dialog("move", seat=seat.number), icon="edit")
     if seat.spot:
         yield Action(visitor.text["seating"]["change_seats"], order.dialog("spots"), icon="ticket")
-    if not seat.addon_to and extras:
+    if not (seat.addon_to or seat.donation) and extras:
         yield Action(words["add_addon"], order.dialog("addons", seat=seat.number), icon="plus")
-    if not seat.addon_to and order.registration.status != "entered":
+    if not (seat.addon_to or seat.donation) and order.registration.status != "entered":
         yield Action(words["transfer"], order.dialog("transfer", seat=seat.number), icon="arrow")
-    yield Action(
-        words["cancel_seat"], post={"action": "cancel", "seat": str(seat.number)}, icon="close", danger=True
-    )
+    if not seat.part_of:
+        yield Action(
+            words["cancel_seat"],
+            post={"action": "cancel", "seat": str(seat.number)},
+            icon="close",
+            danger=True,
+        )
 
 
 def _history_row(visitor: Visitor, order: Order, invoices: InvoiceList, entry: HistoryEntry) -> HistoryRow:

@@ -68,7 +68,9 @@ class TicketEndingPages:
             others=[
                 (other, titles[other])
                 for other, kind in kinds.items()
-                if other != key and (kind.addon_to is not None) == is_extra
+                if other != key
+                and (kind.addon_to is not None) == is_extra
+                and kind.admits == kinds[key].admits
             ],
             languages=languages_of(visitor, event),
             fields=fields,

@@ -171,7 +171,7 @@ def _deadline(visitor: Visitor, hours: int) -> str:
 
 
 def _tickets(whole: WholeSeries) -> list[CategoryOut]:
-    return [ticket for ticket in whole.model.categories if ticket.addon_to is None] if whole.model else []
+    return [ticket for ticket in whole.model.categories if ticket.is_for_people] if whole.model else []
 
 
 def _title(visitor: Visitor, ticket: CategoryOut) -> str:

@@ -89,6 +89,7 @@ def _ticket(ticket: TicketType, event: EventOut, language: str, now_ms: int) -> 
         "summary": plain(last.summary),
         "price": amount_text(last.price.amount_minor, currency, language),
         "least": "0" if last.minimum_minor == 0 else amount_text(last.minimum_minor, currency, language),
+        "admits": "" if last.admits == 1 else str(last.admits),
         "seats": _limit(ticket, event),
         **({"area": area_of(event, ticket)} if event.hall else {}),
         "who": HIDDEN if last.hidden else CODE if ticket.key in closed_to_public(event) else "",
@@ -111,17 +112,21 @@ def _limit(ticket: TicketType, event: EventOut) -> str:
     capacities = _capacities(event)
     house = capacities.get(seats_pool(event, ticket))
     capacity = capacities.get(ticket.pool)
-    return "" if capacity is None or (house is not None and capacity >= house) else str(capacity)
+    return (
+        ""
+        if capacity is None or (house is not None and capacity >= house)
+        else str(capacity // ticket.seat_count)
+    )
 
 
 def _steps(ticket: TicketType, capacities: dict[str, int], zone: str, language: str) -> Fields:
     fields: Fields = {}
     for row, step in enumerate(ticket.steps):
-        title = plain(step.title)
+        title, pool = plain(step.title), step_pool(step, ticket.last)
         fields |= {
             f"s{row}.key": step.key,
             f"s{row}.until": last_day(step.closes_at, zone),
-            f"s{row}.sold": str(capacities.get(step_pool(step, ticket.last), "")),
+            f"s{row}.sold": str(capacities[pool] // ticket.seat_count) if pool else "",
             f"s{row}.price": amount_text(step.price.amount_minor, step.price.currency, language) or "0",
             f"s{row}.title": "" if title == plain(ticket.last.title) else title,
         }

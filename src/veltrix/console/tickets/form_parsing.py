@@ -40,7 +40,7 @@ _SHARED: Final = ("summary", "hidden", "needs_code", "needs_approval", "tax_perc
 _LAST_PLACES: Final = {
     "": "title", "/price": "price", "/minimum_minor": "least", "/tax_percent": "tax", "/opens_at": "opens",
     "/closes_at": "closes", "/summary": "summary", "/group": "group", "/pools": "seats",
-    "/needs_approval": "approval", "/tax_parts": "part_price", "/worth_minor": "worth",
+    "/needs_approval": "approval", "/tax_parts": "part_price", "/worth_minor": "worth", "/admits": "admits",
 }  # fmt: skip
 _STEP_PLACES: Final = {
     "": "price",
@@ -121,7 +121,7 @@ class Offer:
         for category in self.categories:
             own = category.get("days") or None
             is_changed = form.text("seats_day") or known.get(category["key"], ()) != own
-            if is_changed and category["addon_to"] is None and isinstance(category["pools"], list):
+            if is_changed and is_for_people(category) and isinstance(category["pools"], list):
                 others = [pool for pool in category["pools"] if pool not in days]
                 category["pools"] = others + [day for day in own or days if day in self.pools]
 
@@ -202,16 +202,19 @@ class Offer:
                 own["capacity"] = self.pools[pool["key"]]["capacity"]
 
     def _resize(self, pool: str, row: Row, name: str) -> None:
-        """Set a capacity as typed; without a number, to that of the price area or of all tickets."""
+        """Set a capacity as typed, in tickets, or else to that of the price area or of all tickets."""
         self._fields[f"pool {pool}"] = row.prefix + name
         capacity: Any = row.whole(name)
-        if capacity is None:
+        seat_count = admits_of(row.outermost) or 1
+        if isinstance(capacity, int):
+            capacity *= seat_count
+        elif capacity is None:
             house = self.pools.get(row.text("area") or self._house)
             capacity = ParseFailure("missing") if house is None or pool == self._house else house["capacity"]
         users = (category.key for category in self._event.categories if pool in category.pools)
         sold = sum(self._sales.taken.get(key, 0) for key in users)
         if isinstance(capacity, int) and capacity < sold:
-            capacity = ParseFailure("fewer_than_sold", count=sold)
+            capacity = ParseFailure("fewer_than_sold", count=sold // seat_count)
         self.pools[pool] = {"key": pool, "capacity": capacity}
 
     def _removed(self, row: Row, ticket: TicketType | None) -> bool:
@@ -240,7 +243,7 @@ class Offer:
         if row.changed("tax"):
             body["tax_percent"] = row.percent("tax")
         elif ticket is None or (not ticket.may_cost and row.changed("price", "least")):
-            body["tax_percent"] = self._vat
+            body["tax_percent"] = self._vat if admits_of(row) else 0.0
         if row.changed("part", "part_price", "part_tax"):
             body["tax_parts"] = with_part(row, body)
         if row.changed("worth"):
@@ -254,9 +257,7 @@ class Offer:
             body |= {"hidden": row.text("who") == HIDDEN, "needs_code": bool(row.text("who"))}
         if row.changed("approval"):
             body["needs_approval"] = bool(row.text("approval"))
-        self._set_area(row, body)
-        if ticket is not None and row.changed("seats", "area"):
-            self._limit(row, ticket.pool, body)
+        self._set_places(row, ticket, body)
         if extra:
             self._set_extra(row, body)
         else:
@@ -286,6 +287,22 @@ class Offer:
             least = row.amount("least", currency)
             price = price or least
         body |= {"price": {"amount_minor": price, "currency": currency}, "minimum_minor": least}
+
+    def _set_places(self, row: Row, ticket: TicketType | None, body: CategoryBody) -> None:
+        """How many people the ticket admits, and from which pools. A donation needs no pool."""
+        if row.changed("admits"):
+            body["admits"] = row.whole("admits") if row.text("admits") else 1
+            if ticket and not self._draft:
+                return  # the API refuses the change
+        if not (admits_of(row) or row.text("seats")):
+            self.pools.pop(ticket.pool if ticket else body["key"], None)
+            body["pools"] = []
+            return
+        if self._house and not body["pools"]:
+            body["pools"] = [self._house]
+        self._set_area(row, body)
+        if ticket is not None and row.changed("seats", "area", "admits"):
+            self._limit(row, ticket.pool, body)
 
     def _set_area(self, row: Row, body: CategoryBody) -> None:
         if row.changed("area"):
@@ -380,7 +397,7 @@ class Offer:
         if pool and self._draft and not inner.text("sold"):
             del self.pools[pool]
             pool = ""
-        elif pool and (step is None or inner.changed("sold")):
+        elif pool and (step is None or inner.changed("sold") or inner.outermost.changed("admits")):
             self._resize(pool, inner, "sold")
         pools = [*last["pools"], *([pool] if pool else [])]
         if set(pools) != set(body["pools"]):
@@ -403,5 +420,15 @@ class Offer:
         self._fields = named | self._fields
 
 
+def admits_of(row: Row) -> int:
+    """1 also if the field is unreadable, which the request reports."""
+    admits = row.whole("admits")
+    return admits if isinstance(admits, int) else 1
+
+
+def is_for_people(category: CategoryBody) -> bool:
+    return category["addon_to"] is None and category.get("admits") != 0
+
+
 def _shared(last: CategoryBody) -> CategoryBody:
-    return {name: last[name] for name in (*_SHARED, "days") if name in last}
+    return {name: last[name] for name in (*_SHARED, "days", "admits") if name in last}

@@ -87,6 +87,11 @@ class Row:
         }
         return [rows[number] for number in sorted(rows, key=lambda each: (rows[each].place(each), each))]
 
+    @property
+    def outermost(self) -> Row:
+        """The row of the ticket that this row belongs to."""
+        return Row(self._fields, self._shown, self.prefix.partition(".")[0] + ".")
+
     def place(self, number: int) -> int:
         """Where it stands among the others; its number if nobody says so."""
         place = whole_number(self.text("place"))

@@ -23,8 +23,9 @@ from veltrix.console.common.ticket_types import (
 )
 from veltrix.console.tickets.access_codes import as_sent, code_of
 from veltrix.console.tickets.form_fields import ROWS, fields_of
-from veltrix.console.tickets.form_parsing import Offer, Sales
+from veltrix.console.tickets.form_parsing import Offer, Sales, admits_of, is_for_people
 from veltrix.console.tickets.form_values import Row, plain
+from veltrix.domain import limits
 from veltrix.domain.event import Text
 from veltrix.formatting.number_parsing import ParseFailure, parse_count
 from veltrix.formatting.venues import Attendance, attendance_with
@@ -77,6 +78,12 @@ def patch_of(fields: Fields, event: EventOut, now_ms: int, sales: Sales) -> Patc
         **codes,
         **_mentions(event, offer),
     }
+    for row in form.rows("t"):  # a group ticket must fit into an order
+        if (
+            row.changed("admits")
+            and event.seats_per_registration < admits_of(row) <= limits.SEATS_PER_REGISTRATION_MAX
+        ):
+            body["seats_per_registration"] = admits_of(row)
     is_first_price = offer.costs and not any(ticket.may_cost for ticket in ticket_types(event))
     if offer.costs and (is_first_price or event.payment is None):
         body |= default_payment(event)
@@ -225,7 +232,7 @@ def _mentions(event: EventOut, offer: Offer) -> dict[str, Any]:
     ]
     parts: dict[str, Any] = {"check_in_lists": lists, "programme": msgspec.to_builtins(event.programme)}
     timed = {key for item in event.programme if item.slots for key in item.slots.categories}
-    tickets = {category.key for category in event.categories if category.addon_to is None}
+    tickets = {category.key for category in event.categories if category.is_for_people}
     for item, body in zip(event.programme, parts["programme"], strict=True):
         if item.slots:
             keys = item.slots.categories
@@ -233,7 +240,7 @@ def _mentions(event: EventOut, offer: Offer) -> dict[str, Any]:
                 keys = keys + [
                     each["key"]
                     for each in offer.categories
-                    if each["addon_to"] is None and each["key"] not in timed
+                    if is_for_people(each) and each["key"] not in timed
                 ]
             kept = _kept(keys, offer, plain(item.title))
             body["slots"]["categories"] = [*dict.fromkeys(kept)] if isinstance(kept, list) else kept

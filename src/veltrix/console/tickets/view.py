@@ -37,11 +37,13 @@ from veltrix.ports.access import Scope
 from veltrix.schemas.access_codes import AccessCodeOut
 from veltrix.schemas.events import CategoryOut, EventOut
 from veltrix.schemas.payment_methods import parse_discounts
+from veltrix.site.common.ticket_types import admits_text
 
 _OPTIONS: Final[Mapping[str, Mapping[str, tuple[str, ...]]]] = {
     "t": {
         "summary": ("summary",),
         "seats": ("seats",),
+        "admits": ("admits",),
         "days": (),
         "who": ("who",),
         "approval": ("approval",),
@@ -224,8 +226,8 @@ class TicketsView:
             ticket.key,
             self.names[ticket.key],
             " · ".join(self._details(ticket)),
-            sum(self._sales.taken.get(key, 0) for key in ticket.keys),
-            seat_limit(self._event, ticket, self._types),
+            sum(self._sales.taken.get(key, 0) for key in ticket.keys) // ticket.seat_count,
+            seat_limit(self._event, ticket, self._types) // ticket.seat_count,
             self._price(last),
             list(self._badges(ticket)),
             is_over(last.closes_at, self._fmt.now_ms),
@@ -256,6 +258,8 @@ class TicketsView:
         words, last, fmt, zone = self._words, ticket.last, self._fmt, self._event.time_zone
         if last.summary:
             yield Text(last.summary.default, last.summary.values).best(fmt.language)
+        if last.admits != 1:
+            yield admits_text(last.admits, fmt.language)
         if len(self.areas) > 1 and (area := self.areas.get(area_of(self._event, ticket))):
             yield words["in_area"].format(area=area)
         if last.days:
@@ -264,7 +268,7 @@ class TicketsView:
             if not is_over(step.closes_at, fmt.now_ms):
                 ends = [fmt.deadline(step.closes_at, zone)] if step.closes_at else []
                 if pool := step_pool(step, last):
-                    ends.append(words["first"].format(count=self._capacities[pool]))
+                    ends.append(words["first"].format(count=self._capacities[pool] // ticket.seat_count))
                 yield f"{self._price(step)} {words['or'].join(ends)}".strip()
         if last.opens_at and not is_over(last.opens_at, fmt.now_ms):
             yield words["sale_starts"].format(time=fmt.when(last.opens_at, zone, short=True))

@@ -123,7 +123,7 @@ def bought_days(spec: EventSpec, registration: Registration, ticket: Seat) -> li
         day
         for day in spec.days
         if (keys is UNSET or day.key in keys) and spec.day_admits(day.key, (ticket.category,))
-        if not _is_spared(spec, ticket, day)
+        if not (ticket.donation or _is_spared(spec, ticket, day))
     ]
 
 

@@ -7,7 +7,7 @@ A registration names the step of each seat, so no rule ever moves a buyer to a h
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Collection, Iterable, Mapping, Sequence
+from collections.abc import Callable, Collection, Iterable, Mapping, Sequence
 from dataclasses import replace
 from itertools import pairwise
 from typing import NamedTuple
@@ -16,6 +16,7 @@ from veltrix.domain.codes import find_code, locked_categories
 from veltrix.domain.commands import Register
 from veltrix.domain.event import AccessCode, Category, EventSpec
 from veltrix.domain.events.terms import QuantityDiscount
+from veltrix.domain.groups import first_seats
 from veltrix.domain.money.refunds import part_minor, refund_minor
 from veltrix.domain.orders.payment import GroupPrice
 
@@ -37,7 +38,8 @@ class TicketChoice(NamedTuple):
 
 class QuoteLine(NamedTuple):
     """A ticket or add-on. `ticket` is the index in the selection, `full_minor` the price without a discount.
-    An add-on that `waits` has no seat, and costs nothing until it gets one."""
+    An add-on that `waits` has no seat, and costs nothing until it gets one. A further person of a group
+    ticket `is_included` in its price."""
 
     ticket: int
     category: Category
@@ -46,6 +48,7 @@ class QuoteLine(NamedTuple):
     uses_code: bool
     waits: bool = False
     group_price: GroupPrice | None = None
+    is_included: bool = False
 
     @property
     def has_quantity_discount(self) -> bool:
@@ -101,11 +104,14 @@ def price_lines(
     """The prices of exactly these categories. A ticket with its add-ons is one use of the code. Each ticket
     gets the better of the code and a quantity discount."""
     covered = () if applied is None else _covered_tickets(spec, tickets, applied)
-    lines = []
+    lines, firsts = [], first_seats(spec, (ticket.category for ticket in tickets))
     for index, ticket in enumerate(tickets):
-        code = applied.code if applied is not None and index in covered else None
+        code = applied.code if applied is not None and firsts[index] in covered else None
         for key in (ticket.category, *ticket.addons):
-            if (category := spec.category(key)) is not None:
+            category = spec.category(key)
+            if category and key == ticket.category and firsts[index] != index:
+                lines.append(QuoteLine(index, category, 0, 0, uses_code=False, is_included=True))
+            elif category:
                 category = prorated(spec, category, now_ms)
                 full_minor = price_with(None, category, ticket.chosen_minor)
                 price_minor = price_with(code, category, ticket.chosen_minor)
@@ -115,7 +121,7 @@ def price_lines(
         group = {
             index: (line.category.key, GroupPrice(line.full_minor, line.price_minor, line.price_minor))
             for index, line in enumerate(lines)
-            if counts_for_quantity(line.category)
+            if counts_for_quantity(line.category) and not line.is_included
         }
         for index, price in group_prices(spec, spec.quantity_discounts, group).items():
             lines[index] = lines[index]._replace(price_minor=price.charged_minor, group_price=price)
@@ -123,8 +129,12 @@ def price_lines(
 
 
 def counts_for_quantity(category: Category) -> bool:
-    """Add-ons, free tickets and prices that buyers choose do not."""
-    return category.addon_to is None and category.price_minor > 0 and category.minimum_minor is None
+    """Add-ons, donations, free tickets and prices that buyers choose do not."""
+    return _is_fixed_price_ticket(category) and category.price_minor > 0
+
+
+def _is_fixed_price_ticket(category: Category) -> bool:
+    return category.addon_to is None and category.minimum_minor is None and category.admits > 0
 
 
 def group_prices(
@@ -161,7 +171,7 @@ def marginal_prices(
 def prorated(spec: EventSpec, category: Category, bought_ms: int) -> Category:
     """The category at its price for a late joiner, less the days that were over or refunded at the purchase.
     A day that is cancelled without a refund has no share in the price."""
-    if not spec.prorated or category.addon_to is not None or category.minimum_minor is not None:
+    if not (spec.prorated and _is_fixed_price_ticket(category)):
         return category
     ends_ms = [
         min(day.ends_ms(spec.time_zone), day.refund.before_ms + 1)
@@ -177,12 +187,22 @@ def prorated(spec: EventSpec, category: Category, bought_ms: int) -> Category:
     return replace(category, price_minor=category.price_minor - missed_minor)
 
 
+def code_uses(spec: EventSpec, tickets: Sequence[TicketChoice]) -> dict[int, set[str]]:
+    """The categories that share one use of an access code, by the index of their ticket's first seat."""
+    uses: dict[int, set[str]] = {}
+    for first, ticket in zip(
+        first_seats(spec, (ticket.category for ticket in tickets)), tickets, strict=True
+    ):
+        uses.setdefault(first, set()).update((ticket.category, *ticket.addons))
+    return uses
+
+
 def _covered_tickets(
     spec: EventSpec, tickets: Sequence[TicketChoice], applied: AppliedCode
 ) -> Collection[int]:
     """As many tickets as the code has uses left. Those that cannot do without it come first."""
-    keys = [(ticket.category, *ticket.addons) for ticket in tickets]
-    covered = [index for index, own in enumerate(keys) if any(applied.code.opens((key,)) for key in own)]
+    keys = code_uses(spec, tickets)
+    covered = [index for index, own in keys.items() if any(applied.code.opens((key,)) for key in own)]
     if applied.left is None or applied.left >= len(covered):
         return covered
     locked = locked_categories(spec)
@@ -227,36 +247,41 @@ def ordered_minor(spec: EventSpec, body: Register, now_ms: int) -> list[int]:
 
 def seats_across_steps(
     spec: EventSpec,
-    tickets: Iterable[str],
+    tickets: Sequence[str],
     now_ms: int,
     free: Mapping[str, int],
     code: AccessCode | None = None,
 ) -> list[str]:
     """The category of each ticket: its own while that lasts, then its later steps. With one early ticket
     left, three times `early` is `early, regular, regular`."""
-    left, seats = Counter(free), []
-    for key in tickets:
-        steps = steps_on_sale(spec, key, now_ms, code)
-        if not steps:
-            seats.append(key)
-            continue
-        step = next(step for step, limiting in steps if all(left[pool] > 0 for pool in limiting))
-        left.subtract(step.pools)
-        seats.append(step.key)
-    return seats
+    return _first_steps_with_room(spec, tickets, free, lambda key: steps_on_sale(spec, key, now_ms, code))
 
 
-def steps_with_room(spec: EventSpec, tickets: Iterable[str], free: Mapping[str, int]) -> tuple[str, ...]:
+def steps_with_room(spec: EventSpec, tickets: Sequence[str], free: Mapping[str, int]) -> tuple[str, ...]:
     """The category of each ticket whose price is settled, by a pass or at another date: any of its price
     steps with a `free` seat, on sale or not. Without one, the ticket keeps its category."""
-    left, seats = Counter(free), []
-    for key in tickets:
-        step = next(
-            (step for step in all_steps(spec, key) if all(left[pool] > 0 for pool in step.pools)), None
+    return tuple(
+        _first_steps_with_room(
+            spec, tickets, free, lambda key: [(step, step.pools) for step in all_steps(spec, key)]
         )
-        left.subtract(step.pools if step else ())
-        seats.append(step.key if step else key)
-    return tuple(seats)
+    )
+
+
+def _first_steps_with_room(
+    spec: EventSpec,
+    tickets: Sequence[str],
+    free: Mapping[str, int],
+    steps_of: Callable[[str], Iterable[tuple[Category, Sequence[str]]]],
+) -> list[str]:
+    """`steps_of` lists a category's steps, each with the pools that limit it. A group is never divided."""
+    left, firsts, chosen = Counter(free), first_seats(spec, tickets), list(tickets)
+    for first in dict.fromkeys(firsts):
+        for step, limiting in steps_of(tickets[first]):
+            if all(left[pool] >= step.admits for pool in limiting):
+                left.subtract(step.pools * step.admits)
+                chosen[first] = step.key
+                break
+    return [chosen[first] for first in firsts]
 
 
 def all_steps(spec: EventSpec, key: str) -> list[Category]:
@@ -276,7 +301,9 @@ def is_past_step(spec: EventSpec, category: Category, now_ms: int, free: Mapping
     if len(steps) == 1:
         return False
     closes_ms = None if category.window is None else category.window.closes_ms
-    is_sold_out = any(free.get(pool, 0) <= 0 for pool in category.pools if pool not in steps[1].pools)
+    is_sold_out = any(
+        free.get(pool, 0) < category.admits for pool in category.pools if pool not in steps[1].pools
+    )
     return is_sold_out or (closes_ms is not None and closes_ms <= now_ms)
 
 

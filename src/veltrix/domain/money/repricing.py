@@ -26,6 +26,8 @@ def repriced(
     event: Event, registration: Registration, seat: Seat, target: Category, code: AccessCode | None
 ) -> Seat:
     """The seat in this category, at the category's price for this order."""
+    if seat.part_of:
+        return replace(seat, category=target.key, currency=target.currency)
     list_minor = UNSET if seat.list_minor is UNSET else target.price_minor
     target = prorated(event.spec, target, seat.late_join.at_ms if seat.late_join else bought_ms(registration))
     price_minor = price_with(code, target)
@@ -50,10 +52,15 @@ def repriced(
 def add_priced_ticket(
     event: Event, after: Registration, ticket: Seat, category: Category, now_ms: int, *, as_checkout: bool
 ) -> None:
-    """Add a new ticket to an order. `as_checkout` is `Fix.ONE_ADMISSION`."""
+    """Add a new ticket to an order, with the rest of its group. `as_checkout` is `Fix.ONE_ADMISSION`."""
+    ticket.donation = not category.admits or UNSET
+    further = [
+        replace(ticket, number=ticket.number + offset, price_minor=0, part_of=ticket.number)
+        for offset in range(1, category.admits)
+    ]
     if as_checkout and event.spec.prorated:
         ticket.list_minor, ticket.late_join = category.price_minor, _late_join(event.spec, now_ms)
-    after.set_seats((*after.seats, repriced(event, after, ticket, category, None)))
+    after.set_seats((*after.seats, repriced(event, after, ticket, category, None), *further))
     if as_checkout:
         share_quantity_discount(event, after)
 

@@ -31,8 +31,13 @@ def unpaid_tickets(registration: Registration) -> int:
         if ticket.price_minor <= left_minor:
             left_minor -= ticket.price_minor
         else:
-            unpaid += 1
+            unpaid += len(registration.group_of(ticket))
     return unpaid
+
+
+def priced_tickets(registration: Registration) -> int:
+    """The tickets that have a price, or are included in one."""
+    return sum(len(registration.group_of(ticket)) for ticket in registration.tickets() if ticket.price_minor)
 
 
 def is_releasable(registration: Registration) -> bool:

@@ -42,7 +42,7 @@ def choose_addon(context: Context, body: ChooseAddOn) -> Decided:
     ticket = active_seat(registration, body.seat)
     if ticket is None or ticket.addon is not UNSET:
         return refused(Refusal.UNKNOWN_SEAT, f"the registration has no ticket {body.seat}")
-    event, code = context.event, ticket_code(context, ticket)
+    event, code = context.event, ticket_code(context, registration, ticket)
     if refusal := category_refusal(context, body.category, code):
         return refusal
     slot = chosen_slot(context, body.category, body.slot)
@@ -160,7 +160,7 @@ def addon_conflict(context: Context, ticket_key: str, other_kinds: Sequence[str]
     others = [split_seat_kind(other) for other in other_kinds]
     other_addons, other_slots = [other for other, _ in others], [slot for _, slot in others if slot]
     category = spec.category(key)
-    if category is None or not category.adds_to(ticket_key):
+    if category is None or not category.adds_to(ticket_key) or spec.is_donation(ticket_key):
         return f"{key!r} is not an add-on to {ticket_key!r}"
     if slot := find_slot(spec, slot_key):
         if conflict := slot_conflict(spec, ticket_key, other_slots, slot):
@@ -187,6 +187,8 @@ def move_conflict(
         return addon_conflict(context, ticket.category, other_addons, kind)
     if not _is_ticket(context, key):
         return f"{key!r} is an add-on, and the seat is a ticket"
+    if len({category.admits for category in map(spec.category, (key, seat.category)) if category}) > 1:
+        return f"{key!r} is for another number of people than the ticket"
     for addon in addons:
         category, slot = spec.category(addon.category), find_slot(spec, addon.slot)
         if (category and not category.adds_to(key)) or (slot and not is_on_days_of(spec, key, slot)):

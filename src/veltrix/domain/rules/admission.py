@@ -13,7 +13,8 @@ from veltrix.domain import limits
 from veltrix.domain.codes import find_code, is_invitation_used, times_used
 from veltrix.domain.commands import Register
 from veltrix.domain.event import AccessCode, Category, EventSpec, EventStatus
-from veltrix.domain.money.pricing import ordered_minor
+from veltrix.domain.groups import missing_seats
+from veltrix.domain.money.pricing import choices_of, code_uses, ordered_minor
 from veltrix.domain.money.transfer_calendar import offers_transfer
 from veltrix.domain.money.unpaid import mailbox_allowance, network_allowance, network_share
 from veltrix.domain.outcomes import Decided, Refusal
@@ -74,10 +75,7 @@ def _category_code_refusal(context: Context, body: Register) -> Decided | None:
     locked = event.locked if context.enforces(Policy.ACCESS_CODE) else frozenset()
     if body.access_code is None and not locked:
         return None
-    tickets = [{key} for key in body.categories]
-    for addon in body.addons or ():
-        if 0 <= addon.seat < len(tickets):
-            tickets[addon.seat].add(addon.category)
+    tickets = list(code_uses(event.event.spec, choices_of(body)).values())
     needing = tickets if "" in locked else [keys & locked for keys in tickets if keys & locked]
     if body.access_code is None:
         return refused(Refusal.ACCESS_CODE_REQUIRED, "registration needs an access code") if needing else None
@@ -106,9 +104,9 @@ def invitation_refusal(context: Context, body: Register) -> Decided | None:
     return None
 
 
-def ticket_code(context: Context, ticket: Seat) -> AccessCode | None:
-    """The access code that a ticket used, if it is still valid."""
-    return ticket_code_at(context.event.event.spec, ticket, context.now_ms)
+def ticket_code(context: Context, order: Registration, ticket: Seat) -> AccessCode | None:
+    """The access code that a ticket or its group used, if it is still valid."""
+    return ticket_code_at(context.event.event.spec, order.group_of(ticket)[0], context.now_ms)
 
 
 def ticket_code_at(spec: EventSpec, ticket: Seat, now_ms: int) -> AccessCode | None:
@@ -167,6 +165,8 @@ def party_refusal(context: Context, body: Register) -> Decided | None:
         most = min(most, 1 + body.invitation.companions)
     if not 1 <= len(body.categories) <= most:
         return refused(Refusal.PARTY_TOO_LARGE, f"{len(body.categories)} seats; 1 to {most} are allowed")
+    if missing := missing_seats(spec, body.categories):
+        return refused(Refusal.PARTY_TOO_LARGE, f"a group of category {missing[0]!r} is incomplete")
     return None
 
 

@@ -28,7 +28,6 @@ from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.holds import ask_to_confirm
 from veltrix.domain.rules.lookup import (
     active_seat,
-    addon_seats,
     find_registration,
     link_covers,
     next_version,
@@ -102,7 +101,7 @@ def _mark_suspicious(after: Registration) -> None:
 def _requested_seats(
     context: Context, registration: Registration, number: int | None
 ) -> list[Seat] | Decided:
-    """The seat with this number and its add-ons; without a number, all active seats."""
+    """The seat with this number, its group and their add-ons; without a number, all active seats."""
     if number is None:
         if context.envelope.seat is not None:
             return refused(Refusal.UNKNOWN_SEAT, "a ticket's link cancels only that ticket; name its seat")
@@ -110,7 +109,9 @@ def _requested_seats(
     seat = active_seat(registration, number)
     if seat is None or not link_covers(context, seat):
         return refused(Refusal.UNKNOWN_SEAT, f"the registration has no active seat {number}")
-    return [seat, *addon_seats(registration, seat.number)]
+    if context.envelope.seat is not None and len(registration.group_of(seat)) > 1:
+        return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the contact returns a group ticket")
+    return registration.returned_with(seat)
 
 
 def _cancellable_by_registrant(
@@ -141,12 +142,12 @@ def _cancellable_by_registrant(
 
 
 def _transferred_seats(registration: Registration) -> set[int]:
-    """The numbers of the tickets that were transferred but stayed in the party, and of their add-ons."""
-    tickets = {
-        seat.number for seat in registration.tickets() if seat.person is not UNSET and seat.is_transferred
-    }
-    return tickets | {
-        seat.number for seat in registration.seats if seat.addon and seat.addon.ticket in tickets
+    """The numbers of the tickets that were transferred but stayed in the party, with groups and add-ons."""
+    return {
+        seat.number
+        for ticket in registration.tickets()
+        if ticket.person is not UNSET and ticket.is_transferred
+        for seat in registration.returned_with(ticket)
     }
 
 

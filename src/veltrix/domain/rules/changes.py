@@ -65,7 +65,7 @@ NEW_FIELDS: Final[dict[type, dict[str, int]]] = {
         "paid_by": 12,
         "device": 12,
     },
-    Category: {"valid_days": 12, "withdrawn": 13},
+    Category: {"valid_days": 12, "withdrawn": 13, "admits": 13},
     JoinOccurrence: {"discounts": 13, "terms": 13},
     ChooseAddOn: {"slot": 12},
     Move: {"slot": 12, "together": 12},

@@ -12,6 +12,7 @@ from veltrix.domain.commands import AddTicket, ChangeAnswers, Move
 from veltrix.domain.event import AccessCode, Category, Event
 from veltrix.domain.events.programme import seat_kind, split_seat_kind
 from veltrix.domain.facts import TICKET_ADDED, TICKET_CLAIMED, FactKind
+from veltrix.domain.groups import seat_count
 from veltrix.domain.money.allocation import rates_of, settle
 from veltrix.domain.money.day_refunds import record_refunded_days
 from veltrix.domain.money.fees import charge_downgrade_fee
@@ -49,6 +50,7 @@ def move(context: Context, body: Move) -> Decided:
     """Move a ticket or an add-on to another slot, or to another category at that category's price.
 
     It needs a free seat that nobody waits for. A ticket keeps its add-ons, so they must fit the new category.
+    A group ticket moves as a whole.
     """
     registration = find_active_registration(context, body.registration)
     if isinstance(registration, Decided):
@@ -56,7 +58,10 @@ def move(context: Context, body: Move) -> Decided:
     if context.envelope.seat is not None:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the contact chooses what costs more")
     after, taken = next_version(context, registration), Counter[str]()
-    for number in dict.fromkeys((body.seat, *(body.together or ()))):
+    firsts = {seat.number: seat.part_of for seat in registration.seats if seat.part_of}
+    numbers = [firsts.get(number, number) for number in (body.seat, *(body.together or ()))]
+    body = replace(body, seat=numbers[0])
+    for number in dict.fromkeys(numbers + [number for number, first in firsts.items() if first in numbers]):
         moved = _move_seat(context, after, number, body, taken)
         if isinstance(moved, Decided):
             return moved
@@ -96,7 +101,8 @@ def _move_seat(
         return refused(Refusal.SEAT_CHECKED_IN, "a seat that was checked in cannot be moved")
     ticket = seat if seat.addon is UNSET else active_seat(registration, seat.addon.ticket)
     assert ticket is not None, "add-ons are cancelled with their ticket"
-    code, key = ticket_code(context, ticket), body.category if number == body.seat else seat.category
+    code = ticket_code(context, registration, ticket)
+    key = body.category if body.seat in (number, seat.part_of) else seat.category
     is_swap = body.slot is not UNSET and key == seat.category
     if not is_swap and (refusal := category_refusal(context, key, code)):
         return refusal
@@ -217,14 +223,17 @@ def add_ticket(context: Context, body: AddTicket) -> Decided:
         return refused(Refusal.UNKNOWN_CATEGORY, f"there is no ticket {body.category!r}")
     if refusal := category_refusal(context, body.category, None):
         return refusal
-    if len(registration.tickets()) >= limits.SEATS_PER_REGISTRATION_MAX:
+    if len(registration.tickets()) + category.seat_count > limits.SEATS_PER_REGISTRATION_MAX:
         return refused(Refusal.SEATS_PER_PERSON, f"it has {limits.SEATS_PER_REGISTRATION_MAX} tickets")
     slot = chosen_slot(
-        context, body.category, body.slot or _slot_of_party(event.event, registration, category), 1
+        context,
+        body.category,
+        body.slot or _slot_of_party(event.event, registration, category),
+        category.seat_count,
     )
     if isinstance(slot, Decided):
         return slot
-    need = event.need_of((seat_kind(body.category, slot),))
+    need = event.need_of((seat_kind(body.category, slot),) * category.seat_count)
     if registration.status in SEATED and not can_seat(event, need):
         return refused(Refusal.FULL, f"there is no room in category {body.category!r}")
     ticket = Seat(event.next_seat, body.category, category.price_minor, category.currency)
@@ -254,9 +263,12 @@ def _companion_refusal(context: Context, registration: Registration, body: AddTi
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the organizer adds tickets")
     if refusal := closed_refusal(context) or category_refusal(context, body.category, None):
         return refusal
-    if party_size(registration) > allowance.companions:
+    added = seat_count(context.event.event.spec, body.category)
+    if party_size(registration) + added > 1 + allowance.companions:
         return refused(Refusal.PARTY_TOO_LARGE, f"the invitation allows {allowance.companions} companions")
-    return person_limit_refusal(context, allowance.person, len(registration.tickets()) + 1, [registration])
+    return person_limit_refusal(
+        context, allowance.person, len(registration.tickets()) + added, [registration]
+    )
 
 
 def _slot_of_party(event: Event, registration: Registration, category: Category) -> str | None:

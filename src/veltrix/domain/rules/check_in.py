@@ -84,7 +84,7 @@ def _scanned_ticket(context: Context, body: CheckIn) -> tuple[Registration, Seat
         return refused(Refusal.TICKET_REPLACED, "the ticket was passed on, and its new holder has another")
     if ticket is not None and ticket.addon is not UNSET:
         return refused(Refusal.UNKNOWN_SEAT, f"seat {body.seat} is an add-on; scan the ticket")
-    if registration is None or ticket is None or not ticket.active:
+    if registration is None or ticket is None or not ticket.active or ticket.donation:
         return refused(Refusal.UNKNOWN_SEAT, f"there is no active seat {body.seat}")
     if ticket.holder != body.holder:
         return refused(Refusal.TICKET_REPLACED, "the seat has a newer ticket")

@@ -128,7 +128,7 @@ def _leave_waitlist(event: EventState, order: Registration, now_ms: int) -> Fact
     kind, seat = FactKind.REGISTRATION_CANCELLED, None
     if any(ticket.number not in lapsed for ticket in order.tickets()):
         kind, seat = FactKind.REGISTRATION_SEAT_CANCELLED, min(lapsed)
-        lapsed = {seat}
+        lapsed = {other.number for other in order.seats if seat in (other.number, other.part_of)}
     after = order.following(now_ms)
     _cancel_without_fee(after, lapsed)
     reason = called_off_reason(event.event.spec, order, lapsed) or LAPSED

@@ -15,6 +15,7 @@ from veltrix.domain.commands import Register
 from veltrix.domain.draws.model import DrawPhase, Entry
 from veltrix.domain.event import AccessCode, EventStatus
 from veltrix.domain.facts import APPLICATION_REPLACED, FactKind
+from veltrix.domain.groups import first_seats
 from veltrix.domain.identifiers import REGISTRATION, entity_id
 from veltrix.domain.money.allocation import bookkeeper_of
 from veltrix.domain.money.orders import payment_id
@@ -27,6 +28,7 @@ from veltrix.domain.money.pricing import (
     steps_with_room,
 )
 from veltrix.domain.money.refunds import promised_now
+from veltrix.domain.money.unpaid import priced_tickets
 from veltrix.domain.outcomes import Decided, Refusal
 from veltrix.domain.policies import Policy
 from veltrix.domain.registration import (
@@ -249,7 +251,7 @@ def _limit_unpaid(context: Context, body: Register, registration: Registration) 
     origin, payment = registration.origin, registration.payment
     if origin is UNSET or payment is UNSET:
         return None
-    priced = sum(ticket.price_minor > 0 for ticket in registration.tickets())
+    priced = priced_tickets(registration)
     if refusal := mailbox_refusal(context, origin.mailbox, priced):
         return refusal
     is_quick = payment.method is PaymentMethod.ONLINE or (body.verifiable is True and body.booking is UNSET)
@@ -346,7 +348,7 @@ def _arrange(context: Context, seats: Sequence[Seat], arrangement: Arrangement, 
 
 def _tickets(context: Context, body: Register) -> tuple[Seat, ...]:
     tickets: list[Seat] = []
-    chosen = iter(body.prices or ())
+    chosen, has_group = iter(body.prices or ()), False
     for number, key in enumerate(body.categories, context.event.next_seat):
         category = context.event.event.spec.category(key)
         assert category is not None, "an unknown category is refused"
@@ -355,6 +357,14 @@ def _tickets(context: Context, body: Register) -> tuple[Seat, ...]:
         if chosen_minor is not None and states_prices(context, body):
             price_minor = chosen_minor
         tickets.append(Seat(number, key, price_minor, category.currency))
+        if not category.admits:
+            tickets[-1].donation = True
+        has_group = has_group or category.admits > 1
+    for index, first in enumerate(
+        first_seats(context.event.event.spec, body.categories) if has_group else ()
+    ):
+        if first != index:
+            tickets[index].part_of, tickets[index].price_minor = tickets[first].number, 0
     if body.slots is not UNSET:
         for index, ticket in enumerate(tickets):
             ticket.slot = ordered_slot(body, index)

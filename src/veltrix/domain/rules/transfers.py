@@ -56,7 +56,8 @@ def transfer(context: Context, body: Transfer) -> Decided:
     """Transfer a registration or one ticket to another person, or correct the contact's address.
 
     A single ticket becomes a registration of its own, which the previous holder cannot read or change. A
-    waitlisted party stays together instead, because it has one waitlist position.
+    waitlisted party stays together instead, because it has one waitlist position, and so does a group
+    ticket, because it has one price.
     """
     if body.corrects:
         return (
@@ -79,7 +80,7 @@ def transfer(context: Context, body: Transfer) -> Decided:
     if any(ticket.checked_in_ms is not None for ticket in tickets):
         return refused(Refusal.SEAT_CHECKED_IN, "a seat that was checked in cannot change hands")
     to_another_person = body.person != registration.person
-    if body.seat is not None and not (to_another_person and registration.status in SEATED):
+    if body.seat is not None and not (to_another_person and splits_off(registration, body.seat)):
         return _change_attendee(context, body, registration, tickets[0])
     if to_another_person and (refusal := person_limit_refusal(context, body.person, len(tickets))):
         return refusal
@@ -88,6 +89,12 @@ def transfer(context: Context, body: Transfer) -> Decided:
     if body.seat is None:
         return _change_contact(context, body, registration)
     return _split_off(context, body, registration, tickets[0])
+
+
+def splits_off(registration: Registration, number: int) -> bool:
+    """Whether this ticket becomes a registration of its own when another person gets it."""
+    is_in_group = any(seat.part_of and number in (seat.number, seat.part_of) for seat in registration.seats)
+    return registration.status in SEATED and not is_in_group
 
 
 def may_transfer(spec: EventSpec, registration: Registration, seat: int | None) -> bool:

@@ -30,7 +30,7 @@ def ticket_schedule(spec: EventSpec, registration: Registration, ticket: Seat) -
     category = spec.category(ticket.category)
     if own := slot_entry(spec, ticket):
         entries = [own]
-    elif category is not None and category.valid_days == ():
+    elif ticket.donation or (category is not None and category.valid_days == ()):
         entries = []
     elif spec.days:
         categories = {ticket.category, *registration.admitted_to(ticket.number)}
@@ -119,6 +119,8 @@ def admissions(spec: EventSpec, door: CheckInList, registration: Registration, t
 def category_days(spec: EventSpec, category: Category | None) -> list[Day] | None:
     """The days that admit a ticket with any add-ons, cancelled days too. None if days do not limit it."""
     if not category or category.addon_to is not None or category.valid_days == () or not spec.has_day_tickets:
+        return None
+    if not category.admits:
         return None
     keys = [category.key, *(addon.key for addon in spec.categories if addon.adds_to(category.key))]
     return [day for day in spec.days if spec.day_admits(day.key, keys)]

@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Sequence
 from functools import lru_cache
+from itertools import zip_longest
 from typing import Final, NamedTuple
 
 from veltrix.domain import limits
@@ -71,9 +72,14 @@ class Occupancy:
         return all(self.free_in(pool) >= pools.count(pool) for pool in pools)
 
     def choose(
-        self, pools: Sequence[str], wishes: Sequence[str | None] = (), near: Sequence[str] = ()
+        self,
+        pools: Sequence[str],
+        wishes: Sequence[str | None] = (),
+        near: Sequence[str] = (),
+        firsts: Sequence[int] = (),
     ) -> list[str]:
         """A spot for each ticket, given its pool and its wish. `near` has the rest of the party.
+        Tickets with equal `firsts` (`groups.first_seats`) are seated together before the others.
 
         Wheelchair spaces are chosen first, and the other pools nearby. Nothing is taken yet. Raises
         `ValueError` if a pool has too few free spots.
@@ -81,20 +87,24 @@ class Occupancy:
         places, chosen = self.hall.places, dict[int, str]()
         known = {ticket: wish for ticket, wish in enumerate(wishes) if wish and wish in places}
         seated = [key for key in near if key in places]
-        for pool in sorted(dict.fromkeys(pools), key=lambda pool: pool != WHEELCHAIR_POOL):
-            tickets = [ticket for ticket, other in enumerate(pools) if other == pool]
-            free, party = self._free[pool].copy(), [*seated, *chosen.values()]
+        groups = [first if firsts.count(first) > 1 else None for first in firsts]
+        parts = list(zip_longest(pools, groups))
+        for pool, group in sorted(
+            dict.fromkeys(parts), key=lambda part: (part[0] != WHEELCHAIR_POOL, part[1] is None)
+        ):
+            tickets = [ticket for ticket, part in enumerate(parts) if part == (pool, group)]
+            party = [*seated, *chosen.values()]
             anchor = self._span(party) if party else None
             if wished := {ticket: known[ticket] for ticket in tickets if ticket in known}:
                 anchor, party = self._span(list(wished.values())), []
                 available = {key for key in wished.values() if self.hall.offers(key, pool)} - self.taken
-                if len(available) == len(wished):
+                if len(available.difference(chosen.values())) == len(wished):
                     chosen.update(wished)
                     party = list(wished.values())
                     tickets = [ticket for ticket in tickets if ticket not in wished]
-                    for row, position in (places[key] for key in available):
-                        free[row] &= ~(1 << position)
-            size = len(tickets)
+            free, size = self._free[pool].copy(), len(tickets)
+            for row, position in (places[key] for key in chosen.values() if self.hall.offers(key, pool)):
+                free[row] &= ~(1 << position)
             while tickets:
                 if at_table := self._at_one_table(free, len(tickets), anchor):
                     chosen.update(zip(tickets, at_table, strict=False))

@@ -141,6 +141,7 @@ class Variant(NamedTuple):
     provisional: bool = False
     """The order must be confirmed from this mail, or has expired because it was not."""
     was_application: bool = False
+    is_donation: bool = False
     suspicious: bool = False
     is_late: bool = False
     """The reader's entry is not on the list of the draw, which had so many `entries`."""
@@ -200,11 +201,8 @@ class PreparedTemplate:
     ) -> None:
         spec = event.spec
         self._sender = sender = sender.under(branding, variant.sender)
-        layout = variant.kind.spec.layout
-        if variant.kind is NoticeKind.MESSAGE and custom is not None and "seats" not in custom.used:
-            layout = replace(layout, seats=False)  # nor the pictures of their codes
         self._locale = locale = variant.locale
-        self.layout = layout
+        self.layout = layout = _layout(variant, custom)
         language = written_language(custom.draft.locale if custom else locale, spec, branding.languages)
         # The variables of organizers' templates keep their formats.
         self.language = language if custom else regional(language, branding.region)
@@ -238,10 +236,11 @@ class PreparedTemplate:
         self.has_link = variant.transferred or (layout.link and (details.linked or not variant.single))
         values = self._values(variant, details) | self._draw_values(variant) | self._change_values(variant)
         values |= branding_values(branding, sender.base_url, with_cover=layout.cover)
+        values["is_donation"] = variant.is_donation
         values["brand"] = clean(branding.name)
         values["all_tickets"] = f"{sender.base_url}/tickets" if self.has_link else ""
         ticketed = variant.status is _CONFIRMED and not values["gone"] and not variant.transferred
-        values["has_wallet"] = sender.wallet and self.has_link and ticketed
+        values["has_wallet"] = sender.wallet and self.has_link and ticketed and not variant.is_donation
         self.values = values
         if custom is None:
             self._text = texts.mail(variant.kind, self.language, values | self._card_values(variant))
@@ -527,6 +526,15 @@ class PreparedTemplate:
         if layout.codes:  # they take much room
             self._lines.tickets(below, seats, personal.notice, pictures)
         self._lines.files(below, personal.files, personal.file_urls)
+
+
+def _layout(variant: Variant, custom: CustomText | None) -> Layout:
+    layout = variant.kind.spec.layout
+    if variant.kind is NoticeKind.MESSAGE and custom is not None and "seats" not in custom.used:
+        layout = replace(layout, seats=False)  # nor the pictures of their codes
+    if variant.is_donation:
+        layout = replace(layout, method=None, codes=False, tickets=layout.tickets or layout.codes)
+    return layout
 
 
 def _calendar_method(layout: Layout, status: RegistrationStatus, event: Event) -> str | None:

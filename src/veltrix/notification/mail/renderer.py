@@ -285,7 +285,7 @@ class Renderer:
         elif seat.wished_spot and kind in (NoticeKind.HELD, NoticeKind.CONFIRMED):
             mark = "other_spot"
         ticket = ""
-        if theirs and seat.active and _valid(data, kind):
+        if theirs and seat.active and seat.admits and _valid(data, kind):
             ticket = self.signer.ticket(registration.event, seat.number, seat.holder)
         return SeatLine(
             seat.number,
@@ -321,7 +321,9 @@ def _variant(
     """What the text of a mail depends on."""
     registration, person = data.registration, data.person
     today_ms = data.notice.created_ms // limits.DAY_MS * limits.DAY_MS  # the same at every attempt
-    variant = Variant(kind, registration.status, single, locale, today_ms)
+    variant = Variant(
+        kind, registration.status, single, locale, today_ms, is_donation=registration.is_donation
+    )
     if kind is NoticeKind.INVOICE:
         variant = variant._replace(for_dates=_is_for_dates(registration, files))
     if data.previous_holder is not None:
@@ -463,7 +465,7 @@ def _visit_back(data: NoticeData, kind: NoticeKind) -> bool:
 def _has_moved(seat: Seat, fact: Fact) -> bool:
     if fact.reason == SPOTS_CHANGED and fact.previous is not None:
         return fact.previous.spots().get(seat.number, UNSET) != seat.spot
-    return seat.number == fact.seat
+    return fact.seat in (seat.number, seat.part_of)
 
 
 def _moved_from(fact: Fact) -> str:
@@ -568,7 +570,7 @@ def _shown(seat: Seat, data: NoticeData, *, single: bool) -> bool:
         theirs = data.notice.recipient == seat.person and seat.active  # they may have several tickets
         return theirs or seat.box.key_id == data.payload.key_id
     return seat.active or (
-        seat.number == data.fact.seat
+        data.fact.seat in (seat.number, seat.part_of)
         and data.fact.kind in (FactKind.REGISTRATION_SEAT_CANCELLED, FactKind.REGISTRATION_TRANSFERRED)
     )
 

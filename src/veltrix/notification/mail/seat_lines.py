@@ -425,6 +425,8 @@ class SeatLines:
             partial(self._fmt.money, currency=key.currency, column=column),
         )
         free = self._fmt.price(0, key.currency).lower() if itemized else ""
+        if category and category.admits > 1:
+            free = ""  # the first ticket has the price of the group
         if free and self._paid_elsewhere and category is not None and category.may_cost:
             free = mail_wording(self._language, "marks/paid_elsewhere")
         values: dict[str, object] = {

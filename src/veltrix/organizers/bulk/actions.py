@@ -493,7 +493,7 @@ class BulkActions:
                     {"ticket": ticket(registration.event, seat.number, seat.holder)},
                 )
                 for seat in registration.tickets()
-                if not seat.is_checked_in(day) and seat.passed_on is UNSET
+                if seat.admits and not seat.is_checked_in(day) and seat.passed_on is UNSET
             ]
         return plan
 

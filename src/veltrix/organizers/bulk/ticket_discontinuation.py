@@ -34,14 +34,10 @@ _ATTEMPTS: Final = 5
 def validate_discontinuation(spec: EventSpec, category: str, to: str | None) -> None:
     """Raise `Problem` unless the category exists and `to` is a valid target. `to` is None if the seats are
     cancelled."""
-    is_addon_by_key = {candidate.key: candidate.addon_to is not None for candidate in spec.categories}
-    if category not in is_addon_by_key:
-        raise _unknown_category("/category", category, is_addon_by_key)
-    others = [
-        key
-        for key, is_addon in is_addon_by_key.items()
-        if is_addon == is_addon_by_key[category] and key != category
-    ]
+    kinds = {candidate.key: (candidate.addon_to is None, candidate.admits) for candidate in spec.categories}
+    if category not in kinds:
+        raise _unknown_category("/category", category, kinds)
+    others = [key for key, kind in kinds.items() if kind == kinds[category] and key != category]
     if to is not None and to not in others:
         raise _unknown_category("/to", to, others)
 
@@ -60,7 +56,9 @@ def has_category(registration: Registration, category: str) -> bool:
 def discontinuation_requests(registration: Registration, category: str, to: str) -> list[tuple[str, Any]]:
     """The requests that cancel a registration's seats of this category, or move them to the category `to`."""
     path = f"/v1/registrations/{registration.id}"
-    seats = [seat.number for seat in registration.active_seats() if seat.category == category]
+    seats = [
+        seat.number for seat in registration.active_seats() if seat.category == category and not seat.part_of
+    ]
     if to:
         return [(f"{path}/move", {"seat": number, "category": to}) for number in seats]
     return [(f"{path}/cancel", {"seat": number}) for number in seats]

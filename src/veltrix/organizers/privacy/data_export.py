@@ -307,7 +307,7 @@ class PersonalDataExportOperations:
                     seat.category,
                     seat_out.price,
                     seat_out.status,
-                    ticket if confirmed and seat.active and seat.addon is UNSET else None,
+                    ticket if confirmed and seat.active and seat.admits else None,
                     seat_out.checked_in_at or None,
                     seat_out.attendee.name,
                     seat_out.attendee.email,

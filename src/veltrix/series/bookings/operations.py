@@ -10,6 +10,7 @@ from __future__ import annotations
 
 import asyncio
 from dataclasses import replace
+from itertools import compress
 from typing import Annotated, Final
 
 import msgspec
@@ -22,6 +23,7 @@ from veltrix.commands.submitter import CommandSubmitter, RequestIdentity, canoni
 from veltrix.domain import limits
 from veltrix.domain.commands import Envelope, Register
 from veltrix.domain.event import EventSpec
+from veltrix.domain.groups import first_seats
 from veltrix.domain.identifiers import command_id, partition_of
 from veltrix.domain.money.transfer_calendar import offers_transfer
 from veltrix.domain.outcomes import UNPAID_REFUSALS, Refusal
@@ -35,6 +37,7 @@ from veltrix.ports.registration import Ports
 from veltrix.records.bookings import BOOKING, Booking, BookingStage
 from veltrix.records.store import Record
 from veltrix.registrations.register import RegisterHandler
+from veltrix.schemas.group_seats import with_whole_groups
 from veltrix.schemas.registration_requests import (
     Answers,
     Buyer,
@@ -184,7 +187,7 @@ class BookingOperations:
             if record.value.stage not in _FAILED_STAGES:
                 return record
             if attempt < limits.BOOKING_ATTEMPTS_MAX:
-                record = await self._decide_retry(record, body, until_s)
+                record = await self._decide_retry(record, entries, body, until_s)
             if not record.value.retried:
                 for occurrence, entry in zip(record.value.dates, entries, strict=False):
                     if occurrence.refusal in UNPAID_REFUSALS:  # another date would not help this buyer
@@ -236,11 +239,15 @@ class BookingOperations:
         return await coordinator.take_holds(record, envelopes)
 
     async def _decide_retry(
-        self, record: Record[Booking], body: BookingBody, until_s: float
+        self, record: Record[Booking], entries: list[CachedEvent], body: BookingBody, until_s: float
     ) -> Record[Booking]:
         """Store whether a failed booking is retried or sold out, so that every repetition gets the same
         result. Raises `Problem` overloaded if that still depends on provisional holds at `until_s`."""
-        tickets = {date.event: [seat.category for seat in date.seats] for date in body.dates}
+        specs = {entry.event.id: entry.event.spec for entry in entries}
+        tickets = {
+            date.event: [seat.category for seat in with_whole_groups(specs[date.event], date.seats)]
+            for date in body.dates
+        }
         while refused := _retriable_event(record.value):
             sold_out = await self._contention.sold_out(tickets, refused)
             if sold_out or (sold_out is not None and record.value.stage is BookingStage.RELEASED):
@@ -282,7 +289,8 @@ class BookingOperations:
         if held and (registration := await self._queries.registration(held[0].registration)):
             spots = iter(list(registration.spots().values()))
         elif seated and occupancy.has_room_for(seated):
-            spots = iter(occupancy.choose(seated))
+            firsts = first_seats(entries[0].event.spec, compress(commands[0].categories, pools))
+            spots = iter(occupancy.choose(seated, firsts=firsts))
         else:
             return
         wishes = tuple(pool and next(spots, None) for pool in pools)

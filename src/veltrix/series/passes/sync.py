@@ -95,7 +95,7 @@ class PassSaleSync:
         tickets = {
             category["key"]: {name: category[name] for name in _TAX_FIELDS}
             for category in source["categories"]
-            if category.get("addon_to") is None
+            if category.get("addon_to") is None and category.get("admits") != 0
         }
         languages = await self.languages(organizer, source.get("languages"))
         settings = PassSaleSettings(_inherited_fields(source, languages), tickets, last, on_sale)

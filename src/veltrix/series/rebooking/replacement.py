@@ -266,6 +266,7 @@ def _request_body(
                 addons=[addon.category for addon in addons if not addon.slot] or UNSET,
                 price_minor=seat.price_minor if category and category.minimum_minor is not None else UNSET,
                 slot=seat.slot,
+                joins_group=bool(seat.part_of) or UNSET,
                 timed_addons=[TimedAddOnIn(addon.category, addon.slot) for addon in addons if addon.slot]
                 or UNSET,
             )

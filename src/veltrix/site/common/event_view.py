@@ -231,15 +231,16 @@ def occurrence_cancelled_text(event: Event, fmt: Formatter) -> str:
 def cancellation_policy_text(
     spec: EventSpec, language: str, now_ms: int, course: Course | None = None
 ) -> str:
-    """The cancellation policy as text: deadline and refund. Empty if holders cannot cancel. For a `course`,
-    the first occurrence determines the policy."""
+    """The cancellation policy as text: deadline and refund. A free event states only a deadline. For a
+    `course`, the first occurrence determines the policy."""
     ends_ms, promised = spec.returning_ends_ms(), promised_now(spec)
+    text, fmt = texts(language, "pages"), Formatter(language, now_ms, read_later=True)
+    costs = any(category.may_cost for category in spec.categories) and not spec.sells_cards
     if not spec.returning or (course is not None and not course.returns_ms):
-        return ""
+        return str(text["returning_never"]) if costs else ""
     if course is not None:
         ends_ms = course.returns_ms
         promised = promised_until(promised_now(spec, spec.starts_ms() - course.starts_ms), ends_ms)
-    text, fmt = texts(language, "pages"), Formatter(language, now_ms, read_later=True)
     if ends_ms is not None and now_ms >= ends_ms:
         return str(text["returning_over"])
     steps = [
@@ -337,7 +338,7 @@ def _max_seats(
     upper_bounds = [spec.seats_per_registration, limits.SEATS_PER_REGISTRATION_MAX]
     if spec.seats_per_person is not None:
         upper_bounds.append(spec.seats_per_person)
-    if pools and on_sale:
+    if pools and on_sale and all(category.admits for category in on_sale):
         waits = may_wait or any(category.offer is CategoryAvailability.WAITLIST for category in on_sale)
         seats_by_pool = {pool.key: pool.capacity if waits else pool.free for pool in pools}
         used_pools = {pool for category in on_sale for pool in category.pools}

@@ -21,6 +21,7 @@ from veltrix.domain import limits
 from veltrix.domain.countries import COUNTRIES
 from veltrix.domain.event import Category, EventSpec, Form, Question, QuestionKind, QuestionScope
 from veltrix.domain.events.questions import CHECKBOXES, skipped_questions
+from veltrix.domain.groups import seat_count
 from veltrix.domain.money.pricing import TicketChoice, price_steps
 from veltrix.encoding.encryption import Answer
 from veltrix.encoding.file_answers import file_name, shown_answers
@@ -81,7 +82,7 @@ def apply_quantities(values: dict[str, str], spec: EventSpec) -> list[int]:
     if not any(name.startswith(QUANTITY_PREFIX) for name in values.keys() - addon_fields):
         return []
     tickets = [category.key for category in spec.categories if category.addon_to is None]
-    unassigned = [key for key in tickets for _ in range(_quantity(values, key))]
+    unassigned = [key for key in tickets for _ in range(_quantity(values, key) * seat_count(spec, key))]
     unassigned = unassigned[: limits.SEATS_PER_REGISTRATION_MAX]
     seats: list[tuple[int, str]] = []
     while (category := values.get(f"s{len(seats)}.category")) is not None:
@@ -110,21 +111,21 @@ def _quantity(values: Mapping[str, str], key: str) -> int:
     return min(int(match[1]) if match else 0, limits.SEATS_PER_REGISTRATION_MAX)
 
 
-def assign_addons(values: dict[str, str], tickets: Sequence[str], addons: Sequence[CategoryView]) -> bool:
+def assign_addons(values: dict[str, str], tickets: Mapping[int, str], addons: Sequence[CategoryView]) -> bool:
     """Give the seats as many of each add-on as its quantity field says, and return whether all have found a
-    ticket. Seats keep what they have, as far as possible."""
+    ticket. Seats keep what they have, as far as possible. `tickets` has the categories by index."""
     missing = {}
     for addon in (addon for addon in addons if QUANTITY_PREFIX + addon.key in values):
         missing[addon.key] = _quantity(values, addon.key)
-        for seat, ticket in enumerate(tickets):
+        for seat, ticket in tickets.items():
             name = addon_field(seat, addon.key, addon.group)
             if values.get(name) == addon.key and addon.fits(ticket) and missing[addon.key]:
                 missing[addon.key] -= 1
             elif values.get(name) == addon.key:
                 del values[name]
     # Add-ons that go with few tickets choose first.
-    for addon in sorted(addons, key=lambda addon: sum(map(addon.fits, tickets))):
-        for seat, ticket in enumerate(tickets):
+    for addon in sorted(addons, key=lambda addon: sum(map(addon.fits, tickets.values()))):
+        for seat, ticket in tickets.items():
             name = addon_field(seat, addon.key, addon.group)
             if missing.get(addon.key) and addon.fits(ticket) and not values.get(name):
                 values[name] = addon.key
@@ -204,6 +205,8 @@ def register_body_from_form(
     for index in range(count):
         category, addons = values.get(f"s{index}.category", ""), addons_chosen(values, index, spec.categories)
         seat: dict[str, object] = {"category": category}
+        if seat_count(spec, category) > 1:
+            seat["joins_group"] = True
         if addons:
             seat["addons"] = addons
         if spot := values.get(f"s{index}.spot"):
@@ -220,7 +223,7 @@ def register_body_from_form(
         questions = [question for question in spec.form.questions if is_asked(question, (category, *addons))]
         if values.get(f"s{index}.later"):
             seat |= {"attendee": None, "answers": None, "answers_later": True}
-        else:
+        elif not spec.is_donation(category):
             seat["answers"] = (
                 parse_form_answers(values, f"s{index}.q.", questions, QuestionScope.SEAT, language) or None
             )
@@ -280,7 +283,9 @@ def ticket_choices(
     return [
         TicketChoice(
             key,
-            tuple(addons_chosen(values, seat, (addon for addon in spec.categories if addon.adds_to(key)))),
+            tuple(addons_chosen(values, seat, (addon for addon in spec.categories if addon.adds_to(key))))
+            if not spec.is_donation(key)
+            else (),
             prices[seat],
         )
         for seat, key in enumerate(tickets)

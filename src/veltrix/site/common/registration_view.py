@@ -1,16 +1,12 @@
 """Builds the view model of the page behind a registration's link: status, tickets, add-ons, payment and
-refunds. Ticket pages and wallet passes use the same view.
-
-`group_operations` is unrelated: it prepares the OpenAPI description for the API documentation page.
-"""
+refunds. Ticket pages and wallet passes use the same view."""
 
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping, Sequence
 from functools import cached_property
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
-import msgspec
 from markupsafe import Markup
 from msgspec import UNSET
 
@@ -57,7 +53,7 @@ from veltrix.site.common.draw_view import (
     is_withdrawn_entry,
     refused_entry_status,
 )
-from veltrix.site.common.event_view import bank_transfer_is_late, occurrence_cancelled_text, paragraphs
+from veltrix.site.common.event_view import bank_transfer_is_late, occurrence_cancelled_text
 from veltrix.site.common.payment_view import (
     PaymentView,
     RefundPreview,
@@ -119,6 +115,7 @@ class SeatView(NamedTuple):
     more: list[CategoryView]
     claim: str
     spot: str
+    group_size: int
 
     @property
     def title_with_spot(self) -> str:
@@ -477,7 +474,7 @@ class RegistrationViewBuilder:
                 continue
             answers_by_index = dict(enumerate(person.seat_answers))
             for index, seat in enumerate(registration.seats):
-                if seat.active and seat.addon is UNSET and seat.box is None:
+                if seat.active and seat.admits and seat.box is None:
                     allowed = (answers_by_index.get(index) or {}).get(key) is True
                     position = registration.place_of(seat.number)
                     yield PermissionView(key, label, allowed, seat.number, position)
@@ -498,6 +495,8 @@ class RegistrationViewBuilder:
         if is_withdrawn_entry(registration, event):
             return status, ended_entry_heading(registration, self._language), ""
         heading = text[f"status_{status.value}"]
+        if status is RegistrationStatus.CONFIRMED and registration.is_donation:
+            heading = text["status_donated"]
         if has_won(registration, event):
             heading = texts(self._language, "pages")["entry"]["won"]
         if registration.is_application:
@@ -556,6 +555,8 @@ class RegistrationViewBuilder:
         allowed."""
         if any(seat.checked_in_ms is not None for seat in seats):
             return False
+        if any(seat.is_transferred and len(self._registration.group_of(seat)) > 1 for seat in seats):
+            return False
         confirmed = self._registration.status is RegistrationStatus.CONFIRMED
         has_firm_seat = any(seat.has_place and seat.held_until_ms is None for seat in seats)
         if confirmed and has_firm_seat and has_begun_slot(self._event.spec, seats, self._now_ms):
@@ -584,15 +585,20 @@ class RegistrationViewBuilder:
         active = self._can_change and seat.active and not self._is_locked
         hidden = self._only_seat is None and seat.is_transferred
         is_valid = active and registration.status is RegistrationStatus.CONFIRMED and not hidden
-        name, email, ticket, qr, spot = self.seat_identity(index, seat, is_valid=is_valid)
-        several = len(registration.tickets()) > 1 or self._only_seat is not None
+        name, email, ticket, qr, spot = self.seat_identity(index, seat, is_valid=is_valid and seat.admits)
+        group = registration.group_of(seat)
+        is_returned_alone = (
+            len(group) == 1
+            if self._only_seat
+            else not seat.part_of and len(registration.tickets()) > len(group)
+        )
         transferred = seat.passed_on is not UNSET
-        ticket_and_addons = [seat, *(addon for addon in addons if addon.active)]
+        ticket_and_addons = registration.returned_with(seat)
         return SeatView(
             seat.number,
             registration.place_of(seat.number),
             self._title(seat),
-            "" if registration.visit else self._price(seat),
+            "" if registration.visit or seat.part_of else self._price(seat),
             seat.active,
             "" if seat.active else self._text["seat_passed_on" if transferred else "seat_cancelled"],
             name,
@@ -600,15 +606,21 @@ class RegistrationViewBuilder:
             seat.is_checked_in(event.spec.current_day(self._now_ms)),
             ticket,
             qr,
-            active and several and self._may_cancel(ticket_and_addons),
-            self._refund_preview(ticket_and_addons),
-            active and seat.checked_in_ms is None and may_transfer(event.spec, registration, seat.number),
+            active and is_returned_alone and self._may_cancel(ticket_and_addons),
+            None if seat.part_of else self._refund_preview(ticket_and_addons),
+            active
+            and seat.admits
+            and seat.checked_in_ms is None
+            and may_transfer(event.spec, registration, seat.number),
             [self._addon_view(addon, seat) for addon in in_order_of_time(event.spec, addons)]
             if seat.active
             else [],
-            self._available_addons(seat, addons) if active and self._only_seat is None else [],
+            self._available_addons(group[0], addons)
+            if active and seat.admits and self._only_seat is None
+            else [],
             self._claim_link(index, seat) if active and self._only_seat is None else "",
             spot,
+            len(group),
         )
 
     def _claim_link(self, index: int, seat: Seat) -> str:
@@ -738,49 +750,3 @@ class RegistrationViewBuilder:
 
 def _is_paid_elsewhere(seat: Seat) -> bool:
     return seat.is_paid_elsewhere and not seat.price_minor
-
-
-def group_operations(description: dict[str, Any]) -> list[tuple[str, list[dict[str, Any]]]]:
-    """The operations of the API by topic, from its OpenAPI description."""
-    groups: dict[str, list[dict[str, Any]]] = {tag["name"]: [] for tag in description["tags"]}
-    for path, methods in description["paths"].items():
-        for method, operation in methods.items():
-            bodies = [
-                {
-                    "media_type": media_type,
-                    "example": content["example"]
-                    if isinstance(content["example"], str)
-                    else msgspec.json.format(msgspec.json.encode(content["example"]), indent=2).decode(),
-                }
-                for media_type, content in operation.get("requestBody", {}).get("content", {}).items()
-                if "example" in content  # not for files
-            ]
-            groups[operation["tags"][-1]].append(
-                {
-                    "id": operation["operationId"],
-                    "method": method.upper(),
-                    "path": path,
-                    "summary": operation["summary"],
-                    "description": paragraphs(operation.get("description", "")),
-                    "parameters": [
-                        {
-                            "name": parameter["name"],
-                            "where": parameter["in"],
-                            "required": parameter.get("required", False),
-                            "meaning": parameter.get("description", ""),
-                            "value": "",
-                        }
-                        for parameter in operation["parameters"]
-                    ],
-                    "bodies": bodies,
-                    "rows": min(24, max((body["example"].count("\n") + 2 for body in bodies), default=3)),
-                    "answers": [
-                        {"status": status, "lines": response["description"].replace("- `", "`").split("\n")}
-                        for status, response in operation["responses"].items()
-                    ],
-                    "streams": any(
-                        parameter["name"] == "Last-Event-ID" for parameter in operation["parameters"]
-                    ),
-                }
-            )
-    return list(groups.items())

@@ -30,6 +30,7 @@ class SeatForm(NamedTuple):
     """The categories of the add-ons whose slots are chosen."""
     is_beyond_code: bool = False
     """The other tickets of the order use up the access code."""
+    is_donation: bool = False
 
     def price_of(self, addon: CategoryView) -> str:
         return (self.is_beyond_code and addon.before) or addon.price
@@ -53,11 +54,15 @@ def seat_form(
     *,
     offers_addons: bool,
     is_beyond_code: bool,
+    is_included: bool,
 ) -> SeatForm:
-    """The fields of one ticket of this category."""
+    """The fields of one ticket of this category. A further person of a group `is_included` in its price."""
     ticket = next((candidate for candidate in page_view.orderable if candidate.key == category), None)
     if ticket is None:
         return SeatForm("", "")
+    choice = None if is_included else ticket.choice
+    if not ticket.admits:
+        return SeatForm(category, ticket.title, choice=choice, asks=bool(choice), is_donation=True)
     fitting = [addon for addon in page_view.addons if addon.fits(category) and addon.offer in ON_SALE]
     chosen = addons_chosen(values, index, fitting)
     offered = tuple(addon.key for addon in fitting if offers_addons)
@@ -67,8 +72,8 @@ def seat_form(
         ticket.title,
         tuple(addon for addon in fitting if addon.key in chosen),
         offered,
-        ticket.choice,
-        asks=bool(ticket.choice or offered or page_view.names or is_companion)
+        choice,
+        asks=bool(choice or offered or page_view.names or is_companion)
         or any(question.is_asked((category, *chosen)) for question in page_view.seat_questions),
         later=bool(values.get(f"s{index}.later")),
         is_beyond_code=is_beyond_code,

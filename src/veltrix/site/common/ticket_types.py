@@ -11,6 +11,7 @@ from collections.abc import Collection, Mapping, Sequence
 from enum import StrEnum
 from typing import Final, NamedTuple
 
+from veltrix.domain import limits
 from veltrix.domain.codes import locked_categories
 from veltrix.domain.event import Category, EventSpec, EventStatus, WaitlistMode, Window
 from veltrix.domain.money.pricing import (
@@ -26,6 +27,7 @@ from veltrix.domain.slots.timetable import has_no_slot_left
 from veltrix.domain.spots.hall import WHEELCHAIR_POOL, hall_of
 from veltrix.formatting.formats import format_amount_input
 from veltrix.formatting.formatter import Formatter
+from veltrix.formatting.spot_labels import area_label
 from veltrix.formatting.venues import may_attend_remotely
 from veltrix.ports.queries import EventView, PoolView
 from veltrix.site.common.draw_view import awaits_draw
@@ -90,6 +92,7 @@ class CategoryView(NamedTuple):
     steps: dict[str, list[str]]
     coded: bool
     needs_approval: bool
+    admits: int
 
     @property
     def joins_waitlist(self) -> bool:
@@ -148,7 +151,7 @@ class CategoryViewBuilder:
         free = seats_in_scarcest_pool(self._free_by_pool, category.pools)
         note = "" if availability is CategoryAvailability.NEXT else text[f"offer_{availability.value}"]
         if availability is CategoryAvailability.FREE:
-            note = note.format(free=self._fmt.count(free))
+            note = note.format(free=self._fmt.count(free // category.admits)) if category.admits else ""
         elif availability is CategoryAvailability.LATER:
             note = note.format(
                 time=moment_text(self._spec, (category.window or Window()).opens_ms or 0, self._fmt)
@@ -157,7 +160,9 @@ class CategoryViewBuilder:
         return CategoryView(
             category.key,
             category.title.best(language),
-            " · ".join(filter(None, (summary, self._companion_text(category)))),
+            " · ".join(
+                filter(None, (summary, admits_text(category.admits, language), self._seating_text(category)))
+            ),
             self._price_text(category, price_minor),
             price_minor,
             full_minor,
@@ -182,12 +187,17 @@ class CategoryViewBuilder:
             },
             self._code is not None and self._code.opens((category.key,)),
             category.addon_to is None and self._spec.needs_approval_for((category.key,)),
+            category.admits,
         )
 
-    def _companion_text(self, category: Category) -> str:
-        """Without it, a family buys one ticket too many."""
-        hall = hall_of(self._spec) if WHEELCHAIR_POOL in category.pools else None
-        return self._text["companion_spot"] if hall and hall.includes_companions else ""
+    def _seating_text(self, category: Category) -> str:
+        """The price area. Without the note about a companion seat, a family buys one ticket too many."""
+        hall = hall_of(self._spec)
+        if hall is None or (pool := hall.pool_of(category)) is None:
+            return ""
+        if pool == WHEELCHAIR_POOL:
+            return self._text["companion_spot"] if hall.includes_companions else ""
+        return area_label(hall, pool, self._language)
 
     def _days_text(self, category: Category) -> str:
         days = [day for day in self._spec.scheduled_days() if day.key in (category.valid_days or ())]
@@ -247,7 +257,7 @@ class CategoryViewBuilder:
         availability = self._base_availability(category)
         if availability is CategoryAvailability.WAITLIST:
             own_pools = [pool for pool in category.pools if pool not in following.pools]
-            return not own_pools or seats_in_scarcest_pool(self._free_by_pool, own_pools) > 0
+            return not own_pools or seats_in_scarcest_pool(self._free_by_pool, own_pools) >= category.admits
         return availability in (CategoryAvailability.FREE, CategoryAvailability.LATER)
 
     def _base_availability(self, category: Category) -> CategoryAvailability:
@@ -260,8 +270,8 @@ class CategoryViewBuilder:
             self._spec, category.key, self._now_ms
         ):
             return CategoryAvailability.OVER
-        if seats_in_scarcest_pool(self._free_by_pool, category.pools) and not (
-            self._waiting and has_strict_waitlist(self._spec)
+        if seats_in_scarcest_pool(self._free_by_pool, category.pools) >= category.admits and not (
+            category.admits and self._waiting and has_strict_waitlist(self._spec)
         ):
             return CategoryAvailability.FREE
         if waitlist is None:
@@ -285,7 +295,13 @@ class CategoryViewBuilder:
         capacities = [
             pool.capacity for pool in self._spec.pools if pool.key in {*category.pools} - shared_pools
         ]
-        return min(capacities, default=0)
+        return min(capacities, default=0) // category.seat_count
+
+
+def admits_text(admits: int, language: str) -> str:
+    """Empty for the usual ticket, which admits one person."""
+    key = "admits_several" if admits else "admits_nobody"
+    return "" if admits == 1 else str(texts(language, "pages")[key].format(count=admits))
 
 
 def moment_text(spec: EventSpec, at_ms: int, fmt: Formatter) -> str:
@@ -316,7 +332,7 @@ def would_be_waitlisted(view: EventView, tickets: Sequence[str]) -> bool:
     categories = filter(None, map(spec.category, tickets))
     taken = Counter(pool for category in categories for pool in category.pools)
     is_short = any(pool.free < taken[pool.key] for pool in view.pools)
-    return is_short or (has_strict_waitlist(spec) and view.waiting > 0)
+    return is_short or (has_strict_waitlist(spec) and view.waiting > 0 and bool(taken))
 
 
 def free_by_pool(view: EventView) -> dict[str, int]:
@@ -324,5 +340,5 @@ def free_by_pool(view: EventView) -> dict[str, int]:
 
 
 def seats_in_scarcest_pool(seats_by_pool: Mapping[str, int], pools: Collection[str]) -> int:
-    """The number of seats in the scarcest of these pools."""
-    return min((seats_by_pool.get(pool, 0) for pool in pools), default=0)
+    """The number of seats in the scarcest of these pools. A donation has no pool, and never sells out."""
+    return min((seats_by_pool.get(pool, 0) for pool in pools), default=limits.CAPACITY_MAX)

@@ -13,6 +13,7 @@ from veltrix.domain import limits
 from veltrix.domain.currencies import MINOR_DIGITS
 from veltrix.domain.event import EventSpec
 from veltrix.domain.events.terms import QuantityDiscount
+from veltrix.domain.groups import first_seats, missing_seats
 from veltrix.domain.money.pricing import (
     AppliedCode,
     Quote,
@@ -156,25 +157,28 @@ class Checkout:
         self._tickets = self._tickets_on_sale(is_new_code=is_new_code)
         self.steps = seats_across_steps(self._spec, self._tickets, fmt.now_ms, self._free, self._code)
         addons = [addon for addon in page_view.addons if addon.offer in ON_SALE]
-        self._addons_fit = assign_addons(self.values, self.steps, addons)
+        people = {index: key for index, key in enumerate(self.steps) if not self._spec.is_donation(key)}
+        self._addons_fit = assign_addons(self.values, people, addons)
         self.slots = SlotSelection(view, self.values, self.steps, fmt)
         self.quote = quote_form(view, self.values, self.steps, applied, fmt)
 
     def _tickets_on_sale(self, *, is_new_code: bool) -> list[str]:
         """The ticket on sale for each seat, whichever of its price steps the form had. A new seat defaults to
         the previous seat's ticket, and the first seat to the only ticket of the event or of the access code.
-        A new code switches as many seats as it covers to its category."""
+        A new code switches as many seats as it covers to its category. A donation is never a default."""
         count = requested_seat_count(self.values, self.page.seats_most)
         coded = () if self._code is None else self._code.categories
-        on_sale = sorted((ticket.key for ticket in self.page.on_sale), key=lambda key: key not in coded)
+        on_sale = sorted(
+            (ticket.key for ticket in self.page.on_sale if ticket.admits), key=lambda key: key not in coded
+        )
         first = self.values.get("s0.category")
-        if not on_sale or (first == "" and not is_new_code):
+        if not self.page.on_sale or (first == "" and not is_new_code):
             return []
         candidates = [key for key in on_sale if key in coded] or on_sale
         if len(candidates) > 1 and (first == "" or self.values.keys().isdisjoint(_CHOICE_FIELDS)):
             return []
         to_switch = 0
-        if is_new_code and self.applied is not None and on_sale[0] in coded:
+        if is_new_code and self.applied is not None and on_sale and on_sale[0] in coded:
             to_switch = count if self.applied.left is None else self.applied.left
         chosen: list[str] = []
         for index in range(count):
@@ -184,10 +188,12 @@ class Checkout:
                 *(step.key for step in price_steps(self._spec, first_step(self._spec, requested))),
             ]
             ticket = next(filter(None, map(self.page.ticket_of, steps)), "")
-            if index < to_switch and ticket not in coded:
+            if index < to_switch and ticket not in coded and not self._spec.is_donation(ticket):
                 ticket = on_sale[0]
-            chosen.append(ticket or (chosen[-1] if chosen else on_sale[0]))
-        return chosen
+            if not (ticket or on_sale):
+                return []
+            chosen.append(ticket or (chosen[-1] if chosen and chosen[-1] in on_sale else on_sale[0]))
+        return chosen + missing_seats(self._spec, chosen)
 
     @property
     def obstacle(self) -> str:
@@ -232,7 +238,10 @@ class Checkout:
             or len(self.ticket_rows) > 1
         ):
             return False
-        return not (self.needs_code or any(ticket.price_minor or ticket.choice for ticket in page.orderable))
+        return not (
+            self.needs_code
+            or any(ticket.price_minor or ticket.choice or ticket.admits != 1 for ticket in page.orderable)
+        )
 
     @property
     def needs_code(self) -> bool:
@@ -273,12 +282,13 @@ class Checkout:
             last_step = self._spec.category(next(reversed(category.steps), category.key))
             most = min(most, seats_in_scarcest_pool(self._free, (last_step or category).pools))
         later_price = later.price if later is not None and later.price != category.price else ""
+        size = category.admits or 1
         return TicketRow(
             category,
             "" if self._spec.sells_cards else note,
             later_price,
-            chosen,
-            most,
+            chosen // size,
+            most // size,
             self._prices(category, most),
         )
 
@@ -286,7 +296,7 @@ class Checkout:
         seats = seats_across_steps(
             self._spec, [category.key] * count, self._fmt.now_ms, self._free, self._code
         )
-        prices = marginal_prices(self._spec, seats, self.applied, self._fmt.now_ms)
+        prices = marginal_prices(self._spec, seats, self.applied, self._fmt.now_ms)[:: category.admits or 1]
         if category.addon_to is not None:  # one without a seat costs nothing yet
             prices[category.free :] = [0] * (count - category.free)
         while len(prices) > 1 and prices[-1] == prices[-2]:
@@ -304,7 +314,11 @@ class Checkout:
 
     def _discounted_titles(self, discount: QuantityDiscount) -> list[str]:
         tickets = (row.category for row in self.ticket_rows if row.most and not row.category.choice)
-        return [ticket.title for ticket in tickets if ticket.full_minor and discount.covers(ticket.key)]
+        return [
+            ticket.title
+            for ticket in tickets
+            if ticket.full_minor and ticket.admits and discount.covers(ticket.key)
+        ]
 
     @property
     def shows_running_total(self) -> bool:
@@ -337,7 +351,8 @@ class Checkout:
 
     @cached_property
     def seats(self) -> list[SeatForm]:
-        covered = {line.ticket for line in self.quote.lines if line.uses_code}
+        firsts = first_seats(self._spec, self.steps)
+        covered = {firsts[line.ticket] for line in self.quote.lines if line.uses_code}
         is_used_up = self.applied is not None and len(covered) == self.applied.left
         seats = [
             seat_form(
@@ -346,7 +361,8 @@ class Checkout:
                 step,
                 self.page,
                 offers_addons=self.offers_addons,
-                is_beyond_code=is_used_up and index not in covered,
+                is_beyond_code=is_used_up and firsts[index] not in covered,
+                is_included=firsts[index] != index,
             )
             for index, step in enumerate(self.steps)
         ]
@@ -356,7 +372,7 @@ class Checkout:
         addons = [
             addon._replace(price=seat.price_of(addon))
             for addon in self.page.timed_addons
-            if addon.fits(seat.category)
+            if addon.fits(seat.category) and not seat.is_donation
         ]
         chosen, groups = addon_slots(self.values, index, self._spec), []
         if self.values.get("redraw") != "total":  # the script takes only the summary from that page
@@ -386,7 +402,7 @@ class Checkout:
         return SummaryLine.counted(
             SummaryLine.of(self.titles[line.category.key], [line])
             for line in in_order
-            if line.category.key in self.titles
+            if line.category.key in self.titles and not line.is_included
         )
 
     @cached_property
@@ -464,6 +480,6 @@ class Checkout:
             "pools": {ticket.key: ticket.pools for ticket in orderable},
             "stepPools": [pool for ticket in orderable for pool in ticket.steps.get(ticket.key, ())],
             "waitlist": self.page.waitlist,
-            "strict": self.page.strict,
+            "strict": self.page.strict and not all(map(self._spec.is_donation, self.steps)),
             "timed": bool(self._spec.slot_rows),  # only the server knows which slots are free
         }

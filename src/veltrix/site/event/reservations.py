@@ -176,7 +176,11 @@ class Reservations:
     def _selection(self, order: Registration, spec: EventSpec, code: str) -> str:
         if has_code(order) and not code:
             return ""
-        counts = Counter(QUANTITY_PREFIX + first_step(spec, seat.category) for seat in order.active_seats())
+        counts = Counter(
+            QUANTITY_PREFIX + first_step(spec, seat.category)
+            for seat in order.active_seats()
+            if not seat.part_of
+        )
         codes = {"code": code} if has_code(order) else {}
         return urlencode({**counts, **codes, **slot_fields_of(order, spec), "replaces": self._token(order)})
 

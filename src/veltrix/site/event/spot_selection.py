@@ -7,6 +7,7 @@ from typing import NamedTuple
 
 from veltrix.domain import limits
 from veltrix.domain.event import Category, EventSpec
+from veltrix.domain.groups import first_seats
 from veltrix.domain.registration import Registration
 from veltrix.domain.spots.hall import Hall, hall_of
 from veltrix.domain.spots.occupancy import Occupancy
@@ -63,7 +64,10 @@ def checkout_map(
         pools.append(pool)
     if not pools or not occupancy.has_room_for(pools):
         return None
-    spots = occupancy.choose(pools, [values.get(field) for field in titles])
+    firsts = first_seats(
+        spec, (category.key for _, category, _ in _seated_tickets(spec, occupancy.hall, values))
+    )
+    spots = occupancy.choose(pools, [values.get(field) for field in titles], firsts=firsts)
     tickets = list(map(MapTicket, titles, titles.values(), spots))
     return SeatMap(occupancy.hall, occupancy.taken, tickets, values.get("hall_part", ""), language)
 

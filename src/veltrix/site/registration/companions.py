@@ -44,5 +44,6 @@ class CompanionSection:
                 )
             )
             for ticket in page.on_sale
+            if 0 < ticket.admits <= 1 + allowance.companions - party_size(registration)
             if not page.closed and ticket.offer in ON_SALE and (category := event.spec.category(ticket.key))
         ]

@@ -197,6 +197,7 @@ def _editable_seats(subject: RegistrationAccess) -> list[SeatFields]:
             {question.key for question in seat_questions(form, registration.categories_of(seat.number))},
         )
         for seat in registration.tickets()
+        if seat.admits
         if (seat.box is None if subject.seat is None else seat.number == subject.seat)
     ]
 

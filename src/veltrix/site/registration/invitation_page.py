@@ -86,7 +86,9 @@ class InvitationPages:
         page_view = event_view(event, fmt.language, fmt.now_ms, view.pools, view.waiting, may_wait=True)
         cancellable = opened.cancellable if event.spec.may_return(fmt.now_ms) else None
         prices = [ticket for ticket in page_view.on_sale if ticket.price_minor]
-        cheapest = min(page_view.on_sale, key=lambda ticket: ticket.price_minor, default=None)
+        cheapest = min(
+            page_view.on_sale, key=lambda ticket: (not ticket.admits, ticket.price_minor), default=None
+        )
         response = pages.render_form(
             request,
             "invitation.html",
@@ -129,7 +131,7 @@ def _state(opened: OpenedInvitation) -> str:
 def _is_one_button(event: EventPageView, spec: EventSpec) -> bool:
     """Whether there is nothing to choose, to answer or to pay."""
     has_choice = len(event.on_sale) != 1 or event.addons or event.needs_code
-    has_costs = any(ticket.price_minor or ticket.choice for ticket in event.orderable)
+    has_costs = any(ticket.price_minor or ticket.choice or ticket.admits != 1 for ticket in event.orderable)
     return not (has_choice or has_costs or spec.form.questions or event.opens)
 
 

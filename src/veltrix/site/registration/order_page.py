@@ -290,10 +290,19 @@ class OrderPageBuilder:
             yield self._give_back_booking()
         for seat in self._seats:
             if seat.may_cancel and not is_course:
-                consequence = text["tickets_end"].format(count=1) if self._view.status == "confirmed" else ""
-                button = text["give_back_count"].format(count=1)
+                consequence = (
+                    text["tickets_end"].format(count=seat.group_size)
+                    if self._view.status == "confirmed"
+                    else ""
+                )
+                button = text["give_back_count"].format(count=seat.group_size)
                 yield GiveBackOption(
-                    self._name(seat), seat.included, seat.back, consequence, button, seat.number
+                    self._name(seat),
+                    seat.title if seat.group_size > 1 else seat.included,
+                    seat.back,
+                    consequence,
+                    button,
+                    seat.number,
                 )
             attendee = self._name(seat) if len(self._active) > 1 else ""
             for addon in seat.addons:

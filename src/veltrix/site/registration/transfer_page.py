@@ -161,7 +161,7 @@ class TicketTransferPages:
             updated_registration = None if outcome.own is None else outcome.own.fact.registration
         if updated_registration is None:  # not decided yet
             split = await self._registrations.transfer_splits_off(
-                subject.registration, subject.entry.partition
+                subject.registration, seat.number, subject.entry.partition
             )
             return f"/r/{await self._offers.new_holder_link(subject.registration, seat, split=split)}"
         return f"/r/{await self._new_link(updated_registration, seat)}"

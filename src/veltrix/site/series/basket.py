@@ -213,7 +213,12 @@ class Basket(Checkout):
         """Each attendee's ticket and add-on counts once, with its price for all dates."""
         groups = defaultdict[tuple[str, int, bool], list[QuoteLine]](list)
         titles = {key: title for date in reversed(self.dates) for key, title in date.titles.items()}
-        for line in (line for date in self.dates for line in date.quote.lines if line.category.key in titles):
+        for line in (
+            line
+            for date in self.dates
+            for line in date.quote.lines
+            if line.category.key in titles and not line.is_included
+        ):
             groups[
                 "" if line.category.addon_to is None else line.category.key, line.ticket, line.waits
             ].append(line)

@@ -216,7 +216,9 @@ class MyTicketsOperations:
 
 def _ticket_counts(event: Event, registration: Registration, language: str) -> list[tuple[int, str]]:
     counts = []
-    for key, count in Counter(ticket.category for ticket in registration.tickets()).items():
+    for key, count in Counter(
+        ticket.category for ticket in registration.tickets() if not ticket.part_of
+    ).items():
         category = event.spec.category(key)
         counts.append((count, key if category is None else category.title.best(language)))
     return counts

@@ -217,3 +217,13 @@ async def test_a_companion_seat_is_sold_with_its_space(monkeypatch):
         await theatre.house.register(theatre.id, person("Bo") | {"seats": [{"category": "wheelchair-2"}]})
         page = await theatre.edit("remove", "A: 2")
         assert ("which is booked" in page, page.count("is-sold")) == (True, 2)
+
+
+async def test_buyers_see_the_rows_of_each_ticket_type():
+    """The organizer has to choose the price area of a new ticket type."""
+    async with a_theatre() as theatre:
+        await theatre.area("A-B", "Front")
+        assert "t2.area" not in form_of(await theatre.member.open(f"{theatre.base}/tickets?add=t"))
+        page = (await theatre.house.public.get(f"/e/{theatre.id}")).text
+        assert "Rows A\N{EN DASH}B" in page
+        assert "Row C" in page

@@ -9,6 +9,7 @@ from msgspec import UNSET
 from veltrix.domain.commands import VerifyEntry
 from veltrix.domain.draws.model import DrawPhase, Entry
 from veltrix.domain.facts import ENTRY_REFUSED, MAILBOX_VERIFIED, FactKind
+from veltrix.domain.money.unpaid import priced_tickets
 from veltrix.domain.outcomes import Decided, Refusal
 from veltrix.domain.policies import SalesChannel
 from veltrix.domain.registration import ACTIVE, Registration, RegistrationStatus
@@ -74,7 +75,7 @@ def _outdated_refusal(context: Context, registration: Registration) -> Decided |
     if event_code is not None and spec.access_codes and spec.access_code(event_code) is None:
         return refused(Refusal.ACCESS_CODE_INVALID, "the access code is unknown")
     for ticket in registration.tickets():
-        code = ticket_code(context, ticket)
+        code = ticket_code(context, registration, ticket)
         if code is None and ticket.code is not UNSET:
             return refused(Refusal.ACCESS_CODE_INVALID, "the access code is not valid now")
         if refusal := category_refusal(context, ticket.category, code):
@@ -90,7 +91,7 @@ def _verification_refusal(
         duplicate = refused(Refusal.ALREADY_ENTERED, "this mailbox has an entry")
     if refusal := readmit(context, after, SalesChannel.WAITLIST, duplicate):
         return refusal
-    priced = 0 if after.origin is UNSET else sum(ticket.price_minor > 0 for ticket in after.tickets())
+    priced = 0 if after.origin is UNSET else priced_tickets(after)
     return entries_refusal(context) or mailbox_refusal(context, body.mailbox, priced)
 
 

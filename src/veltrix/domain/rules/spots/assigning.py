@@ -44,7 +44,8 @@ def assign_spots(event: EventState, before: Registration | None, after: Registra
             pools.append(pool)
     if occupancy and tickets:
         wishes = [None if ticket.number in seated else ticket.spot or None for ticket in tickets]
-        for ticket, wish, spot in zip(tickets, wishes, occupancy.choose(pools, wishes, near), strict=True):
+        spots = occupancy.choose(pools, wishes, near, [ticket.part_of or ticket.number for ticket in tickets])
+        for ticket, wish, spot in zip(tickets, wishes, spots, strict=True):
             changed[ticket.number] = replace(
                 ticket, spot=spot, wished_spot=wish if wish and wish != spot else UNSET
             )

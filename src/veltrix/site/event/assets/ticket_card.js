@@ -3,14 +3,18 @@ let rows, tickets;
 let chosen = isRevisited && stored("tickets");
 const countOf = ({ field }) =>
   field.type === "number" ? Number(field.value) || 0 : Number(field.checked || field.type === "hidden");
-const sumOf = (some) => some.reduce((sum, row) => sum + countOf(row), 0);
+const sumOf = (some) => some.reduce((sum, row) => sum + countOf(row) * (row.admits || 1), 0);
 
 // Other counters limit the `changed` one, and keep their values.
 function update(changed) {
   for (const row of rows.filter(({ field }) => field.type === "number")) {
     const room = tickets.includes(row)
-      ? settings.most - sumOf(tickets) + countOf(row)
-      : sumOf(tickets.filter(({ key }) => !row.goesWith || row.goesWith.split(" ").includes(key)));
+      ? Math.floor((settings.most - sumOf(tickets)) / (row.admits || 1)) + countOf(row)
+      : sumOf(
+        tickets.filter(({ key, admits }) =>
+          admits && (!row.goesWith || row.goesWith.split(" ").includes(key))
+        ),
+      );
     row.field.max = Math.max(0, Math.min(row.most, row === changed ? room : Math.max(room, countOf(row))));
     if (countOf(row) > Number(row.field.max)) row.field.value = row.field.max;
     row.field.parentElement.dispatchEvent(new Event("input", { bubbles: true })); // for the kit's buttons
@@ -50,7 +54,8 @@ function start() {
   rows = [...form.querySelectorAll("[data-prices]")].map((row) => {
     const field = row.querySelector("input");
     const { key, prices, group, for: goesWith } = row.dataset;
-    return { key, field, most: Number(field.max), prices: prices.split(" ").map(Number), goesWith, group };
+    const [most, admits] = [field.max, row.dataset.admits ?? 1].map(Number);
+    return { key, field, most, admits, prices: prices.split(" ").map(Number), goesWith, group };
   });
   tickets = rows.filter((row) => row.goesWith === undefined);
   for (const { key, field } of chosen ? rows.filter(({ key }) => key in chosen) : []) {

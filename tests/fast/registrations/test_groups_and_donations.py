@@ -1,0 +1,154 @@
+"""Ticket types that admit several people or nobody. The matrix sells them on every way."""
+
+from __future__ import annotations
+
+import pytest
+
+from tests.support.console.browsing import a_console
+from tests.support.console.forms import form_of
+from tests.support.house import EVENT, a_house, person
+from tests.support.matrix.shop import Client
+from tests.support.money_stories.in_process import run_in_process
+from tests.support.site.ticket_form import details, registrations, shown, total, words
+
+pytestmark = pytest.mark.usefixtures("nothing_is_cached")
+
+
+def priced(key, euros, **more):
+    price = {"amount_minor": euros * 100, "currency": "EUR"}
+    return {"key": key, "title": key.title(), "price": price} | more
+
+
+SINGLE, TABLE, GIFT = priced("std", 30), priced("table", 100, admits=4), priced("gift", 10, admits=0)
+GALA = {
+    "pools": [{"key": "main", "capacity": 8}],
+    "categories": [SINGLE, TABLE, GIFT],
+    "waitlist": None,
+    "payment": {"at_door": True},
+}
+
+
+async def order(house, event, *categories, name="Ada"):
+    response = await house.register(
+        event, person(name) | {"seats": [{"category": key} for key in categories]}
+    )
+    assert response.is_success, response.text
+    return f"/v1/registrations/{response.json()['link']}", response.json()["registration"]["seats"]
+
+
+async def test_groups_fill_the_room_and_donations_do_not():
+    """Two tables sell out eight places, and people can still donate."""
+    async with a_house() as house:
+        event = await house.open_event(**GALA)
+        _, seats = await order(house, event, "table", "gift", "table")
+        assert sum(seat["price"]["amount_minor"] for seat in seats) == 21_000
+        assert len({seat["ticket"] for seat in seats if seat.get("ticket")}) == 8
+        assert (await house.register(event, person("Bob"))).json()["type"].endswith(":full")
+        assert 'name="n.gift"' in await shown(house, f"/e/{event}")
+        await order(house, event, "gift", name="Bob")
+
+
+@pytest.mark.parametrize("index", [0, 3])
+async def test_a_group_ticket_is_cancelled_as_a_whole(index):
+    """Nobody keeps a free seat after the one with the price was refunded."""
+    async with a_house() as house:
+        path, seats = await order(house, await house.open_event(**GALA), "table", "std")
+        response = await house.public.post(f"{path}/cancel", json={"seat": seats[index]["number"]})
+        assert [seat["status"] == "active" for seat in response.json()["registration"]["seats"]] == [
+            False
+        ] * 4 + [True]
+
+
+@pytest.mark.parametrize(
+    ("old", "new"), [("table", "std"), ("std", "table"), ("gift", "std"), ("std", "gift")]
+)
+async def test_a_ticket_keeps_its_size(old, new):
+    """A change of the ticket type neither creates nor removes people."""
+    async with a_house() as house:
+        path, seats = await order(house, await house.open_event(**GALA), old)
+        response = await house.public.post(f"{path}/move", json={"seat": seats[0]["number"], "category": new})
+        assert response.status_code == 422
+
+
+async def test_the_buyer_cannot_cancel_a_group_after_transferring_a_seat():
+    """The recipient would lose their ticket."""
+    async with a_house() as house:
+        path, seats = await order(house, await house.open_event(**GALA), "table", "std")
+        body = {"seat": seats[1]["number"], "contact": person("Bob")["contact"]}
+        assert (await house.public.post(f"{path}/transfer", json=body)).is_success
+        assert (await house.public.post(f"{path}/cancel", json={"seat": seats[0]["number"]})).is_client_error
+
+
+@pytest.mark.parametrize(
+    "category",
+    [TABLE | {"admits": 11}, TABLE | {"addon_to": []}, TABLE | {"after": "std"}, GIFT | {"pools": ["main"]}],
+)
+async def test_impossible_sizes_are_refused(category):
+    """The fault names the field."""
+    async with a_house() as house:
+        response = await house.organizer.post("/v1/events", json=EVENT | {"categories": [SINGLE, category]})
+        assert response.status_code == 422
+        assert "admits" in response.text
+
+
+async def test_a_published_ticket_type_keeps_its_size():
+    """Sold tickets have their seats already."""
+    async with a_house() as house:
+        event = await house.open_event(**GALA)
+        body = {"categories": [SINGLE, TABLE | {"admits": 2}, GIFT]}
+        assert (
+            "admits"
+            in (await house.organizer.patch(f"/v1/events/{event}", json=body)).json()["errors"][0]["field"]
+        )
+
+
+async def test_older_rules_refuse_groups():
+    """A server that is not updated yet would sell a table as one seat."""
+    async with a_house(rules_version=12) as house:
+        assert not (await house.organizer.post("/v1/events", json=EVENT | GALA)).is_success
+
+
+async def test_a_gala_from_the_console_to_the_checkout():
+    """The quantity counts tables, and a group gets a table of its own."""
+    async with a_console() as (house, _, browser):
+        event, member = await house.open_event(**GALA | {"categories": [SINGLE]}), await browser()
+        for page, fields in (
+            ("seating/rows", {"rows": "1-3", "seats": "4", "tables": "1"}),
+            ("tickets?add=t", {"t1.title": "Table", "t1.price": "100", "t1.admits": "4", "t1.seats": "1"}),
+            ("tickets?add=t", {"t2.title": "Gift", "t2.price": "10", "t2.admits": "0"}),
+        ):
+            path = f"/console/events/{event}/{page}"
+            await member.send(form_of(await member.open(path)) | fields, path.partition("?")[0])
+        await order(house, event, "std", name="Bob")
+        page = await details(house, event, "n.table=1&n.gift=1")
+        assert total(page) == "€110.00"
+        response = await house.public.post(
+            f"/e/{event}", data=form_of(page) | person()["contact"], follow_redirects=True
+        )
+        assert all(f"Table 2, seat {number}" in words(response.text) for number in range(1, 5))
+        assert sorted(len(row["seats"]) for row in await registrations(house, event)) == [1, 5]
+        assert (await house.register(event, person("Cy", 1, "table"))).json()["type"].endswith(":full")
+
+
+def test_a_donor_is_thanked_and_not_invited():
+    """The mail has neither a QR code nor a calendar file."""
+
+    async def play(transport):
+        client = Client(transport)
+        path = "/v1/events/" + (await client.request("POST", "/v1/events", EVENT | GALA)).json["id"]
+        await client.request("POST", f"{path}/open")
+        await client.request("POST", f"{path}/registrations", person("Ada", 1, "gift"), public=True)
+        return await client.mails_to("ada@example.org")
+
+    (mail,) = run_in_process(0, play)
+    assert "Thank you" in mail.text
+    assert b"text/calendar" not in mail.content
+    assert b"image/png" not in mail.content
+
+
+@pytest.mark.parametrize("euros", [0, 9])
+async def test_buyers_read_that_a_sale_is_final(euros):
+    """A free event needs no terms."""
+    async with a_house() as house:
+        event = await house.open_event(returning=False, categories=[priced("std", euros)])
+        assert ("Tickets cannot be cancelled." in await details(house, event, "n.std=1")) == bool(euros)
