@@ -849,6 +849,11 @@ REPORT_MAX_BYTES: Final = 1024 * 1024
 REPORT_HEADERS_MAX_BYTES: Final = 64 * 1024
 REPORT_FIELD_MAX_CHARS: Final = 1_000
 REPORT_RECIPIENTS_MAX: Final = 100
+REPORT_TEXT_MAX_CHARS: Final = 4_000  # of a refusal or a failure notice, which are searched for its cause
+REPORT_PARTS_MAX: Final = 8  # on each level of a multipart report
+REPORT_DEPTH_MAX: Final = 3  # levels
+SENDING_LIMIT_RETRY_MS: Final = 3_600_000  # after a bounce that reports the account's limit
+SENDING_LIMIT_ATTEMPTS: Final = 72  # outlasts three daily limits
 SUPPRESSION_DETAIL_MAX_CHARS: Final = 200
 
 # -- organizers' templates -----------------------------------------------------------------------

@@ -1,7 +1,7 @@
-"""Parses delivery reports (RFC 3464) and spam complaints (ARF, RFC 5965).
+"""Parses delivery reports (RFC 3464), failure notices in any other format, and spam complaints (RFC 5965).
 
-Reports are untrusted input. Only the outermost MIME parts are split, in one pass over bytes, and the standard
-library reads their headers. Every size is limited (`domain/limits.py`).
+Reports are untrusted input. Only the outer MIME parts are split, and the standard library reads their
+headers. Every size is limited (`domain/limits.py`).
 """
 
 from __future__ import annotations
@@ -10,6 +10,7 @@ import binascii
 import quopri
 import re
 from collections.abc import Iterator
+from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from email.message import Message
 from email.parser import BytesHeaderParser
@@ -18,27 +19,32 @@ from enum import StrEnum
 from typing import Final
 
 from veltrix.domain import limits
-from veltrix.domain.bounces import ENHANCED, GENERIC, is_hard
+from veltrix.domain.bounces import FAILURE_HEADER, Cause, cause_of, may_be_report, status_of
 from veltrix.ports.notification.channel import NOTICE_HEADER
 
 _HEADERS: Final = BytesHeaderParser(policy=compat32)
 _LINE_ENDS: Final = re.compile(rb"\r\n?")
 _BOUNDARY_MAX_CHARS: Final = 70  # RFC 2046, 5.1.1
-_PARTS_MAX: Final = 8
 _SAME_FIELDS_MAX: Final = 4
 _STATUS_TYPES: Final = frozenset({"message/delivery-status", "message/global-delivery-status"})
 _FEEDBACK: Final = "message/feedback-report"
-_ORIGINAL_MAIL_TYPES: Final = frozenset(
-    {"message/rfc822", "text/rfc822-headers", "message/global", "message/global-headers"}
-)
-# Headers that may have the envelope sender. Ours contains a token that names the notice.
-_ADDRESS_HEADERS: Final = (
-    *("to", "delivered-to", "x-original-to", "envelope-to"),
-    *("return-path", "original-mail-from", "original-envelope-id"),
-)
 _TOKEN: Final = re.compile(r"[+=-](b1[a-z2-7]{42})@", re.IGNORECASE)
+"""Veltrix's envelope sender has a token that names the notice."""
 _NOTICE_ID: Final = re.compile(r"\bntc_[0-9a-f]{32}\b")
-_REPLY_CODE: Final = re.compile(r"(?:^|[;\s])([2-5]\d\d)(?=[\s-])")
+_QUOTED_MAIL: Final = re.compile(
+    rf"^[> \t]{{0,8}}(?:received|return-path|dkim-signature|mime-version|{NOTICE_HEADER}):",
+    re.IGNORECASE | re.MULTILINE,
+)
+_REFUSAL: Final = re.compile(r"\b5\d\d[ -]5\.[0-7]\.\d")
+_REPLY_SUBJECT: Final = re.compile(r"re:|aw:|auto|out of|read:|delivered:", re.IGNORECASE)
+_DELAY_SUBJECT: Final = re.compile(r"[^:]*(?:delay|warning)", re.IGNORECASE)
+_DELAY_TEXT: Final = re.compile(
+    r"warning (?:message )?only|only a (?:temporary|warning)|not yet been delivered|(?:is|been) delayed"
+    r"|will (?:be retried|retry|continue|keep trying)",
+    re.IGNORECASE,
+)
+_SUCCESS_TEXT: Final = re.compile(r"(?:was|has been) successfully (?:delivered|relayed)", re.IGNORECASE)
+_SUCCESS_ACTIONS: Final = ("deliver", "relayed", "expanded")
 _NON_COMPLAINT_TYPES: Final = frozenset({"not-spam", "virus", "dmarc", "auth-failure"})
 
 
@@ -74,13 +80,15 @@ class Said(StrEnum):
 @dataclass(frozen=True, slots=True)
 class BounceReport:
     """A parsed report. It identifies the bounced mail by signed `tokens` in the envelope sender, or by the
-    notice ids in its headers (`notices`). `has_failed`: the mail will not arrive."""
+    notice ids that it quotes (`notices`). `has_failed`: the mail will not arrive. `is_over_limit`: the cause
+    is a sending limit of the account."""
 
     said: Said
     status: str = ""
     tokens: tuple[str, ...] = ()
     notices: tuple[str, ...] = ()
     has_failed: bool = False
+    is_over_limit: bool = False
 
 
 @dataclass(slots=True)
@@ -104,69 +112,71 @@ def parse_bounce_report(raw: bytes) -> BounceReport:
         text = text.partition(b"\n")[2]
     if not text.strip():
         raise UnusableReport(ReportFault.EMPTY)
-    message = _parse_part(text.lstrip(b"\n"))
-    if message.kind != "multipart/report":
+    text = text.lstrip(b"\n")
+    message, head = _parse_part(text), text.partition(b"\n\n")[0]
+    is_standard = message.kind == "multipart/report"
+    if not is_standard and not may_be_report(head):
         raise UnusableReport(ReportFault.NO_REPORT)
-    parts = list(_split_parts(message))
-    original = next((part for part in parts if part.kind in _ORIGINAL_MAIL_TYPES), None)
-    quoted = _parse_part(_decode(original)).headers if original is not None else None
-    for part in parts:
-        if part.kind in _STATUS_TYPES:
-            blocks = _field_groups(part)
-            report = _build_report(*_classify_delivery(blocks), message.headers, quoted)
-            actions = (_header(block, "action").lower() for block in blocks if "action" in block)
-            return replace(report, has_failed=all(action.startswith("failed") for action in actions))
-        if part.kind == _FEEDBACK:
-            blocks = _field_groups(part)
-            kind = _header(blocks[0], "feedback-type").lower() if blocks else ""
-            verdict = Said.DELIVERED if kind in _NON_COMPLAINT_TYPES else Said.COMPLAINT
-            return _build_report(verdict, "", message.headers, quoted, blocks)
-    raise UnusableReport(ReportFault.NO_STATUS)
-
-
-def _build_report(verdict: Said, status: str, *headers: Message | list[Message] | None) -> BounceReport:
-    """Build the report with all tokens and notice ids in these headers. Raises `UnusableReport` if there are
-    none."""
-    tokens: list[str] = []
-    notices: list[str] = []
-    for source in headers:
-        for block in source if isinstance(source, list) else [source]:
-            if block is None:
-                continue
-            for name in _ADDRESS_HEADERS:
-                tokens += [token.lower() for token in _TOKEN.findall(_header(block, name))]
-            for name in (NOTICE_HEADER, "message-id", "in-reply-to"):
-                notices += _NOTICE_ID.findall(_header(block, name))
+    parts = list(_leaves(message, limits.REPORT_DEPTH_MAX))
+    report = _standard_report(parts) or _plain_report(head, _header(message.headers, "subject"), parts)
+    if report is None:
+        fault = ReportFault.NO_STATUS if _boundary(message.headers) else ReportFault.BROKEN
+        raise UnusableReport(fault if is_standard else ReportFault.NO_REPORT)
+    quoted = b"\n".join([text, *map(_decode, parts)]).decode("latin-1")
+    tokens = tuple(dict.fromkeys(map(str.lower, _TOKEN.findall(quoted))))
+    notices = tuple(dict.fromkeys(_NOTICE_ID.findall(quoted)))
     if not tokens and not notices:
         raise UnusableReport(ReportFault.NO_NOTICE)
-    return BounceReport(verdict, status, tuple(dict.fromkeys(tokens)), tuple(dict.fromkeys(notices)))
+    return replace(report, tokens=tokens, notices=notices)
 
 
-def _classify_delivery(blocks: list[Message]) -> tuple[Said, str]:
-    """Classify a report over all its recipients: it is a hard bounce only if it is hard for each."""
-    results = [_classify_recipient(block) for block in blocks if block.get("action") is not None]
-    if not results:
-        raise UnusableReport(ReportFault.NO_STATUS)
-    if all(verdict is Said.HARD for verdict, _ in results):
-        return results[0]
-    return next((result for result in results if result[0] is Said.SOFT), (Said.DELIVERED, results[0][1]))
+def _standard_report(parts: list[_Part]) -> BounceReport | None:
+    """What the machine-readable part says. An address that forwards to several recipients has failed, or is
+    missing, only if that is so for each recipient."""
+    for part in parts:
+        blocks = _field_groups(part) if part.kind in (_FEEDBACK, *_STATUS_TYPES) else []
+        if part.kind == _FEEDBACK:
+            kind = _header(blocks[0], "feedback-type").lower() if blocks else ""
+            return BounceReport(Said.DELIVERED if kind in _NON_COMPLAINT_TYPES else Said.COMPLAINT)
+        if reports := [_recipient_report(block) for block in blocks if _header(block, "action")]:
+            mildest = min(
+                reports, key=lambda report: (report.said is Said.HARD, report.said is not Said.SOFT)
+            )
+            return replace(mildest, has_failed=all(report.has_failed for report in reports))
+    return None
 
 
-def _classify_recipient(block: Message) -> tuple[Said, str]:
-    action = _header(block, "action").split(maxsplit=1)
-    match = ENHANCED.search(_header(block, "status"))
-    status = match.group() if match else ""
-    if not action or action[0].lower() not in ("failed", "delayed"):
-        return Said.DELIVERED, status
-    if action[0].lower() == "delayed" or status.startswith("4."):
-        return Said.SOFT, status
-    diagnostic = _header(block, "diagnostic-code")
-    if status in GENERIC:  # the diagnostic text may be more precise
-        diagnostic_status = ENHANCED.search(diagnostic)
-        status = diagnostic_status.group() if diagnostic_status else status
-    code = _REPLY_CODE.search(diagnostic)
-    hard = is_hard(status, int(code.group(1)) if code else None, diagnostic)
-    return (Said.HARD if hard else Said.SOFT), status
+def _recipient_report(block: Message) -> BounceReport:
+    action, status = _header(block, "action").lower(), _header(block, "status")
+    if action.startswith(_SUCCESS_ACTIONS):
+        return BounceReport(Said.DELIVERED, status_of(status))
+    if action.startswith("delayed"):
+        return BounceReport(Said.SOFT, status_of(status))
+    return _failure(f"{status} {_header(block, 'diagnostic-code')}")
+
+
+def _plain_report(head: bytes, subject: str, parts: list[_Part]) -> BounceReport | None:
+    """What a notice says in its own words, above the mail that it quotes; None for an automatic reply."""
+    body = next((_decode(part) for part in parts if part.kind.startswith(("text/", "multipart/"))), b"")
+    text = " ".join(_QUOTED_MAIL.split(body[: limits.REPORT_TEXT_MAX_CHARS].decode("latin-1"))[0].split())
+    is_receipt = any("disposition-notification" in part.kind for part in parts)
+    # Automatic replies have no envelope sender either, but return neither the mail nor a refusal.
+    is_returned = any(part.kind == "message/rfc822" for part in parts) or _REFUSAL.search(text)
+    if is_receipt or _REPLY_SUBJECT.match(subject) or not (FAILURE_HEADER.search(head) or is_returned):
+        return None
+    if _DELAY_SUBJECT.match(subject) or _DELAY_TEXT.search(text):
+        return BounceReport(Said.SOFT, status_of(text))
+    if _SUCCESS_TEXT.search(text):
+        return BounceReport(Said.DELIVERED)
+    report = _failure(text)
+    # Free text is weak evidence without a status code, unless it quotes the reply to the recipient's address.
+    return report if report.status or "RCPT" in text else replace(report, said=Said.SOFT)
+
+
+def _failure(refusal: str) -> BounceReport:
+    cause = cause_of(refusal)
+    said = Said.HARD if cause is Cause.NO_MAILBOX else Said.SOFT
+    return BounceReport(said, status_of(refusal), has_failed=True, is_over_limit=cause is Cause.SENDING_LIMIT)
 
 
 def _field_groups(part: _Part) -> list[Message]:
@@ -177,16 +187,16 @@ def _field_groups(part: _Part) -> list[Message]:
     return [_parse_headers(group.strip(b"\n") + b"\n\n") for group in groups]
 
 
-def _split_parts(message: _Part) -> Iterator[_Part]:
-    """The first few outermost parts of a multipart message."""
-    boundary = _parameter(message.headers, "boundary")
-    if not boundary or len(boundary) > _BOUNDARY_MAX_CHARS or not boundary.isascii():
-        raise UnusableReport(ReportFault.BROKEN)
-    pieces = (b"\n" + message.content).split(b"\n--" + boundary.encode(), _PARTS_MAX + 1)
-    for piece in pieces[1 : _PARTS_MAX + 1]:
-        if piece.startswith(b"--"):
-            return
-        yield _parse_part(piece.partition(b"\n")[2])
+def _leaves(part: _Part, depth: int) -> Iterator[_Part]:
+    """The first few parts that are not split further. A part whose boundary never occurs stays whole."""
+    pieces = []
+    if depth and part.kind.startswith("multipart/") and (boundary := _boundary(part.headers)):
+        delimiter = re.escape(b"\n--" + boundary) + rb"(?:--)?[ \t]*(?:\n|$)"
+        pieces = re.split(delimiter, b"\n" + part.content, maxsplit=limits.REPORT_PARTS_MAX)[1:]
+    if not pieces:
+        yield part
+    for piece in pieces:
+        yield from _leaves(_parse_part(piece), depth - 1)
 
 
 def _parse_part(text: bytes) -> _Part:
@@ -205,13 +215,11 @@ def _parse_headers(block: bytes) -> Message:
 
 def _decode(part: _Part) -> bytes:
     encoding = _header(part.headers, "content-transfer-encoding").strip().lower()
-    try:
+    with suppress(binascii.Error):  # servers cut off the mail that they return
         if encoding == "base64":
             return _LINE_ENDS.sub(b"\n", binascii.a2b_base64(part.content))
         if encoding == "quoted-printable":
             return _LINE_ENDS.sub(b"\n", quopri.decodestring(part.content))
-    except binascii.Error:
-        raise UnusableReport(ReportFault.BROKEN) from None
     return part.content
 
 
@@ -225,10 +233,12 @@ def _content_type(headers: Message) -> str:
     return _header(headers, "content-type").partition(";")[0].strip().lower() or "text/plain"
 
 
-def _parameter(headers: Message, name: str) -> str:
-    """A parameter of the content type. The header is shortened first: the standard library takes quadratic
+def _boundary(headers: Message) -> bytes:
+    """Empty if it is missing or invalid. The header is shortened first: the standard library takes quadratic
     time."""
     short = Message()
     short["content-type"] = _header(headers, "content-type")
-    value = short.get_param(name)
-    return value.strip() if isinstance(value, str) else ""
+    value = short.get_param("boundary")
+    if isinstance(value, str) and value.isascii() and len(value) <= _BOUNDARY_MAX_CHARS:
+        return value.strip().encode()
+    return b""

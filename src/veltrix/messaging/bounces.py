@@ -23,7 +23,7 @@ from veltrix.messaging.bounce_parser import (
 from veltrix.observability.logging import get_logger
 from veltrix.ports.access import Scope
 from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind
-from veltrix.ports.notification.notices import Deliveries, Delivery, Notice, Wanted
+from veltrix.ports.notification.notices import Deliveries, Delivery, Notice, NoticeStatus, Wanted
 from veltrix.ports.notification.settings import (
     EVERY_CATEGORY,
     NotificationSettingsStore,
@@ -93,7 +93,7 @@ class BounceHandler:
         "reportBounce",
         "Report a bounce",
         MAIL,
-        "A raw delivery status notification (RFC 3464) or complaint (ARF, RFC 5965). Addresses that "
+        "A raw failure notice, in RFC 3464 or any other format, or a complaint (RFC 5965). Addresses that "
         "do not exist, and those of people who complained, are suppressed.",
         scope=Scope.WRITE,
         upload_max_bytes=limits.REPORT_MAX_BYTES,
@@ -131,16 +131,7 @@ class BounceHandler:
         delivery = await self._find_delivery(report, organizer)
         notice = delivery.notice
         if report.has_failed:
-            await self.store.add_action(
-                AdminAction(
-                    AdminActionKind.DROP,
-                    notice.organizer,
-                    self.clock.now_ms(),
-                    Wanted(ids=(notice.id,)),
-                    f"it came back: {report.status}",
-                    request=f"bounce {notice.id} {delivery.attempts}",
-                )
-            )
+            await self.store.add_action(self._action_after_failure(report, delivery))
         suppressed = False
         reason = _SUPPRESSION_REASONS.get(report.said)
         if reason is not None:
@@ -154,6 +145,17 @@ class BounceHandler:
             suppressed=suppressed,
         )
         return Taken(notice.id, report.said, report.status, suppressed)
+
+    def _action_after_failure(self, report: BounceReport, delivery: Delivery) -> AdminAction:
+        """Give the mail up, or retry it after a sending limit. The account's other mail is not paused,
+        because any recipient can write such a report."""
+        notice, kind, detail = delivery.notice, AdminActionKind.DROP, f"it came back: {report.status}"
+        wanted = Wanted(ids=(notice.id,))
+        if report.is_over_limit and delivery.attempts < limits.SENDING_LIMIT_ATTEMPTS:
+            kind, detail = AdminActionKind.REPLAY, f"bounce: sending limit {report.status}".rstrip()
+            wanted = Wanted(ids=(notice.id,), statuses=frozenset({NoticeStatus.ACCEPTED}))
+        request = f"bounce {notice.id} {delivery.attempts}"
+        return AdminAction(kind, notice.organizer, self.clock.now_ms(), wanted, detail, request=request)
 
     async def _find_delivery(self, report: BounceReport, organizer: str | None) -> Delivery:
         """What the report is about. Tokens are signed, and ids cannot be guessed. Raises `Problem`."""

@@ -16,7 +16,7 @@ from veltrix.ports.system import Clock
 from veltrix.records.cache import FallbackCache
 from veltrix.records.mail_accounts import MailAccountStore
 
-_SERVER_RESPONSE: Final = re.compile(r"\w+: [45]\d\d\b")  # a notice's detail, such as "RCPT: 450 4.7.1"
+_SERVER_RESPONSE: Final = re.compile(r"\w+: [45]\d\d\b|bounce: ")  # a detail such as "RCPT: 450 4.7.1"
 
 ANYBODY: Final = ""
 """Instead of an organizer, on pages that belong to none: mail works if it does for any."""

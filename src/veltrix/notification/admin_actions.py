@@ -92,8 +92,10 @@ class AdminActionRunner:
         notices = self._notices(action)
         if action.kind is AdminActionKind.TICKETS:
             notices = await self._tickets(action)
-        if action.kind is AdminActionKind.DROP and action.target and action.wanted is not None:
-            await self.action_executor.mark_returned(action.wanted.ids[0], action.target)
+        if action.kind in (AdminActionKind.DROP, AdminActionKind.REPLAY) and action.target and action.wanted:
+            is_final = action.kind is AdminActionKind.DROP
+            due_ms = None if is_final else self.clock.now_ms() + limits.SENDING_LIMIT_RETRY_MS
+            await self.action_executor.mark_returned(action.wanted.ids[0], action.target, due_ms)
         if self.router is not None:
             await self.router.assign(notices)
             if action.kind is AdminActionKind.ENABLE and action.target == account_target(action.organizer):

@@ -15,6 +15,7 @@ from hypothesis import strategies as st
 
 from tests.support.messaging.bounces import NOTICE, arf, dsn, failed
 from veltrix.domain import limits
+from veltrix.domain.bounces import Cause, cause_of, may_be_report
 from veltrix.domain.credentials import Signer
 from veltrix.messaging.bounce_parser import (
     BounceReport,
@@ -48,6 +49,15 @@ TOKEN = SIGNER.bounce(NOTICE)
         (failed("5.0.0", diagnostic="smtp; 550 mailbox unavailable: blocked"), Said.SOFT, "5.0.0"),
         (failed("5.1.0", diagnostic="smtp; 554 5.1.0 Sender denied"), Said.SOFT, "5.1.0"),
         (failed("5.1.0", diagnostic="smtp; 550 5.1.0 Unknown user"), Said.HARD, "5.1.0"),
+        (failed("5.1.1", diagnostic="smtp; 550 5.7.1 Your server is on a list"), Said.SOFT, "5.1.1"),
+        (failed("5.1.1", diagnostic="smtp; 550 mailbox is full"), Said.SOFT, "5.1.1"),
+        (failed("5.2.1", diagnostic="smtp; 550 5.2.1 receiving mail at a high rate"), Said.SOFT, "5.2.1"),
+        (failed("5.0.0", diagnostic="smtp; 550 : User unknown"), Said.SOFT, "5.0.0"),
+        (
+            failed("5.1.1", diagnostic="smtp; 550 <spam@example.org> is unknown at 10.5.7.1"),
+            Said.HARD,
+            "5.1.1",
+        ),
         (failed("5.1.8"), Said.SOFT, "5.1.8"),
         (failed("5.2.2", diagnostic="smtp; 552 mailbox full"), Said.SOFT, "5.2.2"),
         (failed("5.7.1"), Said.SOFT, "5.7.1"),
@@ -130,7 +140,7 @@ def test_a_complaint_is_one_unless_it_says_the_contrary(kind, said):
             b"Content-Type: multipart/report; boundary=b\r\n\r\n--b\r\n\r\ntext\r\n--b--\r\n",
             ReportFault.NO_STATUS,
         ),
-        (dsn(), ReportFault.NO_STATUS),
+        (dsn().replace(b"MAILER-DAEMON", b"ada").replace(b"Undelivered", b"My"), ReportFault.NO_STATUS),
         (dsn(*[failed()] * (limits.REPORT_RECIPIENTS_MAX + 1)), ReportFault.TOO_MANY),
         (dsn(failed(), back=False), ReportFault.NO_NOTICE),
     ],
@@ -209,7 +219,7 @@ def test_every_report_of_a_server_is_read(status, text, notice):
     raw = dsn(failed(status, diagnostic=f"x; {text}")).replace(NOTICE.encode(), notice.encode())
     report = parse_bounce_report(raw)
     assert report.notices == (notice,)
-    if status.startswith("5.1.") and status not in ("5.1.0", "5.1.7", "5.1.8"):
+    if status in ("5.1.1", "5.1.2", "5.1.10") and cause_of(f"5.1.1 {text}") is Cause.NO_MAILBOX:
         assert report.said is Said.HARD
     if status.startswith(("5.2.2", "5.3.", "5.7.")):
         assert report.said is Said.SOFT
@@ -222,3 +232,48 @@ def test_a_report_in_the_report_is_not_believed():
     with pytest.raises(UnusableReport) as caught:
         parse_bounce_report(wrapped.as_bytes())
     assert caught.value.fault is ReportFault.NO_REPORT
+
+
+DAEMON = "From: MAILER-DAEMON@mx.example\nSubject: Not delivered"
+QUOTED = f"\n\nReceived: by mx\nMessage-ID: <{NOTICE}@t.example>\n\nThe talk on 5.7.1 is delayed.\n"
+
+
+@pytest.mark.parametrize(
+    ("headers", "text", "said", "has_failed"),
+    [
+        (DAEMON, "550 5.1.1 No such user", Said.HARD, True),
+        (DAEMON, "after RCPT TO: 550 No such user", Said.HARD, True),
+        (DAEMON, "after DATA: 550 No such user", Said.SOFT, True),
+        (DAEMON, "Das Postfach ist voll.", Said.SOFT, True),
+        (f"{DAEMON}: Concert delayed", "We gave up.", Said.SOFT, True),
+        ("X-Failed-Recipients: ada@example.org", "We gave up.", Said.SOFT, True),
+        ("Return-Path: <>", "552 5.2.2 full", Said.SOFT, True),
+        (DAEMON, "550 5.1.1, but the server will\nretry.", Said.SOFT, False),
+        ("From: postmaster@mx.example\nSubject: Delayed mail", "Please wait.", Said.SOFT, False),
+        (DAEMON, "Your mail was successfully delivered.", Said.DELIVERED, False),
+    ],
+)
+@pytest.mark.parametrize("is_encoded", [False, True])
+def test_a_notice_in_plain_text_is_judged_by_its_own_words(headers, text, said, has_failed, is_encoded):
+    """The words of the quoted mail do not count, and an inbox fetches each of these notices."""
+    body = f"\n\n{text}{QUOTED}".encode()
+    if is_encoded:
+        part = b"--b\nContent-Transfer-Encoding: base64\n\n" + base64.encodebytes(body)
+        body = b"\nContent-Type: multipart/mixed; boundary=b\n\n" + part + b"--b--\n"
+    report = parse_bounce_report(headers.encode() + body)
+    assert (report.said, report.has_failed, report.notices) == (said, has_failed, (NOTICE,))
+    assert may_be_report(headers.encode())
+
+
+@pytest.mark.parametrize(
+    "headers",
+    [
+        "From: ada@example.org\nSubject: Fwd: Undelivered mail",
+        "From: ada@example.org\nReturn-Path: <>\nSubject: Im Urlaub",
+        "From: postmaster@example.org\nSubject: Automatic reply: Your ticket",
+    ],
+)
+def test_a_reply_is_no_bounce(headers):
+    """A reply shows that the mail has arrived."""
+    with pytest.raises(UnusableReport):
+        parse_bounce_report(f"{headers}\n\nI am away. Call 550 1234.{QUOTED}".encode())

@@ -548,3 +548,20 @@ async def test_a_bounce_may_arrive_before_the_acceptance(tmp_path):
         await office.until_invitations(event, undeliverable=1)
         office.server.release.set()
         await office.until_invitations(event, undeliverable=1)
+
+
+@pytest.mark.parametrize("status", ["5.7.233", "5.1.90"])
+async def test_a_mail_is_retried_after_a_bounce_reports_a_sending_limit(tmp_path, monkeypatch, status):
+    """The retries end after the limit on attempts."""
+    monkeypatch.setattr(limits, "SENDING_LIMIT_RETRY_MS", 50)
+    monkeypatch.setattr(limits, "SENDING_LIMIT_ATTEMPTS", 2)
+    async with a_post_office(tmp_path) as office:
+        event = await office.house.open_event()
+        await office.save()
+        await office.invite(event, "ada@example.org")
+        await until(office.sent)
+        report = dsn(failed(status)).replace(NOTICE.encode(), office.sent()[0]["x-veltrix-notice"].encode())
+        assert not (await office.house.organizer.post("/v1/bounces", content=report)).json()["suppressed"]
+        await until(lambda: len(office.sent()) == 2)
+        (await office.house.organizer.post("/v1/bounces", content=report)).raise_for_status()
+        await office.until_invitations(event, undeliverable=1)

@@ -178,11 +178,14 @@ class MemoryDeliveries(NoticeRows):
             if entry.status is NoticeStatus.PENDING and entry.notice.target == target
         ]
 
-    async def mark_returned(self, notice: str, detail: str) -> None:
+    async def mark_returned(self, notice: str, detail: str, due_ms: int | None = None) -> None:
         self._check_open()
         entry = self._entries.get(notice)
         if entry is not None and entry.status in (NoticeStatus.ACCEPTED, NoticeStatus.ATTEMPTING):
-            entry.status, entry.detail, entry.due_ms = NoticeStatus.REFUSED, detail, None
+            entry.status, entry.detail, entry.due_ms = NoticeStatus.REFUSED, detail, due_ms
+            entry.before, entry.fence = entry.attempts, entry.fence + 1
+            if due_ms is not None:
+                entry.status, self._live[notice] = NoticeStatus.PENDING, entry
 
     async def change_target(self, target: Target) -> bool:
         self._check_open()

@@ -112,11 +112,12 @@ WITH sent AS (
     SELECT place, status FROM notification.notices
     WHERE id = $1 AND status IN ('accepted', 'attempting') FOR UPDATE
 ), returned AS (
-    UPDATE notification.notices n SET status = 'refused', detail = $2, due_ms = NULL
+    UPDATE notification.notices n SET status = CASE WHEN $3::bigint IS NULL THEN 'refused' ELSE 'pending' END,
+        detail = $2, due_ms = $3, tried_before = n.attempts, fence = n.fence + 1
     FROM sent WHERE n.place = sent.place
     RETURNING (sent.status = 'attempting')::integer AS attempting,
-        (sent.status = 'accepted')::integer AS accepted
-) SELECT notification.tally(0, -attempting, -accepted, 1, 0, 0, 0, 0) FROM returned
+        (sent.status = 'accepted')::integer AS accepted, (n.status = 'pending')::integer AS pending
+) SELECT notification.tally(pending, -attempting, -accepted, 1 - pending, 0, 0, 0, 0) FROM returned
 """
 _UNKNOWN_ATTEMPTS: Final = "SELECT count(*) FROM notification.attempts WHERE outcome = 'unknown'"
 
@@ -223,8 +224,8 @@ class PostgresDeliveries:
     async def resume(self, target: str, now_ms: int) -> None:
         await self._write(_RESUME, (target, now_ms))
 
-    async def mark_returned(self, notice: str, detail: str) -> None:
-        await self._write(_MARK_RETURNED, (notice, detail))
+    async def mark_returned(self, notice: str, detail: str, due_ms: int | None = None) -> None:
+        await self._write(_MARK_RETURNED, (notice, detail, due_ms))
 
     async def change_target(self, target: Target) -> bool:
         state = (target.name, target.state.value, target.since_ms, target.why)

@@ -10,7 +10,7 @@ import re
 from typing import Final, NamedTuple
 
 from veltrix.domain import limits
-from veltrix.domain.bounces import ENHANCED, is_hard
+from veltrix.domain.bounces import ENHANCED, Cause, cause_of
 from veltrix.ports.notification.channel import Attempt, Mail, Sent
 
 OK: Final = range(200, 300)
@@ -21,14 +21,13 @@ CLOSING: Final = 421
 # The server is closing, a login is missing or wrong, or commands came in the wrong order.
 _ACCOUNT_CODES: Final = frozenset({CLOSING, 503, 530, 534, 535, 538})
 # Enhanced codes without their class. The sender's address; a server that is full, closed or congested; the
-# login; and Microsoft's codes for the daily limit, a foreign sender, and disabled passwords.
-_OF_THE_ACCOUNT: Final = frozenset(
-    {"1.7", "1.8", "3.1", "3.2", "4.5", "7.8", "1.90", "2.252", "7.60", "7.30"}
-)
+# login; and Microsoft's codes for a foreign sender and disabled passwords.
+_OF_THE_ACCOUNT: Final = frozenset({"1.7", "1.8", "3.1", "3.2", "4.5", "7.8", "2.252", "7.60", "7.30"})
 _OF_THE_MESSAGE: Final = frozenset({"2.3", "3.4", "6.1", "6.3", "6.7"})  # its size or its encoding
 _OF_THE_ADDRESS: Final = frozenset({"1.1", "1.2", "1.3", "1.4", "1.6", "1.10"})
 _MAILBOX_FULL: Final = "2.2"
 _ADDRESS_CODES: Final = frozenset({501, 556})  # its syntax; its domain takes no mail (RFC 7504)
+_MAILBOX_CODES: Final = frozenset({550, 551, 553})
 _TOO_LARGE: Final = 552
 _WAIT: Final = re.compile(r"\b(\d{1,5}) ?(s|sec|secs|seconds?|m|min|mins|minutes?)\b", re.IGNORECASE)
 
@@ -68,7 +67,7 @@ def refusal(step: str, answer: Answer, mail: Mail) -> Attempt:
         detail,
         wait_s,
         answer.code,
-        bounced=is_permanent and is_proven and is_hard(answer.enhanced, answer.code, answer.text),
+        bounced=is_permanent and is_proven and _is_mailbox_missing(answer),
         own_fault=True,
         ambiguous=not is_proven,
     )
@@ -93,7 +92,16 @@ def _is_about_account(step: str, answer: Answer) -> bool:
     subject = answer.enhanced[2:]
     if answer.code in _ACCOUNT_CODES or subject in _OF_THE_ACCOUNT:
         return True
+    if (
+        cause_of(answer.enhanced) is Cause.SENDING_LIMIT
+    ):  # not by its words, which a recipient's server may supply
+        return True
     return step == "MAIL" and subject not in _OF_THE_MESSAGE and answer.code != _TOO_LARGE
+
+
+def _is_mailbox_missing(answer: Answer) -> bool:
+    is_about_mailbox = answer.code in _MAILBOX_CODES or cause_of(answer.enhanced) is Cause.NO_MAILBOX
+    return is_about_mailbox and cause_of(answer.text) is Cause.NO_MAILBOX
 
 
 def _is_about_mail(step: str, answer: Answer, mail: Mail) -> bool:
@@ -112,5 +120,5 @@ def _is_about_mail(step: str, answer: Answer, mail: Mail) -> bool:
     return step == "RCPT" and (
         subject == _MAILBOX_FULL
         or (not subject and answer.code in _ADDRESS_CODES)
-        or is_hard(answer.enhanced, answer.code, answer.text)
+        or _is_mailbox_missing(answer)
     )

@@ -1,6 +1,6 @@
 """Reads delivery reports from an account's inbox over IMAP (RFC 9051).
 
-The inbox is opened read-only. Of other mails, only the header Content-Type is fetched.
+The inbox is opened read-only. Of other mails, only a few headers are fetched.
 """
 
 from __future__ import annotations
@@ -18,6 +18,7 @@ from itertools import pairwise
 from typing import Any, Final
 
 from veltrix.domain import limits
+from veltrix.domain.bounces import REPORT_HEADERS, may_be_report
 from veltrix.ports.notification.accounts import (
     AccountFault,
     InboxPage,
@@ -26,9 +27,6 @@ from veltrix.ports.notification.accounts import (
     MailSecurity,
 )
 
-_REPORT_TYPE: Final = re.compile(
-    rb'report-type\s*=\s*"?(?:(?:global-)?delivery-status|feedback-report)', re.IGNORECASE
-)
 _UID: Final = re.compile(rb"\bUID (\d+)", re.IGNORECASE)
 
 
@@ -145,8 +143,8 @@ def _page(client: _Client, after: InboxPosition) -> InboxPage:
     found = client.ask("SEARCH", f"UID {after.uid + 1}:* SINCE {since}")[0] or b""
     new = sorted(uid for uid in map(int, found.split()) if uid > after.uid)  # `*` is always the last mail
     page = new[: limits.IMAP_MAILS_PER_SESSION]
-    types = _fetch(client, page, "[HEADER.FIELDS (CONTENT-TYPE)]")
-    reports = [uid for uid in page if _REPORT_TYPE.search(types.get(uid, b""))]
+    headers = _fetch(client, page, f"[HEADER.FIELDS ({' '.join(REPORT_HEADERS).upper()})]")
+    reports = [uid for uid in page if may_be_report(headers.get(uid, b""))]
     if len(reports) > limits.IMAP_REPORTS_PER_SESSION:
         page = reports = reports[: limits.IMAP_REPORTS_PER_SESSION]
     contents = _fetch(client, reports, f"[]<0.{limits.REPORT_MAX_BYTES}>")

@@ -94,6 +94,10 @@ _PENDING: Final = f"{TARGET} = ?1 AND {WAITING} AND status = 'pending'"
 _RESUME: Final = f"""
 UPDATE notices SET due_ms = ?2 WHERE {_PENDING} AND due_ms > ?2 AND (fence > 0 OR partition > {FOLLOW_UPS})
 """
+_MARK_RETURNED: Final = """
+UPDATE notices SET status = ?, detail = ?, due_ms = ?, tried_before = attempts, fence = fence + 1
+WHERE id = ? AND status = ?
+"""
 _PAGED: Final = frozenset({AdminActionKind.REPLAY, AdminActionKind.RELEASE, AdminActionKind.DROP})
 
 
@@ -244,14 +248,18 @@ class SqliteDeliveries(FileStore):
         async with self._writer.transaction() as connection:
             connection.execute(_RESUME, (target, now_ms))
 
-    async def mark_returned(self, notice: str, detail: str) -> None:
-        query = "UPDATE notices SET status = 'refused', detail = ?, due_ms = NULL WHERE id = ? AND status = ?"
+    async def mark_returned(self, notice: str, detail: str, due_ms: int | None = None) -> None:
+        status = "refused" if due_ms is None else "pending"
         async with self._writer.transaction() as connection:
             counts, self._counts = self._counts, None
-            accepted = connection.execute(query, (detail, notice, "accepted")).rowcount
-            attempting = connection.execute(query, (detail, notice, "attempting")).rowcount
+            accepted = connection.execute(
+                _MARK_RETURNED, (status, detail, due_ms, notice, "accepted")
+            ).rowcount
+            attempting = connection.execute(
+                _MARK_RETURNED, (status, detail, due_ms, notice, "attempting")
+            ).rowcount
         self._count(
-            counts, Counter(accepted=-accepted, attempting=-attempting, refused=accepted + attempting)
+            counts, Counter({"accepted": -accepted, "attempting": -attempting, status: accepted + attempting})
         )
 
     async def change_target(self, target: Target) -> bool:

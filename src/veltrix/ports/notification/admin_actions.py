@@ -42,6 +42,7 @@ class AdminActionKind(StrEnum):
     `wanted`. `webhook` posts the `RecordChange` in `payload` to an endpoint.
 
     `drop` with a `target` also gives up one accepted mail, which has bounced; `target` is its new detail.
+    `replay` with a `target` retries such a mail later.
 
     `message` without a `target` begins a message to people of an event; `payload` is its sealed
     `MessageContent`. With the number of that action as `target`, it sends the message to the people in
@@ -186,9 +187,10 @@ class ActionExecutor(ActionProgress, Protocol):
         """Make the target's pending notices due now, except for follow-ups that were never claimed."""
         ...
 
-    async def mark_returned(self, notice: str, detail: str) -> None:
+    async def mark_returned(self, notice: str, detail: str, due_ms: int | None = None) -> None:
         """Change a notice to refused if it is accepted or being attempted: a bounce can arrive before the
-        result of its attempt, which is then ignored. Any other stays as it is."""
+        result of its attempt, which is then ignored. Any other stays as it is. With `due_ms`, the notice
+        becomes pending instead, with all attempts of its schedule."""
         ...
 
     async def change_target(self, target: Target) -> bool:

@@ -174,6 +174,20 @@ async def test_a_mail_can_come_back_before_its_acceptance_is_stored(deliveries: 
     assert {status: count for status, count in (await store.counts()).items() if count} == {"refused": 1}
 
 
+async def test_a_mail_that_came_back_can_wait_for_a_retry(deliveries: Subject[WholeNotices]):
+    """The late result of an attempt does not cancel the retry."""
+    store = deliveries.it
+    await plan(store, notice(1), notice(2, "ben"))
+    accepted, attempting = await store.claim(200, 2, LEASE_MS)
+    await store.finish([result(accepted, NoticeStatus.ACCEPTED)])
+    for claim in accepted, attempting:
+        await store.mark_returned(claim.notice.id, "bounce: sending limit", 900)
+    assert await store.finish([result(attempting, NoticeStatus.ACCEPTED)]) == 0
+    assert {status: count for status, count in (await store.counts()).items() if count} == {"pending": 2}
+    assert not await store.claim(899, 2, LEASE_MS)
+    assert len(await store.claim(900, 2, LEASE_MS)) == 2
+
+
 async def test_waiting_for_an_organizers_budget_alerts_no_operator(deliveries: Subject[WholeNotices]):
     """Waiting for the deployment's budget does."""
     store = deliveries.it
