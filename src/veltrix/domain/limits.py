@@ -263,6 +263,7 @@ HALL_MAX_BYTES: Final = 24 * 1024
 HALL_ROWS_MAX: Final = 2_000
 HALL_CELLS_MAX: Final = 30_000  # seats and aisles
 ROW_CELLS_MAX: Final = 300
+PLAN_UNUSED_CELLS_LISTED: Final = 500  # of an imported seating plan
 SECTION_NAME_MAX_CHARS: Final = 60
 SPOT_KEY_MAX_CHARS: Final = 100
 SEAT_LISTS_CACHED: Final = 64

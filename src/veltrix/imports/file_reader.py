@@ -33,7 +33,7 @@ from veltrix.spreadsheets.reader_protocol import (
     ReadOptions,
     ResultHeader,
 )
-from veltrix.spreadsheets.seating_plans import FilePlan, FileRow, read_seating_plan
+from veltrix.spreadsheets.seating_plans import FilePlan, read_seating_plan
 from veltrix.spreadsheets.workbook_reader import is_workbook
 from veltrix.texts import CONSOLE_LANGUAGES
 from veltrix.web.problems import FieldFault, Problem, invalid_body
@@ -202,14 +202,11 @@ async def read_spreadsheet(isolation: Isolation, raw: bytes, options: ReadOption
         return ImportList([_import_row(line) for line in output], head.file)
 
 
-async def read_plan_file(isolation: Isolation, raw: bytes) -> list[FileRow]:
-    """Read the rows of a seating plan in a separate process. Raises `Problem`."""
-    options = ReadOptions({}, [], limits.HALL_CELLS_MAX)
+async def read_plan_file(isolation: Isolation, raw: bytes, columns: dict[str, str]) -> FilePlan:
+    """Read a seating plan in a separate process. Raises `Problem` if that exceeds a limit."""
+    options = ReadOptions({}, [], limits.HALL_CELLS_MAX, columns=columns)
     with await _run_isolated(isolation, read_seating_plan, raw, options) as output:
-        plan = msgspec.json.decode(output.read(), type=FilePlan)
-    if not plan.rows:
-        raise invalid_body(*map(_field_fault, plan.faults or [ReaderFault("", "no_seating_plan")]))
-    return plan.rows
+        return msgspec.json.decode(output.read(), type=FilePlan)
 
 
 async def _run_isolated(isolation: Isolation, task: Task, raw: bytes, options: ReadOptions) -> BinaryIO:

@@ -8,30 +8,54 @@ from typing import Final
 
 import msgspec
 
+from veltrix.commands.gateway import CommandGateway
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
-from veltrix.domain.spots.hall import DEFAULT_POOL, HallError, parse_sections
+from veltrix.domain.spots.hall import DEFAULT_POOL, TABLE_MARK, HallError, parse_sections
 from veltrix.domain.spots.writing import write_hall
 from veltrix.formatting.name_matching import fold_with_umlauts
+from veltrix.formatting.transliteration import transliterate
 from veltrix.imports.file_reader import read_plan_file
 from veltrix.ports.access import Scope
 from veltrix.ports.isolation import Isolation
-from veltrix.spreadsheets.seating_plans import FileRow
-from veltrix.web.operations import ORGANIZER, BodySchema, Idempotency, Operation
-from veltrix.web.problems import FieldFault, invalid_body
+from veltrix.spreadsheets.column_mapping import column_letters
+from veltrix.spreadsheets.reader_protocol import SeenColumn
+from veltrix.spreadsheets.seat_lists import FileRow
+from veltrix.spreadsheets.seat_order import FileSeat
+from veltrix.spreadsheets.seat_words import SEAT_FIELDS, WHEELCHAIR
+from veltrix.web.operations import ORGANIZER, BodySchema, Idempotency, Operation, QueryParam
+from veltrix.web.problems import FieldFault, Problem, invalid_query
 from veltrix.web.requests import HttpRequest
+from veltrix.web.signatures import Query
 
-_ROW_WORD: Final = re.compile(r"^(row|reihe|rang|rangée) ", re.IGNORECASE)
+_COLUMNS: Final = QueryParam(
+    "columns",
+    "The field of each column of a list, from the left and separated by commas; empty for an unused column."
+    f" The fields are {', '.join(SEAT_FIELDS)}. Default: by the headings.",
+    {"type": "string"},
+)
 
 
 class SeatingPlanOut(msgspec.Struct):
     """A seating plan that was read from a file."""
 
     hall: str
+    columns: list[SeenColumn]
+    unused_cells: dict[str, str]
+    unused_sheets: list[str]
+
+
+class UnreadablePlan(Problem):
+    """A file that is no hall yet. Other fields for its `columns` may make it one."""
+
+    def __init__(self, columns: list[SeenColumn], *faults: FieldFault) -> None:
+        super().__init__("invalid_body", errors=faults or [FieldFault("", "no_seating_plan")])
+        self.columns = columns
 
 
 class SeatingPlanOperations:
-    def __init__(self, settings: LiveSettings, isolation: Isolation) -> None:
+    def __init__(self, settings: LiveSettings, gateway: CommandGateway, isolation: Isolation) -> None:
+        self._gateway = gateway
         self._settings = settings
         self._isolation = isolation
 
@@ -45,37 +69,70 @@ class SeatingPlanOperations:
         " the result as an event's `hall`. Each category of the file becomes a pool.",
         scope=Scope.WRITE,
         idempotency=Idempotency.READ_ONLY,
+        query=(_COLUMNS,),
         body=(
             BodySchema(None, "text/csv", "The plan", example="Row,Seat\nA,1\nA,2\n"),
             BodySchema(None, "application/octet-stream", "The plan, in any of the formats"),
         ),
         returns="The plan as text",
     )
-    async def read(self, request: HttpRequest) -> SeatingPlanOut:
+    async def read(self, request: HttpRequest, query: Query) -> SeatingPlanOut:
+        fields = query.get("columns", "").split(",")
+        chosen = {column_letters(index): field for index, field in enumerate(fields) if field}
+        if not set(chosen.values()).issubset(SEAT_FIELDS):
+            raise invalid_query("columns", "wrong_value", expected=", ".join(SEAT_FIELDS))
         raw = await request.body(self._settings.current.import_max_bytes, limits.UPLOAD_TIMEOUT_S)
-        rows = await read_plan_file(self._isolation, raw)
+        plan = await read_plan_file(self._isolation, raw, chosen)
+        if not (rows := plan.rows):
+            raise UnreadablePlan(
+                plan.columns, *(FieldFault("", fault.code, fault.params) for fault in plan.faults)
+            )
         try:
-            return SeatingPlanOut(write_hall(parse_sections(_lines(rows))))
+            if any(row.name.startswith(TABLE_MARK) for row in rows):
+                await self._gateway.require_rules(0, limits.TABLE_RULES)
+        except Problem:  # while earlier rules are pinned, tables become rows
+            rows = [row._replace(name=row.name.removeprefix(TABLE_MARK)) for row in rows]
+        try:
+            hall = write_hall(parse_sections(_lines(rows)))
         except HallError as error:
-            row = error.row or error.value.removesuffix(":")  # its line is not one of the file
-            raise invalid_body(
-                FieldFault("", "plan_row", {"row": row, "most": limits.ROW_CELLS_MAX})
-            ) from None
+            raise UnreadablePlan(plan.columns, _fault(error, rows[(error.line - 1) // 2])) from None
+        return SeatingPlanOut(hall, plan.columns, plan.unused_cells, plan.unused_sheets)
+
+
+def _fault(error: HallError, row: FileRow) -> FieldFault:
+    """A mistake in a row, with the line of the file instead of that of the hall's text."""
+    line = max(
+        (seat.line for seat in row.seats if error.value in seat.text.split()), default=row.seats[-1].line
+    )
+    if error.code == "hall_line" or not line:
+        return FieldFault(
+            "", "plan_row", {"row": error.row or error.value.removesuffix(":"), "most": limits.ROW_CELLS_MAX}
+        )
+    return FieldFault("", error.code, {**error.fault.params, "line": line})
 
 
 def _lines(rows: list[FileRow]) -> Iterator[str]:
-    """The only section of a plan needs no name."""
+    """Two lines for each row. The only section of a plan needs no name."""
     pools, has_sections = _pool_keys(rows), len({row.section for row in rows}) > 1
     for row in rows:
-        seats = " ".join(f"[{pools[area]}] {seat}" for area, seat in row.seats)
+        seats = " ".join(f"[{pools[seat.area]}] {_with_kind(seat)}" for seat in row.seats)
         yield f"= {row.section if has_sections else ''}"
-        yield f"{_ROW_WORD.sub('', row.name)}: {seats}"
+        yield f"{row.name}: {seats}"
+
+
+def _with_kind(seat: FileSeat) -> str:
+    return re.sub(r"(?<=\d)(?=[ ,]|$)", "w", seat.text) if WHEELCHAIR.fullmatch(seat.area) else seat.text
+
+
+def _in_ascii(area: str) -> str:
+    folded = fold_with_umlauts(area)
+    return folded if all(map(str.isascii, filter(str.isalpha, folded))) else transliterate(area).lower()
 
 
 def _pool_keys(rows: list[FileRow]) -> dict[str, str]:
     """A different key for each name of a price area."""
     names: dict[str, str] = {}
-    for area in dict.fromkeys(area for row in rows for area, _ in row.seats):
-        key = re.sub(r"[^a-z0-9]+", "-", fold_with_umlauts(area))[:50].strip("-") or DEFAULT_POOL
+    for area in dict.fromkeys(seat.area for row in rows for seat in row.seats):
+        key = re.sub(r"[^a-z0-9]+", "-", _in_ascii(area))[:50].strip("-") or DEFAULT_POOL
         names[f"{key}-{len(names) + 1}" if key in names else key] = area
     return {area: key for key, area in names.items()}

@@ -161,7 +161,9 @@ def _plain_report(head: bytes, subject: str, parts: list[_Part]) -> BounceReport
     text = " ".join(_QUOTED_MAIL.split(body[: limits.REPORT_TEXT_MAX_CHARS].decode("latin-1"))[0].split())
     is_receipt = any("disposition-notification" in part.kind for part in parts)
     # Automatic replies have no envelope sender either, but return neither the mail nor a refusal.
-    is_returned = any(part.kind == "message/rfc822" for part in parts) or _REFUSAL.search(text)
+    is_returned = _REFUSAL.search(text) or (
+        b"auto-replied" not in head and any(part.kind == "message/rfc822" for part in parts)
+    )
     if is_receipt or _REPLY_SUBJECT.match(subject) or not (FAILURE_HEADER.search(head) or is_returned):
         return None
     if _DELAY_SUBJECT.match(subject) or _DELAY_TEXT.search(text):

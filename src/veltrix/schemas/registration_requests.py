@@ -333,7 +333,11 @@ def check_limits(
             text = str(answer).strip()
             if answer is None or _answer_fault(question, answer):
                 continue
-            value = _age(text, starts_local) if is_age else float(text.replace(",", "."))
+            value = (
+                _age(text, starts_local)
+                if is_age
+                else float(number if (number := answer_number(text)) is not None else text)
+            )
             if is_age and value < 0:
                 yield FieldFault(pointer, "born_later")
             elif least is not None and value < least:

@@ -7,8 +7,8 @@ output are the messages of `reader_protocol.py`.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
-from itertools import groupby, takewhile
+from collections.abc import Callable, Iterator
+from itertools import groupby, islice, takewhile
 from typing import BinaryIO, Final
 
 import msgspec
@@ -69,7 +69,7 @@ def inspect_import_file(source: BinaryIO, output: BinaryIO, folder: str) -> None
     overview = FileOverview(FileReport())
     try:
         headings = HeadingMatcher(options)
-        rows, skipped_lines = _read_rows(source.read(), options, headings, overview.file)
+        rows, skipped_lines = read_rows(source.read(), options, headings.score, overview.file)
         header_index = _find_header_row(rows, headings)
         overview.file.header_row = skipped_lines + header_index + 1
         filled = [row for row in rows[header_index + 1 :] if any(map(str.strip, row))]
@@ -82,14 +82,12 @@ def inspect_import_file(source: BinaryIO, output: BinaryIO, folder: str) -> None
         layout, options.guess = recognize_layout(heading), Guess.CELLS
         overview.file.product = layout.name
         tickets = TicketNames(options, layout)
-        for index, (text, field) in enumerate(zip(heading, fields, strict=True)):
-            cells = [row[index].strip() for row in filled[:_SAMPLE_ROWS] if index < len(row)]
-            samples = [cell[:_SAMPLE_CHARS] for cell in cells if cell][:_SAMPLES]
-            if text.strip() or samples:
-                ambiguous_dates = is_ambiguous(
+        for index, field in enumerate(fields):
+            column = seen_column(heading, filled[:_SAMPLE_ROWS], index, field)
+            if column.heading or column.samples:
+                column.ambiguous_dates = is_ambiguous(
                     (row[index] for row in filled if index < len(row)), _default_date_order(overview.file)
                 )
-                column = SeenColumn(column_letters(index), text.strip(), samples, field, ambiguous_dates)
                 if field in (None, "categories"):
                     column.unknown_tickets = _unknown_tickets(tickets, filled, fields, index)
                 if field in (None, "status", "cancelled", "paid"):
@@ -98,6 +96,13 @@ def inspect_import_file(source: BinaryIO, output: BinaryIO, folder: str) -> None
     except UnreadableFile as error:
         overview.faults = error.faults
     output.write(_encoder.encode(overview))
+
+
+def seen_column(heading: list[str], rows: list[list[str]], index: int, field: str | None) -> SeenColumn:
+    """A column with its first values, for the step in which the organizer chooses its field."""
+    cells = (row[index].strip()[:_SAMPLE_CHARS] for row in rows if index < len(row))
+    samples = list(islice(filter(None, cells), _SAMPLES))
+    return SeenColumn(column_letters(index), "".join(heading[index : index + 1]).strip(), samples, field)
 
 
 def _unknown_tickets(
@@ -143,7 +148,7 @@ def _fields(
 
 def _convert_file(raw: bytes, options: ReadOptions, file: FileReport, output: BinaryIO) -> None:
     headings = HeadingMatcher(options)
-    rows, skipped_lines = _read_rows(raw, options, headings, file)
+    rows, skipped_lines = read_rows(raw, options, headings.score, file)
     header_index = _find_header_row(rows, headings)
     heading = _trimmed(rows[header_index])
     # With our own column names, an unknown column is a misspelt one, and its answers would be lost.
@@ -180,21 +185,19 @@ def _default_date_order(file: FileReport) -> DayMonth | None:
     return DayMonth.DAY_FIRST if file.separator == ";" else None
 
 
-def _read_rows(
-    raw: bytes, options: ReadOptions, headings: HeadingMatcher, file: FileReport
+def read_rows(
+    raw: bytes, options: ReadOptions, score: Callable[[list[str]], int], file: FileReport
 ) -> tuple[list[list[str]], int]:
-    """The rows of the file, and the number of lines before them."""
+    """The rows of the file, and the number of lines before them. `score` rates a row as the heading."""
     raw = unzip_csv(raw)
     if is_workbook(raw):
-        file.format, file.sheet, file.other_sheets, rows = read_workbook(
-            raw, options.rows_max, headings.score
-        )
+        file.format, file.sheet, file.other_sheets, rows = read_workbook(raw, options.rows_max, score)
         return rows, 0
     file.format = "csv"
     text, file.charset = decode(raw, options.charset)
     if text.lstrip()[:1] == "<" or text.startswith(("%PDF", "{\\rtf")):
         raise UnreadableFile(ReaderFault("", "no_list"))
-    rows, file.separator, skipped_lines = read_delimited(text, options.rows_max, headings.score)
+    rows, file.separator, skipped_lines = read_delimited(text, options.rows_max, score)
     return rows, skipped_lines
 
 

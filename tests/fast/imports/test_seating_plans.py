@@ -2,12 +2,18 @@
 
 from __future__ import annotations
 
+import cmath
+import io
 import json
 
 import pytest
+import xlsxwriter
+from hypothesis import given
+from hypothesis import strategies as st
 
-from tests.support.console.browsing import a_console
+from tests.support.house import a_house
 from veltrix.domain.spots.hall import parse_hall
+from veltrix.spreadsheets.seat_order import FileSeat, around_table, in_order
 
 
 def pretix_row(name, x, y, numbers, category):
@@ -32,10 +38,12 @@ PRETIX = {
 PRETIX_TEXT = "= Stalls\n[rear]\n1: [front] 1-2 _ [rear] 3-4\n2: 3-1\n= Box\n[seats]\n1: 1"
 
 
-async def convert(content):
-    async with a_console() as (house, _, _):
+async def convert(content, columns="", **settings):
+    async with a_house(**settings) as house:
         return await house.organizer.post(
-            "/v1/seating-plans", content=content, headers={"content-type": "application/octet-stream"}
+            f"/v1/seating-plans?columns={columns}",
+            content=content,
+            headers={"content-type": "application/octet-stream"},
         )
 
 
@@ -63,6 +71,15 @@ async def test_a_file_becomes_a_hall(content, expected):
     ("content", "expected"),
     [
         ("Row,Seat\nA,1\nQ,2\nQ,2\n", "row q"),
+        ("Row,Seat\nA,1\nA,2\nA,2\nA,3\n", "twice in row a (line 4)"),
+        ("Row,Seat\nA,1-9\nB,12-Jan\n", "“12-jan” instead of seats in row b (line 3)"),
+        ("Row,Seat\nA,A1\nA,B2\n", "“b2”"),
+        ("Row,Seat\nA,12\nB,14\n", "each column"),
+        ("Row,Seats\nA,12\nB,1-14\n", "each column"),
+        ("Sor,Szék\nA,12\nB,14\n", "each column"),
+        ("1,A,1\n2,A,2\n", "each column"),
+        ("Section,Rows,Seats\nStalls,10,20\n", "each column"),
+        ("Seat\n1\n2\n", "each column"),
         ('{"zones": 1}', "no rows"),
         ("Name,Town\nBo,Kiel\n", "no rows"),
     ],
@@ -72,3 +89,84 @@ async def test_a_wrong_file_is_explained(content, expected):
     response = await convert(content)
     assert response.status_code == 422
     assert expected in response.text.lower()
+
+
+@pytest.mark.parametrize(
+    ("content", "expected"),
+    [
+        ("Row,Seats\nA,12\nB,14\n,26", "A: 1-12\nB: 1-14"),
+        ("Row,Seats,Category\nA,2,Side\nA,4,Centre", "A: [side] 1-2 [centre] 3-6"),
+        ("Row,Seat\nA,1 to 10\nB,B1-B10\nTotal,20", "A-B: 1-10"),
+        ("Row,From,To\n1,3,9\n10,1,4\n2,3,9", "1-2: 3-9\n10: 1-4"),
+        ("Row,Seat\n" + "".join(sorted(f"A,{number}\n" for number in range(1, 21))), "A: 1-20"),
+        ("Row,Seat\nA,5\nA,3\nA,1\nA,2\nA,4", "A: 5 3 1 2 4"),
+        ("Row,Seat,X\nA,1,50\nA,2,10\nA,3,20", "A: 2 3 _ 1"),
+        ("Row,Seat\nA,A1\nA,A2\nRow,Seat\nB,١\nB,2.0", "A-B: 1-2"),
+        ("Row,Seat\n1,1-1\n1,1-2\n2,2-1\n2,2-2", "1-2: 1-2"),
+        ("Seat\nA1\nA2\nB-1\nB-2", "A-B: 1-2"),
+        ("A1,A2\nB1,B2", "A-B: 1-2"),
+        ("Row,Seats\nA,1,2,3\nB,1,2,3", "A-B: 1-3"),
+        (",1,2,3\nA,1,2,3\nB,1,2,3\nTotal,2,2,2", "A-B: 1-3"),
+        ("seat_id,seat_row,seat_number\n7,A,1\n8,A,2", "A: 1-2"),
+        ("Rang;Reihe;Platz\nParkett;1;1\nPARKETT;1;2\n1. Rang;1;1", "= Parkett\n1: 1-2\n= 1. Rang\n1: 1"),
+        ("Row,Seat,Category\nA,1,Bühne\nA,2,Bu\u0308hne.", "[buehne]\nA: 1-2"),
+        ("Rang;Place\nA;1\nA;2", "A: 1-2"),
+        ("Category,Sector,Row,Number\nПартер,L,1,1\nПартер,L,1,2", "[parter]\n1: 1-2"),
+        ("Row,Seat,Category\nA,1,Wheelchair\nA,2,\nA,3,", "A: 1w 2-3"),
+        ("Table,Seats\nTable 1,8\nRose,6", "#1: 1-8\n#Rose: 1-6"),
+    ],
+)
+async def test_a_seat_list_is_read_in_its_usual_forms(content, expected):
+    """Counts, ranges, labels, tiers and tables become the seats that the organizer means."""
+    response = await convert(content)
+    assert response.status_code == 200, response.text
+    assert parse_hall(response.json()["hall"]).sections == parse_hall(expected).sections
+
+
+async def test_everything_unused_in_a_workbook_is_listed():
+    """That includes a title, a total, a column and a sheet."""
+    content = io.BytesIO()
+    with xlsxwriter.Workbook(content, {"in_memory": True}) as book:
+        book.add_worksheet("Prices").write(0, 0, 20)
+        sheet = book.add_worksheet()
+        for index, cells in enumerate([["Our hall"], ["Row", "Seats", "Note"], ["A", 4, "new"], ["Sum", 4]]):
+            sheet.write_row(index, 0, cells)
+    plan = (await convert(content.getvalue())).json()
+    assert (plan["hall"], plan["unused_sheets"]) == ("A: 1-4\n", ["Prices"])
+    assert plan["unused_cells"] == {"A1": "Our hall", "A4": "Sum", "B4": "4"}
+    assert [column["field"] for column in plan["columns"]] == ["row", "count", None]
+
+
+async def test_chosen_columns_replace_the_headings():
+    """A list needs no headings then. An unknown field is refused."""
+    assert (await convert("7,A,12\n8,B,12", ",row,count")).json()["hall"] == "A-B: 1-12\n"
+    assert (await convert("A,12", "row,chairs")).status_code == 400
+
+
+@given(st.integers(4, 16).flatmap(lambda count: st.permutations(range(count))), st.floats(0, 7))
+def test_neighbours_follow_from_positions(order, turn):
+    """Seats on a circle are a table, and seats on an arc are a row, in any order and at any angle."""
+    count = len(order)
+
+    def seats(arc):
+        points = [cmath.rect(40, turn + arc * number / count) for number in order]
+        return [FileSeat(str(number), x=at.real, y=at.imag) for number, at in zip(order, points, strict=True)]
+
+    ring = [int(seat.text) for seat in around_table(seats(cmath.tau))]
+    assert ring == [(order[0] + step) % count for step in range(count)]
+    assert around_table(seats(cmath.pi)) is None
+    assert [int(seat.text) for seat in in_order(seats(cmath.pi))] in (sorted(order), sorted(order)[::-1])
+
+
+@pytest.mark.parametrize(("settings", "name"), [({}, "#1"), ({"rules_version": 12}, "1")])
+async def test_a_round_table_of_pretix_keeps_its_neighbours(settings, name):
+    """The table is an ordinary row while the rules know no tables."""
+    points = [cmath.rect(40, number * cmath.pi / 4) for number in range(8)]
+    seats = [
+        {"seat_number": number, "position": {"x": at.real, "y": at.imag}}
+        for number, at in enumerate(points, 1)
+    ]
+    response = await convert(
+        json.dumps({"zones": [{"rows": [{"row_number": 1, "seats": seats}]}]}), **settings
+    )
+    assert response.json()["hall"] == f"{name}: 1-8\n"

@@ -5,6 +5,7 @@ from __future__ import annotations
 import base64
 import email.message
 import email.policy
+import re
 import time
 from email.mime.message import MIMEMessage
 from email.mime.multipart import MIMEMultipart
@@ -15,7 +16,7 @@ from hypothesis import strategies as st
 
 from tests.support.messaging.bounces import NOTICE, arf, dsn, failed
 from veltrix.domain import limits
-from veltrix.domain.bounces import Cause, cause_of, may_be_report
+from veltrix.domain.bounces import may_be_report
 from veltrix.domain.credentials import Signer
 from veltrix.messaging.bounce_parser import (
     BounceReport,
@@ -140,7 +141,6 @@ def test_a_complaint_is_one_unless_it_says_the_contrary(kind, said):
             b"Content-Type: multipart/report; boundary=b\r\n\r\n--b\r\n\r\ntext\r\n--b--\r\n",
             ReportFault.NO_STATUS,
         ),
-        (dsn().replace(b"MAILER-DAEMON", b"ada").replace(b"Undelivered", b"My"), ReportFault.NO_STATUS),
         (dsn(*[failed()] * (limits.REPORT_RECIPIENTS_MAX + 1)), ReportFault.TOO_MANY),
         (dsn(failed(), back=False), ReportFault.NO_NOTICE),
     ],
@@ -219,7 +219,7 @@ def test_every_report_of_a_server_is_read(status, text, notice):
     raw = dsn(failed(status, diagnostic=f"x; {text}")).replace(NOTICE.encode(), notice.encode())
     report = parse_bounce_report(raw)
     assert report.notices == (notice,)
-    if status in ("5.1.1", "5.1.2", "5.1.10") and cause_of(f"5.1.1 {text}") is Cause.NO_MAILBOX:
+    if status in ("5.1.1", "5.1.2", "5.1.10") and not re.search(r"(?i)[a-z]{3}|\d\.\d", text):
         assert report.said is Said.HARD
     if status.startswith(("5.2.2", "5.3.", "5.7.")):
         assert report.said is Said.SOFT
@@ -270,6 +270,7 @@ def test_a_notice_in_plain_text_is_judged_by_its_own_words(headers, text, said, 
     [
         "From: ada@example.org\nSubject: Fwd: Undelivered mail",
         "From: ada@example.org\nReturn-Path: <>\nSubject: Im Urlaub",
+        "Return-Path: <>\nAuto-Submitted: auto-replied\nContent-Type: message/rfc822",
         "From: postmaster@example.org\nSubject: Automatic reply: Your ticket",
     ],
 )
@@ -277,3 +278,8 @@ def test_a_reply_is_no_bounce(headers):
     """A reply shows that the mail has arrived."""
     with pytest.raises(UnusableReport):
         parse_bounce_report(f"{headers}\n\nI am away. Call 550 1234.{QUOTED}".encode())
+
+
+def test_a_report_without_recipients_is_read_as_plain_text():
+    """Its sender and its subject still say that the mail was not delivered."""
+    assert parse_bounce_report(dsn()) == BounceReport(Said.SOFT, "", (), (NOTICE,), True)

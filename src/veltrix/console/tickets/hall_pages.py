@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from base64 import b64decode, b64encode
 from contextlib import suppress
 from typing import Any, Final
 from urllib.parse import urlencode
@@ -11,7 +12,7 @@ from veltrix.console.common.forms import short_name, unique
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page, on_problem
 from veltrix.console.common.spots import taken_spots
 from veltrix.console.common.ticket_types import area_names, area_of, currency_of, is_over, ticket_types
-from veltrix.console.common.uploads import post_file, read_upload
+from veltrix.console.common.uploads import Upload, post_file, read_upload
 from veltrix.console.tickets.hall_edits import (
     EDITS,
     NUMBERINGS,
@@ -24,10 +25,11 @@ from veltrix.console.tickets.hall_edits import (
 from veltrix.console.tickets.hall_patches import area_ticket_patch, hall_patch, with_hall
 from veltrix.domain import limits
 from veltrix.domain.spots.hall import WHEELCHAIR_POOL, Hall, HallError, Section, Spot, parse_hall
-from veltrix.imports.seating_plans import SeatingPlanOut
+from veltrix.imports.seating_plans import SeatingPlanOut, UnreadablePlan
 from veltrix.kit.seat_maps import Drawing, area_class
 from veltrix.ports.access import Scope
 from veltrix.schemas.events import CategoryOut, EventOut, EventPage
+from veltrix.spreadsheets.column_mapping import column_letters
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
 
@@ -113,8 +115,7 @@ class HallPages:
         """Show the file's plan, which is not saved yet."""
         event = await read_event(visitor)
         with on_problem(_import_dialog, visitor, event):
-            plan = await post_file(visitor, SeatingPlanOut, "/v1/seating-plans", await read_upload(visitor))
-        return _text_dialog(visitor, event, {"hall": plan.hall})
+            return await _file_dialog(visitor, event, await read_upload(visitor))
 
 
 def _path(event: EventOut) -> str:
@@ -241,6 +242,41 @@ def _text_dialog(
     with suppress(HallError):
         hall = parse_hall(fields.get("hall", ""))
     return _render(visitor, "seating_text.html", event, fields, problem, hall=hall)
+
+
+async def _file_dialog(visitor: Visitor, event: EventOut, upload: Upload) -> HttpResponse:
+    """The file is not stored, so the form for its columns carries it. Raises `Problem`."""
+    with suppress(KeyError, ValueError):
+        upload = upload._replace(content=b64decode(upload.fields["content"]))
+    letters = map(column_letters, range(limits.SPREADSHEET_COLUMNS_MAX))
+    chosen = ",".join(upload.fields.get(f"column.{letter}", "") for letter in letters).rstrip(",")
+    fields, unused, hall, problem = {}, [], None, None
+    try:
+        plan = await post_file(visitor, SeatingPlanOut, "/v1/seating-plans", upload, {"columns": chosen})
+    except UnreadablePlan as error:
+        if not error.columns:
+            raise
+        columns, problem = error.columns, error
+    else:
+        columns, fields["hall"] = plan.columns, plan.hall
+        unused = [column.heading or column.column for column in columns if not column.field]
+        unused += [*plan.unused_sheets, *(f"{text} ({cell})" for cell, text in plan.unused_cells.items())]
+        with suppress(HallError):
+            hall = parse_hall(plan.hall)
+    fields |= {f"column.{column.column}": column.field or "" for column in columns}
+    content = b64encode(upload.content).decode()
+    return _render(
+        visitor,
+        "seating_file.html",
+        event,
+        fields,
+        None,
+        doubts=visitor.faults(problem).values(),
+        hall=hall,
+        columns=columns,
+        unused=unused,
+        content=content,
+    )
 
 
 async def _import_dialog(visitor: Visitor, event: EventOut, problem: Problem | None = None) -> HttpResponse:

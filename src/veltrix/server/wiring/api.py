@@ -296,7 +296,7 @@ def _lists(base: Foundation, features: Features) -> list[object]:
         SummaryOperations(people, base.stores.invitations, base.ports.clock, base.ports.queries),
         reports,
         ReportFileOperations(base.ports.clock, base.event_cache, isolation, reports),
-        SeatingPlanOperations(base.settings, isolation),
+        SeatingPlanOperations(base.settings, base.submitter.gateway, isolation),
         ImportOperations(
             base.settings,
             base.event_cache,

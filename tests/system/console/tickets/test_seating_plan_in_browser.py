@@ -65,3 +65,32 @@ async def test_a_hall_is_set_up(tab, width):
         await look(tab)
         await tab.leave(SUBMIT)
         assert "Seating plan · 5" in await tab.run("document.body.innerText")
+
+
+async def test_the_columns_of_an_unclear_list_are_chosen(tab):
+    """The file is sent once, and the preview names what is left out."""
+    async with a_site() as (house, url, link):
+        event = await house.open_event()
+        await tab.look(width=320, dark=False, language="en")
+        await tab.open(link)
+        await tab.follow(texts("en", "console")["sign_in"]["button"])
+        await tab.open(f"{url}/console/events/{event}/seating")
+        await tab.open_dialog("Import or copy")
+        await tab.run("""{
+          const files = new DataTransfer(), field = document.querySelector("dialog [type=file]");
+          files.items.add(new File(["Row,Seat,Note\\nA,6,new\\nB,8\\nTotal,14"], "hall.csv"));
+          field.files = files.files;
+          field.dispatchEvent(new Event("change", {bubbles: true}));
+        }""")
+        await tab.until("document.querySelector('dialog[open] .mapping') !== null")
+        await look(tab)
+        await tab.run("""{
+          const column = document.querySelector("[name='column.B']");
+          column.value = "count";
+          column.form.requestSubmit();
+        }""")
+        await tab.until("document.querySelectorAll('#plan-preview [data-seat]').length === 14")
+        assert "Note · Total (A4) · 14 (B4)" in await tab.run("document.body.innerText")
+        await look(tab)
+        await tab.leave(SUBMIT)
+        assert "B: 1-8" in (await house.organizer.get(f"/v1/events/{event}")).json()["hall"]

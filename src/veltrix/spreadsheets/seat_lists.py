@@ -1,0 +1,234 @@
+"""Reads the seats in a sheet, which is a list with a line for each seat, range or row, or a drawing.
+
+Each cell becomes part of the hall or is reported as unused. A sheet with more than one plausible meaning is
+refused, so that the organizer says what its columns mean.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import Counter, defaultdict
+from itertools import pairwise
+from typing import Final, NamedTuple
+from unicodedata import normalize
+
+from veltrix.domain import limits
+from veltrix.domain.spots.hall import TABLE_MARK
+from veltrix.formatting.number_parsing import parse_decimal, whole_number
+from veltrix.formatting.pasted_text import plain_text
+from veltrix.spreadsheets.answer_cells import unescape_cell
+from veltrix.spreadsheets.column_mapping import column_letters
+from veltrix.spreadsheets.list_reader import seen_column
+from veltrix.spreadsheets.reader_protocol import ReaderFault, SeenColumn, UnreadableFile
+from veltrix.spreadsheets.seat_order import AISLE, FileSeat, are_numbered_as_neighbours, in_order
+from veltrix.spreadsheets.seat_words import TOTAL, WHEELCHAIR, fields_of, row_name, split_label, table_name
+from veltrix.spreadsheets.standing import SHOWN_CHARS
+
+_ZERO_DECIMALS: Final = re.compile(r"(?<=\d)[.,]00?$")
+_DOUBT: Final = ReaderFault("", "plan_columns")
+
+_Entries = dict[int, dict[str, str]]
+"""The cells of a list by line number and field."""
+
+
+class FileRow(NamedTuple):
+    section: str
+    name: str
+    seats: list[FileSeat]
+
+
+def heading_score(cells: list[str]) -> int:
+    return sum(map(bool, fields_of(cells[: limits.SPREADSHEET_COLUMNS_MAX])))
+
+
+class SeatSheet:
+    """`columns` has the field of each column, and `unused` the text of other cells by names such as `B7`."""
+
+    def __init__(self, rows: list[list[str]], skipped_lines: int) -> None:
+        self._lines = {
+            number: [
+                _ZERO_DECIMALS.sub("", plain_text(normalize("NFC", unescape_cell(cell)))) for cell in cells
+            ]
+            for number, cells in enumerate(rows, skipped_lines + 1)
+            if any(map(plain_text, cells))
+        }
+        self.columns: list[SeenColumn] = []
+        self.unused: dict[str, str] = {}
+        self._spellings: dict[tuple[str, str], str] = {}
+
+    def read(self, chosen: dict[str, str]) -> list[FileRow]:
+        """`chosen` has the fields by column letter, or is empty to guess them. Raises `UnreadableFile`."""
+        if not self._lines:
+            return []
+        start, heading = self._heading()
+        body = [cells for number, cells in self._lines.items() if number > start]
+        width = min(max(map(len, self._lines.values())), limits.SPREADSHEET_COLUMNS_MAX)
+        fields = fields_of([*heading, *[""] * width][:width])
+        if chosen:
+            fields = [chosen.get(column_letters(index), "") for index in range(width)]
+        seen = (seen_column(heading, body, index, field or None) for index, field in enumerate(fields))
+        self.columns = [column for column in seen if column.heading or column.samples]
+        is_list = bool({"seat", "count"} & set(fields))
+        if not chosen and (not is_list or all(_filled(cells) > _filled(heading) + 1 for cells in body)):
+            return self._drawn_rows()
+        entries = self._entries(start, heading, fields)
+        if not chosen:
+            self._tell_counts_from_numbers(entries)
+        return _listed_rows(entries)
+
+    def _heading(self) -> tuple[int, list[str]]:
+        """The line number and the cells of the heading. A sheet that begins with numbers has none."""
+        top = list(self._lines.items())[: limits.SPREADSHEET_HEADER_ROWS_MAX]
+        number, cells = max(top, key=lambda line: (heading_score(line[1]), _filled(line[1]) > 1))
+        return (0, []) if any(map(whole_number, cells)) else (number, cells)
+
+    def _leave_out(self, number: int, used: range = range(0)) -> None:
+        for index, cell in enumerate(self._lines[number]):
+            if cell and index not in used:
+                self.unused[f"{column_letters(index)}{number}"] = cell[:SHOWN_CHARS]
+
+    def _entries(self, start: int, heading: list[str], fields: list[str]) -> _Entries:
+        """The lines with seats. An empty section or row, as below a merged cell, repeats the one above."""
+        entries: _Entries = {}
+        section = row = ""
+        has_merged_rows, last_number = False, max(self._lines)
+        for number, cells in self._lines.items():
+            entry: dict[str, str] = defaultdict(str)
+            for field, cell in zip(fields, cells, strict=False):
+                first_spelling = self._spellings.setdefault((field, cell.casefold().rstrip(".")), cell)
+                entry[field] = f"{entry[field]} {first_spelling}".strip()
+            own_row = table_name(row_name(entry["table"])) if entry["table"] else row_name(entry["row"])
+            is_bare_total = (
+                number == last_number and len(entries) > 1 and row and not (own_row or has_merged_rows)
+            )
+            if cells == heading:
+                continue
+            if (
+                number < start
+                or is_bare_total
+                or TOTAL.match(next(filter(None, cells)))
+                or TOTAL.match(own_row)
+            ):
+                self._leave_out(number)
+                continue
+            section, row = entry["section"] or section, own_row or row
+            if entry["seat"] or entry["count"]:
+                entries[number] = entry | {"section": section, "row": row}
+                has_merged_rows |= not own_row
+            else:
+                self._leave_out(number)
+        return entries
+
+    def _tell_counts_from_numbers(self, entries: _Entries) -> None:
+        """`A,12` is twelve seats under the heading "Seats", unless other lines have numbers or ranges."""
+        counts = [whole_number(entry["seat"] or entry["count"]) for entry in entries.values()]
+        rows = {(entry["section"], entry["row"], entry["area"]) for entry in entries.values()}
+        has_line_per_row = len(rows) == len(entries)
+        column = next(column for column in self.columns if column.field in ("seat", "count"))
+        if column.field == "count" and has_line_per_row and None not in counts:
+            return
+        column.field = "seat"
+        for entry in entries.values():
+            entry["seat"] = entry["seat"] or entry["count"]
+        is_ranges = any(entry["last"] for entry in entries.values())
+        if len({row[:2] for row in rows}) == len(entries) and not is_ranges and set(counts) - {None, 1}:
+            raise UnreadableFile(_DOUBT)
+
+    def _drawn_rows(self) -> list[FileRow]:
+        """A line for each row: its name, then its seats, with empty cells as aisles. A line with a single
+        cell names a section."""
+        rows, section, titles = list[FileRow](), "", dict[int, str]()
+        for number, cells in self._lines.items():
+            first, *others = (index for index, cell in enumerate(cells) if cell)
+            name = row_name(cells[first])
+            if others and (letters := split_label(name)[0]) and letters == split_label(cells[others[0]])[0]:
+                name, others = letters, [first, *others]
+            labels = [split_label(cell, name)[1] or AISLE for cell in cells]
+            places = [index for index in others if labels[index][0].isdecimal()]
+            is_ruler = fields_of([name]) == ["row"] or (
+                first > 0 and cells[first : first + 2] == ["1", "2"] and not rows
+            )
+            if places and not (is_ruler or TOTAL.match(name)):
+                seats = [FileSeat(text, line=number) for text in labels[places[0] : places[-1] + 1]]
+                rows.append(FileRow(section, name, seats))
+                self._leave_out(number, range(places[0], places[-1] + 1))
+                self.unused.pop(f"{column_letters(first)}{number}", None)
+            elif others:
+                self._leave_out(number)
+            else:
+                section = titles[number] = cells[first]
+        if not rows:
+            return []
+        sections = {row.section for row in rows}
+        for number, title in titles.items():
+            if title not in sections or len(sections) == 1:
+                self._leave_out(number)
+        if 2 * sum(map(_looks_drawn, rows)) <= len(rows):
+            raise UnreadableFile(_DOUBT)
+        self.columns = []
+        return rows
+
+
+def _filled(cells: list[str]) -> int:
+    return sum(map(bool, cells))
+
+
+def _looks_drawn(row: FileRow) -> bool:
+    """Whether a line has a range or mostly consecutive numbers, unlike the columns of a list."""
+    seats = [seat for seat in row.seats if seat.text != AISLE]
+    neighbours = sum(are_numbered_as_neighbours(*pair) for pair in pairwise(seats))
+    return 2 * neighbours >= len(seats) or all(len(seat.numbers) > 1 for seat in seats)
+
+
+def _listed_rows(entries: _Entries) -> list[FileRow]:
+    sections: dict[str, dict[str, list[FileSeat]]] = defaultdict(lambda: defaultdict(list))
+    counted: Counter[tuple[str, str]] = Counter()
+    has_prefixes = len(entries) > 1 and all(
+        entry["seat"].startswith(_prefix(entry)) for entry in entries.values()
+    )
+    for (number, entry), area in zip(entries.items(), _areas(entries), strict=True):
+        text = entry["seat"].removeprefix(_prefix(entry) if has_prefixes else "")
+        row, text = split_label(f"{text}-{entry['last']}" if entry["last"] else text, entry["row"])
+        if not row:
+            raise UnreadableFile(_DOUBT)
+        section = entry["section"]
+        if not text:
+            if not (count := whole_number(entry["count"])):
+                raise UnreadableFile(
+                    ReaderFault(
+                        "", "hall_seats", {"line": number, "row": row, "given": entry["count"][:SHOWN_CHARS]}
+                    )
+                )
+            text = f"{counted[section, row] + 1}-{counted[section, row] + count}"
+            counted[section, row] += count
+        x, y = (float(parse_decimal(entry[axis], "en") or 0) for axis in "xy")
+        sections[section][row].append(FileSeat(text, area, number, x, y))
+    return [
+        FileRow(section, name, in_order(rows[name]))
+        for section, rows in sections.items()
+        for name in _from_the_stage(list(rows))
+    ]
+
+
+def _prefix(entry: dict[str, str]) -> str:
+    """If every seat begins with its row, `3-7` is a label and no range."""
+    return f"{entry['row'].removeprefix(TABLE_MARK)}-"
+
+
+def _areas(entries: _Entries) -> list[str]:
+    """The price area of each line. Empty cells repeat the area above only if the column looks merged: it
+    begins with an area, and names the next only where that changes."""
+    areas = [entry["area"] for entry in entries.values()]
+    named = list(filter(None, areas))
+    is_merged = len(named) > 1 and areas[0] and all(above != below for above, below in pairwise(named))
+    if is_merged and not any(map(WHEELCHAIR.fullmatch, named)):
+        for index in range(1, len(areas)):
+            areas[index] = areas[index] or areas[index - 1]
+    return areas
+
+
+def _from_the_stage(names: list[str]) -> list[str]:
+    """Sort rows that have only numbers or only single letters, unless they run backwards."""
+    ordered = sorted(names, key=lambda name: (len(name), name))
+    is_sortable = len(ordered[-1]) == 1 or all(whole_number(name.removeprefix(TABLE_MARK)) for name in names)
+    return ordered if is_sortable and names != ordered[::-1] else names

@@ -1,0 +1,83 @@
+"""Puts imported seats in the order in which they stand, by their positions or else by their numbers."""
+
+from __future__ import annotations
+
+import cmath
+import re
+from itertools import pairwise
+from statistics import median_low
+from typing import Final, NamedTuple
+
+AISLE: Final = "_"
+_AISLE_WIDTH: Final = 1.5
+"""Seats that are this many times further apart than is usual in their row have an aisle between them."""
+_TABLE_SEATS: Final = range(3, 25)
+_TABLE_GAP_MAX: Final = 0.36
+"""The longest gap's share of the way around a table. The open side of a semicircle has 0.39."""
+_TABLE_ROUNDNESS_MIN: Final = 0.04
+"""The area inside the seats, divided by the square of the way around them. A circle has 0.08."""
+
+
+class FileSeat(NamedTuple):
+    """A seat, a range or an aisle, in the notation of a hall's text. `line` is 0 if the file has no lines."""
+
+    text: str
+    area: str = ""
+    line: int = 0
+    x: float = 0
+    y: float = 0
+
+    @property
+    def point(self) -> complex:
+        return complex(self.x, self.y)
+
+    @property
+    def numbers(self) -> list[int]:
+        """The seat's number, or the ends of its ranges."""
+        return [int(digits) for digits in re.findall(r"(?<!/)\d{1,9}", self.text)] or [0]
+
+
+def are_numbered_as_neighbours(left: FileSeat, right: FileSeat) -> bool:
+    """Odd and even numbers may be on different sides of a row."""
+    return abs(left.numbers[-1] - right.numbers[0]) <= 2
+
+
+def in_order(seats: list[FileSeat]) -> list[FileSeat]:
+    """A row from left to right. Without positions, the file's order stays if a row can be numbered so, as in
+    `5 3 1 2 4`."""
+    by_number = sorted(seats, key=lambda seat: (seat.numbers, seat.text))
+    if any(seat.point != seats[0].point for seat in seats):
+        paths = sorted(seats, key=lambda seat: seat.x), sorted(seats, key=lambda seat: seat.y), by_number
+        return _with_aisles(min(paths, key=lambda path: round(sum(_gaps(path)), 3)))
+    numbers = [number for seat in seats for number in seat.numbers]
+    is_deliberate = (
+        numbers == sorted(numbers, reverse=True)
+        or any(seat.text == AISLE for seat in seats)
+        or all(are_numbered_as_neighbours(*pair) for pair in pairwise(seats))
+    )
+    return seats if is_deliberate else by_number
+
+
+def around_table(seats: list[FileSeat]) -> list[FileSeat] | None:
+    """The seats clockwise from the first, if their positions surround a table."""
+    if len(seats) not in _TABLE_SEATS:
+        return None
+    centre = sum(seat.point for seat in seats) / len(seats)
+    ring = sorted(seats, key=lambda seat: cmath.phase(seat.point - centre))
+    closed, first = [*ring, ring[0]], ring.index(seats[0])
+    area = sum(one.x * other.y - other.x * one.y for one, other in pairwise(closed)) / 2
+    gaps = _gaps(closed)
+    is_table = max(gaps) < _TABLE_GAP_MAX * sum(gaps) and area > _TABLE_ROUNDNESS_MIN * sum(gaps) ** 2
+    return ring[first:] + ring[:first] if is_table else None
+
+
+def _gaps(seats: list[FileSeat]) -> list[float]:
+    return [abs(left.point - right.point) for left, right in pairwise(seats)]
+
+
+def _with_aisles(seats: list[FileSeat]) -> list[FileSeat]:
+    gaps, row = _gaps(seats), seats[:1]
+    widest = _AISLE_WIDTH * median_low(gaps)
+    for seat, gap in zip(seats[1:], gaps, strict=True):
+        row += [seat._replace(text=AISLE), seat] if gap > widest else [seat]
+    return row

@@ -1,0 +1,76 @@
+"""The words of seat lists: headings, total lines, and the labels of rows and seats."""
+
+from __future__ import annotations
+
+import re
+from typing import Final
+
+from veltrix.domain.spots.hall import TABLE_MARK
+from veltrix.spreadsheets.layouts import layout_key
+
+_HEADINGS: Final = {
+    "section": "section zone block sector tier level floor bereich sektor ebene secteur niveau zona settore"
+    " seccion setor vak сектор ブロック القسم",
+    "row": "row reihe sitzreihe rangee fila rij rząd ряд 列 صف الصف rang",
+    "table": "table tisch mesa tavolo tafel stół стіл テーブル طاولة",
+    "seat": "seat platz sitzplatz sitz place siege asiento butaca posto lugar stoel miejsce місце 座席"
+    " 座席番号 مقعد المقعد firstseat seatfrom fromseat platzvon vonplatz from von",
+    "last": "lastseat seatto toseat platzbis bisplatz to bis",
+    "count": "seats platze plaetze sitzplatze sitze places sieges asientos posti stoelen numberofseats"
+    " noofseats seatsperrow seatspertable count capacity anzahl anzahlplatze nombredeplaces 席数",
+    "area": "category pricearea pricecategory pricezone kategorie preisbereich preisgruppe preiskategorie"
+    " categorie categoria kategoria категорія 席種 الفئة",
+    "x": "x posx positionx",
+    "y": "y posy positiony",
+}
+SEAT_FIELDS: Final = tuple(_HEADINGS)
+_FIELDS: Final = {layout_key(word): field for field, words in _HEADINGS.items() for word in words.split()}
+_NUMBER: Final = re.compile(r"(?:numbers?|num|nummer|numero|no|nr|label|name)$")
+_ROW_WORD: Final = re.compile(r"(\w+) #?(.+)")
+_SEAT_LABEL: Final = re.compile(r"(?P<row>[^\W\d]{1,2})[ ./-]?(?=\d)")
+_SEAT_WORD: Final = re.compile(r"^(?:seats?|platz|place|si[eè]ge|n[or]\.?|#) ?", re.IGNORECASE)
+_RANGE_SIGN: Final = re.compile(r"(?<=\d) ?(?:-|to|bis|à|\.\.+|~) ?")
+TOTAL: Final = re.compile(
+    r"(?:(?:grand |sub-?)?tota[alesux]+|\w*summe|sum|\w*gesamt|razem|合計)\b", re.IGNORECASE
+)
+WHEELCHAIR: Final = re.compile(
+    r"wheelchair(?: spaces?)?|rollstuhl(?:platz)?|fauteuil roulant|pmr", re.IGNORECASE
+)
+
+
+def fields_of(headings: list[str]) -> list[str]:
+    """The field of each column, or "" for none. Only sections can have several columns."""
+    keys = [layout_key(heading) for heading in headings]
+    stems = [_NUMBER.sub("", key) for key in keys]
+    fields = [_FIELDS.get(stem) or _FIELDS.get(stem.removeprefix("seat"), "") for stem in stems]
+    if "rang" in stems and fields.count("row") > 1:  # a row in French, but a tier in German
+        fields[stems.index("rang")] = "section"
+    if any(fields) and not {"seat", "count"} & set(fields):  # a bare "Number" may also count the lines
+        fields = ["seat" if _NUMBER.match(key) else field for key, field in zip(keys, fields, strict=True)]
+    if "seat" in fields:
+        fields = ["" if field == "count" else field for field in fields]
+    return [
+        field if field == "section" or field not in fields[:at] else "" for at, field in enumerate(fields)
+    ]
+
+
+def row_name(text: str) -> str:
+    """`A` for `Row A`, and `#3` for `Table 3`."""
+    match = _ROW_WORD.fullmatch(text)
+    if match and (field := _FIELDS.get(layout_key(match[1]))) in ("row", "table"):
+        return table_name(match[2]) if field == "table" else match[2]
+    return text
+
+
+def table_name(name: str) -> str:
+    return TABLE_MARK + name.removeprefix(TABLE_MARK)
+
+
+def split_label(text: str, row: str = "") -> tuple[str, str]:
+    """The row and the numbers in a cell such as `7`, `Seat 7`, `A7` or `A1 to A12`. A label of another row
+    than the given one stays whole, so that it is reported."""
+    text = _RANGE_SIGN.sub("-", _SEAT_WORD.sub("", text))
+    label = _SEAT_LABEL.match(text)
+    if label is None or row.casefold() not in ("", label["row"].casefold()):
+        return row, text
+    return row or label["row"], text[label.end() :].replace(f"-{label['row']}", "-")
