@@ -75,6 +75,37 @@ _OFF_SCREEN = """(() => {
   return found;
 })()"""
 """Opens everything, and finds what is wider than the window. What scrolls inside the page may be."""
+_DAMAGED_TEXT = """document.fonts.ready.then(() => {
+  const root = document.querySelector("dialog[open]") ?? document.body;
+  const walker = document.createTreeWalker(root, NodeFilter.SHOW_TEXT);
+  const [lines, faults, range] = [[], new Set(), new Range()];
+  const isCut = (line, box) => {
+    if (!box) return line.left < -1 || line.right > document.documentElement.clientWidth + 1;
+    const [style, edges] = [getComputedStyle(box), box.getBoundingClientRect()];
+    if (style.overflowX === "auto") return false;
+    const isFrame = style.overflowX !== "visible" || parseFloat(style.borderLeftWidth) > 0;
+    const leaves = line.left < edges.left - 1 || line.right > edges.right + 1 || line.bottom > edges.bottom;
+    return (isFrame && leaves) || isCut(line, box.parentElement);
+  };
+  for (let node; node = walker.nextNode();) {
+    const [text, parent] = [node.data.trim(), node.parentElement];
+    if (!text || !parent.checkVisibility() || parent.closest(".unseen, .skip, .toast, thead")) continue;
+    range.selectNodeContents(node);
+    for (const { left, right, top, bottom, height } of range.getClientRects()) {
+      // A font's box is much taller than its letters.
+      const line = { text, left, right, top: top + height / 3, bottom: bottom - height / 3 };
+      if (isCut(line, parent)) faults.add(`"${text}" is cut off`);
+      for (const other of lines) {
+        const shared = Math.min(right, other.right) - Math.max(left, other.left);
+        if (shared > 1 && line.top < other.bottom && other.top < line.bottom) {
+          faults.add(`"${text}" overlaps "${other.text}"`);
+        }
+      }
+      lines.push(line);
+    }
+  }
+  return [...faults];
+})"""
 _CLOSING_S = 10
 _READ = 1 << 20
 _INTERRUPTIONS_MAX = 5
@@ -328,6 +359,11 @@ class Browser:
         """What of the page lies beyond the edges of the window, also in parts that open or appear later."""
         found: list[str] = await self.run(_OFF_SCREEN)
         return found
+
+    async def damaged_text(self) -> list[str]:
+        """The visible texts that overlap another text, or leave their frame or the window."""
+        faults: list[str] = await self.run(_DAMAGED_TEXT)
+        return faults
 
     def _evaluate(self, script: str) -> Any:
         wanted = {"expression": script, "awaitPromise": True, "returnByValue": True, "userGesture": True}

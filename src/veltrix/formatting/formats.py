@@ -215,3 +215,8 @@ def format_event_time(spec: EventSpec, language: str) -> str:
     """Start and end, in the event's time zone."""
     times = spec.starts_ms(), spec.ends_ms(), spec.time_zone
     return f"{format_time_span(*times, language)} ({zone_label(*times)})"
+
+
+def list_separator(language: str) -> str:
+    """The comma between the items of a list, with its space if the language has one."""
+    return str(texts(language, "formats")["comma"])

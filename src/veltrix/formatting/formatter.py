@@ -13,6 +13,7 @@ from typing import Any, Final, Literal
 from zoneinfo import ZoneInfo
 
 from veltrix.formatting import formats, locales
+from veltrix.formatting.formats import list_separator
 from veltrix.texts import texts
 from veltrix.texts.plurals import babel_locale
 
@@ -35,6 +36,10 @@ class Formatter:
     now_ms: int
     read_later: bool = False
     """For mails and cached pages, in which "today" or "in 30 minutes" would become false."""
+
+    @property
+    def comma(self) -> str:
+        return list_separator(self.language)
 
     def money(self, minor: int, currency: str, *, column: bool = False) -> str:
         """`€149` or `€12.50`. In a column, always with cents: `€89.00`."""

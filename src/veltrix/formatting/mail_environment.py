@@ -44,7 +44,15 @@ def render_template(path: str, layout: str, language: str, values: Mapping[str, 
     rtl = direction(language) == "rtl"
     start, end = ("right", "left") if rtl else ("left", "right")
     colon = texts(language, "formats")["colon"]
-    context = {**values, "language": language, "colon": colon, "rtl": rtl, "start": start, "end": end}
+    context = {
+        **values,
+        "comma": texts(language, "formats")["comma"],
+        "language": language,
+        "colon": colon,
+        "rtl": rtl,
+        "start": start,
+        "end": end,
+    }
     text, html = (_environment(suffix).get_template(path.format(suffix)) for suffix in _FORMATS)
     subject = text.blocks.get("subject")
     return RenderedText(

@@ -23,14 +23,14 @@ def slot_place(slot: Slot, language: str) -> str:
 
 def slot_label(spec: EventSpec, slot: Slot, fmt: Formatter, title: str = "") -> str:
     """`Knots (14:00 to 15:30, Room 2)`."""
-    details = ", ".join(filter(None, (slot_time(spec, slot, fmt), slot_place(slot, fmt.language))))
+    details = fmt.comma.join(filter(None, (slot_time(spec, slot, fmt), slot_place(slot, fmt.language))))
     return f"{title or slot.title.best(fmt.language)} ({details})"
 
 
 def slots_label(spec: EventSpec, keys: Iterable[str], fmt: Formatter) -> str:
     """The labels of the slots with these keys, each once."""
     slots = (find_slot(spec, key) for key in dict.fromkeys(keys))
-    return ", ".join(slot_label(spec, slot, fmt) for slot in slots if slot)
+    return fmt.comma.join(slot_label(spec, slot, fmt) for slot in slots if slot)
 
 
 def seat_label(spec: EventSpec, kind: str, fmt: Formatter, locale: str = "") -> str:

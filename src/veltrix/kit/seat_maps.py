@@ -14,7 +14,7 @@ from markupsafe import Markup
 
 from veltrix.domain import limits
 from veltrix.domain.spots.hall import WHEELCHAIR_POOL, Hall, Row, SpotKind
-from veltrix.formatting.spot_labels import spots_label
+from veltrix.formatting.spot_labels import row_label, spots_label
 from veltrix.kit.markup import attributes
 
 _TOP: Final = 50
@@ -85,12 +85,18 @@ class SeatMap:
         self.part = part if part in self.parts else own_part or next(iter(self.parts))
         self.drawing = self.parts[self.part]
         self.paths, dots = defaultdict[str, str](str), self.drawing.dots.copy()
-        for pool in filter(self.drawing.areas.get, pools):
-            style = self.drawing.areas[pool] + (" spots-wheelchair" if pool == WHEELCHAIR_POOL else "")
+        for pool, colour in sorted(self.drawing.areas.items()):
+            style = colour + (" spots-wheelchair" if pool == WHEELCHAIR_POOL else "")
+            style += "" if pool in pools else " spots-other"
             free = [dots.pop(key) for key in _options(self.drawing, pool, language) if key not in taken]
             self.paths[style] += "".join(free)
         self.paths["spots-taken"] = "".join(dots.values())
         self.paths["spots-mine"] = "".join(self.drawing.dots.get(ticket.spot, "") for ticket in tickets)
+
+    def party_label(self, row: Row) -> str:
+        """Names several seats of the row, with a placeholder for their numbers."""
+        section = next((spot.section for spot in row.cells if spot), "")
+        return row_label(section, row.name, max(2, len(self.tickets)), "{seats}", self._language)
 
     def options(self, ticket: MapTicket) -> Markup:
         """The free seats of the ticket's price area in this part, and its own seat in any part."""

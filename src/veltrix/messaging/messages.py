@@ -49,7 +49,7 @@ from veltrix.ports.people_search import PeopleSearch
 from veltrix.ports.registration import NotificationPorts, Ports
 from veltrix.records.brandings import BrandingStore
 from veltrix.records.store import Record
-from veltrix.registrations.selections import needs_journal_rules, people_query
+from veltrix.registrations.selections import SLOT_FILTER_RULES, needs_journal_rules, people_query
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.schemas.registration_requests import check_email
 from veltrix.web.cursors import encode_cursor, page_size, parse_cursor
@@ -364,6 +364,8 @@ class MessageOperations:
         self._validate(entry.event, body.texts, body.to, *validate_send_time(body.send, entry.event, now_ms))
         if body.pinned is not UNSET or body.dates:
             await self._submitter.gateway.require_rules(entry.partition, PINS_AND_DATES_RULES)
+        if "slot" in body.to:
+            await self._submitter.gateway.require_rules(entry.partition, SLOT_FILTER_RULES)
         if needs_journal_rules(body.to):
             await self._submitter.gateway.require_rules(entry.partition, JOURNAL_RULES)
         await self._sender.past_attendees.load_events(request.organizer_key, entry.event, body.earlier or ())

@@ -70,6 +70,8 @@ class PeopleQuery:
     suspicious: str = ""
     """Only the orders of the `SuspiciousGroup` with this id; "true" for all groups."""
     pending: Pending | None = None
+    slot: str = ""
+    """The key of a time slot, or of a row of slots."""
     undrawn_order: bool = False
     """Sort by `Registration.undrawn_arrival`, for work that must find its position again after a draw."""
 

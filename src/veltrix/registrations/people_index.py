@@ -21,6 +21,7 @@ from msgspec import UNSET
 
 from veltrix.domain import limits
 from veltrix.domain.event import Event
+from veltrix.domain.events.programme import row_key_of
 from veltrix.domain.facts import ERASURE, FactKind, NumberedFact
 from veltrix.domain.identifiers import partition_of
 from veltrix.domain.money.payment_reference import payment_references
@@ -154,6 +155,8 @@ class PeopleIndex:
             entries = [entry for entry in entries if query.pending.applies(event, entry.registration)]
         if query.registrations is not None:
             entries = [entry for entry in entries if entry.registration.id in query.registrations]
+        if query.slot:
+            entries = [entry for entry in entries if _has_slot(entry.registration, query.slot)]
         if query.tags:
             tags = set(map(fold_name, query.tags))
             tagged = {key for key, note in notes.items() if not tags.isdisjoint(note.tags)}
@@ -395,6 +398,12 @@ class PeopleIndex:
         ]
         last_active_version = min(cancelled_versions, default=registration.version) - 1
         return status_by_version.get(last_active_version) in ACTIVE - SEATED
+
+
+def _has_slot(registration: Registration, key: str) -> bool:
+    """`key` names a slot or its row."""
+    slots = (seat.slot for seat in registration.seats if seat.active and seat.slot)
+    return registration.status in ACTIVE and any(key in (slot, row_key_of(slot)) for slot in slots)
 
 
 def _has_value(pairs: Iterable[tuple[str, str]], key: str, text: str) -> bool:

@@ -82,13 +82,17 @@ def validate_registration(
     incomplete: bool = False,
     named: bool = False,
     moved: bool = False,
+    unmailed: bool = False,
 ) -> tuple[str, int]:
     """Validate a registration; return the canonical e-mail address and the form version. Raises `Problem`.
 
     `incomplete`: required questions may be unanswered. `named`: each ticket needs a named attendee.
     `moved`: another date has accepted the order, so no answer or address can refuse it.
+    `unmailed`: the organizer sends no ticket, so the contact's address may be empty.
     """
     email, faults = check_register(body, private_domains)
+    if unmailed and not body.contact.email:
+        faults = [fault for fault in faults if fault.field != "/contact/email"]
     version = form.version if body.form_version is None else body.form_version
     answered = bool(body.answers)
     for seat in body.seats:
@@ -395,7 +399,7 @@ class RegisterHandler:
         record_permissions(person, form, form_version)
         guests = await self._split_off_guests(cached_event, body, person, email, (command_id, form_version))
         register = Register(
-            hashes.person(email or command_id),  # a sale of the box office may have no address
+            hashes.person(email or command_id),  # each guest without an address is a distinct person
             encrypt_person(person, key, nonce, event.id, command_id, key_id, form_version),
             tuple([seat.category for seat in body.seats]),
             form_version,
@@ -430,6 +434,7 @@ class RegisterHandler:
             incomplete=incomplete,
             named=needs_names,
             moved=moved,
+            unmailed=source is Source.ORGANIZER and body.mail is False,
         )
         return form, email, form_version
 

@@ -27,6 +27,8 @@ from veltrix.web.operations import QueryParam
 from veltrix.web.problems import invalid_query
 
 _Value = TypeVar("_Value", bound=StrEnum)
+SLOT_FILTER_RULES: Final = 13
+"""Processes with earlier rules cannot evaluate a stored selection with `slot`."""
 _RETURNED: Final = "returned"
 _NEWER_STATUSES: Final = UNDECIDED | {RegistrationStatus.DECLINED, RegistrationStatus.UNVERIFIED}
 _SUSPICIOUS: Final = "^(true|(mailbox|network)-reg_[0-9a-f]{32})$"
@@ -68,6 +70,11 @@ SEARCHES: Final = (
         "Only people who gave this answer: the question's key, a colon, and the answer or a choice's key. "
         "`diet:` finds those who gave none.",
         {"type": "string", "maxLength": limits.SEARCH_TEXT_MAX_CHARS, "pattern": "^[^:]+:"},
+    ),
+    QueryParam(
+        "slot",
+        "Only people who have or wait for this time slot (`maths/7`), or any slot of this row (`maths`).",
+        {"type": "string", "maxLength": limits.SEARCH_TEXT_MAX_CHARS},
     ),
     METADATA_PARAM,
     QueryParam(
@@ -131,7 +138,7 @@ def people_query(signer: Signer, event: Event, parameters: Mapping[str, str]) ->
     unknown = next((name for name in parameters if name not in SELECTION), None)
     if unknown is not None:
         raise invalid_query(unknown[:64], "unknown_field")
-    for name in ("q", "answer", "tag"):
+    for name in ("q", "answer", "tag", "slot"):
         if len(parameters.get(name, "")) > limits.SEARCH_TEXT_MAX_CHARS:
             raise invalid_query(name, "too_long", most=limits.SEARCH_TEXT_MAX_CHARS)
     if parameters.get("mail", _RETURNED) != _RETURNED:
@@ -152,6 +159,7 @@ def people_query(signer: Signer, event: Event, parameters: Mapping[str, str]) ->
         twice="twice" in parameters,
         suspicious=parameters.get("suspicious", ""),
         pending=Pending(parameters["pending"]) if "pending" in parameters else None,
+        slot=parameters.get("slot", ""),
         metadata=parse_metadata_filter(parameters),
     )
 

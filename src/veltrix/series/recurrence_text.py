@@ -9,6 +9,7 @@ from collections.abc import Collection, Iterable, Mapping, Sequence
 from datetime import date, datetime, timedelta
 from typing import Any, Final
 
+from veltrix.formatting.formats import list_separator
 from veltrix.formatting.locales import format_date, format_month, weekday_names
 from veltrix.schemas.recurrence import (
     DAYS,
@@ -147,7 +148,7 @@ class _Wording:
     def _join(self, items: Sequence[str], conjunction: str = "and") -> str:
         if len(items) == 1:
             return items[0]
-        return self.text(conjunction, first=", ".join(items[:-1]), last=items[-1])
+        return self.text(conjunction, first=list_separator(self._language).join(items[:-1]), last=items[-1])
 
 
 def _weekdays(pattern: Pattern) -> tuple[int, ...]:

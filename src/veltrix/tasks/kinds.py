@@ -102,6 +102,8 @@ class TaskKind(StrEnum):
     MISSING_SLOTS = "missing_slots", TaskSpec("/people?pending=slot")
     CANCELLED_DAY_TICKETS = "cancelled_day_tickets", TaskSpec("/people?pending=cancelled_day", urgent=True)
     UNSUPPORTED_PAIR = "unsupported_pair", TaskSpec("/tickets", detail=_pair)
+    UNSELLABLE_SLOTS = "unsellable_slots", TaskSpec("/tickets")
+    UNSELLABLE_SEATS = "unsellable_seats", TaskSpec("/seating")
     SUSPICIOUS = "suspicious", TaskSpec("/people?suspicious=true")
     TURNED_AWAY = "turned_away", TaskSpec("/settings/unpaid")
     UPLOADS_FULL = "uploads_full", TaskSpec("/answer-files", urgent=True)

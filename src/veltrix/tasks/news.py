@@ -1,4 +1,4 @@
-"""Decides what an organization has not heard yet: new tasks, near deadlines, and a day's sales."""
+"""Decides what an organization should hear: new and long-open tasks, near deadlines, and a day's sales."""
 
 from __future__ import annotations
 
@@ -21,6 +21,7 @@ class Notified(msgspec.Struct):
     at_ms: int
     cases: frozenset[str]
     recalled_ms: int
+    is_repeat: bool = False
 
 
 class Sale(msgspec.Struct):
@@ -50,7 +51,8 @@ class Heard(msgspec.Struct):
         news = [task for task in tasks.values() if _is_news(task, self.tasks.get(task.id), now_ms)]
         for task in news:
             recalled_ms = task.deadline_ms if task.is_near_deadline(now_ms) else 0
-            self.tasks[task.id] = Notified(task.event, now_ms, frozenset(task.cases), recalled_ms)
+            is_repeat = task.id in self.tasks and self.tasks[task.id].cases.issuperset(task.cases)
+            self.tasks[task.id] = Notified(task.event, now_ms, frozenset(task.cases), recalled_ms, is_repeat)
             self.tasks_ms = now_ms
         return news
 
@@ -87,7 +89,8 @@ def _is_news(task: Task, last: Notified | None, now_ms: int) -> bool:
     if last is None or (task.is_near_deadline(now_ms) and last.recalled_ms != task.deadline_ms):
         return True
     if last.cases.issuperset(task.cases):
-        return False
+        can_wait = last.is_repeat or task.deadline_ms > now_ms  # a deadline has its own reminder
+        return now_ms - last.at_ms >= (limits.TASK_REPEAT_MS if can_wait else limits.TASK_FIRST_REPEAT_MS)
     return last.cases.isdisjoint(task.cases) or now_ms >= last.at_ms + limits.TASK_GROWTH_MS
 
 

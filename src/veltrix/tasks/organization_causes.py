@@ -36,6 +36,7 @@ from veltrix.records.restores import RestoreStore
 from veltrix.schemas.registration_responses import format_timestamp
 from veltrix.schemas.unsupported_pairs import unsupported_pairs
 from veltrix.tasks.kinds import PAYMENT_ACCOUNT_PAGE, Task, TaskKind
+from veltrix.tasks.unsellable import unsellable_seats, unsellable_slot_places
 
 UPCOMING: Final = (EventStatus.OPEN, EventStatus.CLOSED)
 _STALLED_PAGES: Final = {
@@ -211,6 +212,8 @@ class OrganizationCauses:
         event, spec, now_ms = view.event, view.event.spec, self.ports.clock.now_ms()
         if event.status is EventStatus.OPEN:
             yield Task(TaskKind.TURNED_AWAY, event.id, view.counters.turned_away(now_ms))
+            yield Task(TaskKind.UNSELLABLE_SLOTS, event.id, unsellable_slot_places(spec))
+            yield Task(TaskKind.UNSELLABLE_SEATS, event.id, unsellable_seats(spec))
             terms = spec.payment
             only_transfer = terms.transfer if terms and terms.online is None and not terms.at_door else None
             if only_transfer and costs_money(event) and not offers_transfer(spec, now_ms):

@@ -342,6 +342,19 @@ async def unsupported_pair(shop):
     await _send(shop, "PATCH", f"/v1/events/{event}", {"hall": None})
 
 
+async def unsellable_slots(shop):
+    event = await shop.house.open_event(**EXAM | {"pools": [{"key": "main", "capacity": 2}]})
+    yield
+    await _send(shop, "PATCH", f"/v1/events/{event}", {"pools": EXAM["pools"]})
+
+
+async def unsellable_seats(shop):
+    front, rear = {"key": "std", "pools": ["main"]}, {"key": "rear", "pools": ["rear"]}
+    event = await shop.house.open_event(hall="[main]\nA: 1-2\n[rear]\nB: 1-2", categories=[front])
+    yield
+    await _send(shop, "PATCH", f"/v1/events/{event}", {"categories": [front, rear]})
+
+
 async def transfers_due(shop):
     desk = Desk(shop.house, await shop.house.open_event(**TERMS))
     held = await shop.house.ledger.registration((await desk.registered("Ada Berg"))["id"])

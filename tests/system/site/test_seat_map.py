@@ -38,8 +38,14 @@ async def test_seats_are_chosen_and_changed_on_a_phone(tab):
         assert "Row C, seats 7, 8" in await tab.run("document.body.innerText")
 
         event = await house.open_event(**THEATRE, slug="second")
-        await tab.open(f"{url}/e/{event}?step=details&n.std=2")
+        await tab.open(f"{url}/e/{event}?n.std=2")
         await tab.follow("Choose seats")
+        await tab.run("""{
+          const rows = document.querySelector("[data-row]");
+          rows.selectedIndex = 2;
+          rows.dispatchEvent(new Event("input", { bubbles: true }));
+        }""")
+        assert "Row C, seats " in await tab.run("document.querySelector('.seat-map [aria-live]').innerText")
         await tap_back_corner(tab)
         assert await tab.run(CHOSEN) == ["Stalls/C/7", "Stalls/C/8"]
         for direction, first in ((-1, 6), (1, 7), (1, 7)):

@@ -9,7 +9,7 @@ from typing import Final
 from veltrix.console.common.api import SCOPES
 from veltrix.console.common.event_days import schedule_of
 from veltrix.console.common.sale_status import sale_of
-from veltrix.console.common.whole_series import WholeSeries
+from veltrix.console.common.whole_series import SERIES_WIDE_PAGES, WholeSeries
 from veltrix.domain.event import Text
 from veltrix.formatting.formatter import Formatter
 from veltrix.kit.parts import Badge, Link, Notice, Tone
@@ -41,8 +41,6 @@ _TAB_OF_PAGE: Final = {
     "live": "",
     "plan": "",
     "vat": "tickets",
-    "slots": "tickets",
-    "seating": "tickets",
     "doors": "door",
     "attendance": "door",
     "days": "settings",
@@ -54,6 +52,9 @@ _TAB_OF_PAGE: Final = {
     "programme": "settings",
 }
 """The tab of an event's pages whose path does not begin with that of a tab."""
+_TABS: Final = ("slots", "seating", "people", "tickets", "payments", "messages", "door", "settings")
+"""The tabs after an event's overview, or after the dates of a series."""
+_SERIES_PAGE_OF_TAB: Final = {"people": "attendees", "payments": "money"}
 _TONES: Final[Mapping[str, Tone]] = {"open": "good", "planned": "warn", "cancelled": "bad"}
 _FINISHED: Final = ("ended", "cancelled")
 
@@ -81,6 +82,21 @@ def public_url(event: EventOut) -> str:
     if event.series:  # the readable address may lead to all dates
         return event.url
     return f"{event.url.removesuffix(event.id)}{event.organizer}/{event.slug}"
+
+
+def _unused_tabs(event: EventOut) -> set[str]:
+    """The tabs for which the event has no content. The only ticket of free appointments needs no page."""
+    timed = {key for item in event.programme if item.slots for key in item.slots.categories}
+    untimed = [category for category in event.categories if category.key not in timed and category.days != []]
+    tickets = sum(category.addon_to is None for category in event.categories)
+    has_money = event.payment or any(category.price.amount_minor for category in event.categories)
+    content = {
+        "slots": timed,
+        "seating": event.hall,
+        "tickets": has_money or untimed or tickets > 1 or event.access_codes or event.code_batches,
+        "payments": has_money,
+    }
+    return {tab for tab, has_content in content.items() if not has_content}
 
 
 class Navigation:
@@ -145,7 +161,7 @@ class Navigation:
         venue = [self._translated(model.venue)] if model and model.venue else []
         return Header(
             self._translated(series.title),
-            list(self._series_tabs(whole)),
+            self._series_tabs(whole),
             Badge(self._text["status"][state], _TONES.get(state, "plain")),
             " · ".join([whole.describe(self._fmt.language), *venue]),
             self.all_events,
@@ -154,19 +170,18 @@ class Navigation:
             [export, dissolve] if self._may_write else [export],
         )
 
-    def _series_tabs(self, whole: WholeSeries) -> Iterator[Link]:
-        words, current = self._text["series"], _TAB_OF_PAGE.get(self._page, self._page)
-        shared = f"/console/events/{whole.series.id}" if whole.model and self._may_write else ""
-        is_dates = current not in ("attendees", "tickets", "money", "settings")
-        yield Link(words["dates_tab"], whole.path, current=is_dates)
-        for page, base in (
-            ("attendees", whole.path),
-            ("tickets", shared),
-            ("money", whole.path),
-            ("settings", shared),
-        ):
-            if base:
-                yield Link(words[f"{page}_tab"], f"{base}/{page}", current=page == current)
+    def _series_tabs(self, whole: WholeSeries) -> list[Link]:
+        current, tabs = _TAB_OF_PAGE.get(self._page, self._page), []
+        hidden = _unused_tabs(whole.model) if whole.model else set()
+        if not (whole.model and self._may_write):
+            hidden |= {*SERIES_WIDE_PAGES, "door"}
+        for tab in _TABS:
+            page = _SERIES_PAGE_OF_TAB.get(tab, tab)
+            base = f"/console/events/{whole.series.id}" if page in SERIES_WIDE_PAGES else whole.path
+            if tab not in hidden or page == current:
+                tabs.append(Link(self._text["tabs"][tab], f"{base}/{page}", current=page == current))
+        is_dates = not any(tab.current for tab in tabs)
+        return [Link(self._text["series"]["dates_tab"], whole.path, current=is_dates), *tabs]
 
     def status(self, event: EventOut) -> Badge:
         """The state of an event's sale."""
@@ -215,7 +230,7 @@ class Navigation:
         parent = series if event.series and self._member.role is not Role.DOOR else None
         return Header(
             self._translated(event.title),
-            list(self._event_tabs(base)),
+            list(self._event_tabs(event, base)),
             self.status(event),
             f"{days} · {self._translated(event.venue)}" if event.venue else days,
             parent or self.all_events,
@@ -225,12 +240,13 @@ class Navigation:
             parent,
         )
 
-    def _event_tabs(self, base: str) -> Iterator[Link]:
+    def _event_tabs(self, event: EventOut, base: str) -> Iterator[Link]:
         current = _TAB_OF_PAGE.get(self._page, self._page)
-        for key, label in self._text["tabs"].items():
-            name = "" if key == "overview" else key
-            if self._may_write or (self._member.role is Role.DOOR) == (name == "door"):
-                yield Link(label, f"{base}/{name}".rstrip("/"), current=name == current)
+        hidden = _unused_tabs(event) - {current}
+        for tab in ("", *_TABS):
+            if tab not in hidden and (self._may_write or (self._member.role is Role.DOOR) == (tab == "door")):
+                label = self._text["tabs"][tab or "overview"]
+                yield Link(label, f"{base}/{tab}".rstrip("/"), current=tab == current)
 
     def _event_buttons(self, event: EventOut, base: str) -> Iterator[Link]:
         is_staff = self._member.role is not Role.DOOR
@@ -260,10 +276,8 @@ class Navigation:
             sells_passes = event.categories[0].card
             if not (event.series or event.days or event.draw or sells_passes or event.status in _FINISHED):
                 yield Link(self._text["series"]["repeat"], f"{base}/repeat", "calendar", dialog=True)
-        if event.hall:
-            yield Link(self._text["seating"]["title"], f"{base}/seating", "ticket")
-        if any(item.slots for item in event.programme):
-            yield Link(self._text["slots"]["title"], f"{base}/slots", "clock")
+        if "tickets" in _unused_tabs(event):
+            yield Link(self._text["tabs"]["tickets"], f"{base}/tickets", "ticket")
         if event.days:
             yield Link(self._text["days"]["title"], f"{base}/days", "calendar")
             yield Link(self._text["days"]["attendance"], f"{base}/attendance", "people")

@@ -1,17 +1,20 @@
-"""The names of reserved seats, and the seats that staff can give to a guest."""
+"""The names of reserved seats, the seats that staff can give to a guest, and the plans of other events."""
 
 from __future__ import annotations
 
 from base64 import b64decode
 from collections.abc import Iterable
+from typing import NamedTuple
 
+from veltrix.console.common.events import text_of
 from veltrix.console.common.pages import Visitor
+from veltrix.domain import limits
 from veltrix.domain.identifiers import SERIES
 from veltrix.domain.spots.hall import Hall, parse_hall
 from veltrix.events.seat_availability import SpotsOut
 from veltrix.formatting.spot_labels import spots_label
 from veltrix.organizers.privacy.export_schemas import KeptSeat
-from veltrix.schemas.events import EventOut
+from veltrix.schemas.events import EventOut, EventPage
 from veltrix.schemas.registration_responses import SeatOut
 
 
@@ -37,3 +40,24 @@ async def spot_options(visitor: Visitor, event: EventOut) -> dict[str, list[tupl
         if spot.is_for_sale and key not in taken:
             options.setdefault(spot.pool, []).append((key, spots_label([key], visitor.language)))
     return options
+
+
+class SavedHall(NamedTuple):
+    event: str
+    label: str
+    plan: str
+
+
+async def saved_halls(visitor: Visitor) -> list[SavedHall]:
+    """Each different seating plan of the organizer's events, named after the last event that has it."""
+    halls, cursor = dict[str, SavedHall](), ""
+    while True:
+        page = await visitor.api.read(EventPage, "/v1/events", limit=limits.PAGE_MAX_ROWS, cursor=cursor)
+        for event in page.items:
+            if event.hall:
+                label = (
+                    f"{text_of(event.title, visitor)} · {visitor.fmt.day(event.starts_at, event.time_zone)}"
+                )
+                halls[event.hall] = SavedHall(event.id, label, event.hall)
+        if not (cursor := page.next_cursor or ""):
+            return [*halls.values()]

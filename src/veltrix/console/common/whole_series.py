@@ -59,6 +59,11 @@ class WholeSeries:
     def api_path(self) -> str:
         return f"/v1/series/{self.series.id}"
 
+    @property
+    def next_event(self) -> str:
+        """The id of the first date that is not over or cancelled; empty if there is none."""
+        return next((date.event for date in self.upcoming if date.event and date.status in _EDITABLE), "")
+
     def describe(self, language: str) -> str:
         """The recurrence in words, as it is since occurrences were moved."""
         moves = ((date.planned_at, date.starts_at) for date in self.upcoming)

@@ -67,8 +67,21 @@ class DoorPages:
             return _render(visitor, "door_takings.html", event, summary=summary, names=names)
         if shown in _FORMS:
             visitor.require(Scope.WRITE)
-            return _render(visitor, _FORMS[shown], event, fields={"times": "1"})
+            return _render(
+                visitor,
+                _FORMS[shown],
+                event,
+                fields={"times": "1", "all_dates": visitor.query.get("all_dates", "")},
+            )
         return await self._page(visitor, event, link=shown)
+
+    @console_page("GET", "/series/{series}/door", "seriesDoor", Scope.WRITE)
+    async def series_page(self, visitor: Visitor) -> HttpResponse:
+        """The check-in of the next date, where new links are for all dates."""
+        whole = await visitor.enter_series()
+        if not whole.next_event:
+            return visitor.go(whole.path)
+        return await self._page(visitor, await visitor.api.read(EventOut, f"/v1/events/{whole.next_event}"))
 
     @console_form("/events/{event}/door", "checkTicket", Scope.CHECK_IN)
     async def check(self, visitor: Visitor, fields: Fields) -> HttpResponse:

@@ -84,7 +84,7 @@ class JobPages:
             "bulk_action.html",
             problem,
             event=event,
-            group=describe(visitor, event, people),
+            group=await describe(visitor, event, people),
             orders=(await search(visitor, people, 1)).total,
             selection=urlencode(people),
             from_day=from_day,

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import re
 from dataclasses import dataclass
-from datetime import datetime
+from datetime import datetime, timedelta
 from typing import Any, Final
 from urllib.parse import quote, urlencode
 from zoneinfo import ZoneInfo
@@ -19,6 +19,7 @@ from veltrix.console.common.mail_html import mail_body
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
 from veltrix.console.event.past_attendees import EARLIER, asks_for_news, earlier_in, fields_of_earlier, reach
 from veltrix.console.people.selection import describe, everybody, filter_fields, search, selection_of
+from veltrix.domain import limits
 from veltrix.formatting.markdown import markdown_to_html
 from veltrix.formatting.number_parsing import parse_count
 from veltrix.formatting.time_parsing import typed_instant
@@ -30,6 +31,7 @@ from veltrix.registrations.lists import RegistrationPage
 from veltrix.registrations.selections import SELECTION
 from veltrix.registrations.summaries import EventSummary
 from veltrix.schemas.events import EventOut
+from veltrix.series.schemas import SeriesDatePage
 from veltrix.texts import LANGUAGES, as_message_template, texts
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
@@ -51,6 +53,7 @@ class MessageSummary:
     subject: str
     group: str
     status: Badge
+    dates: str
 
 
 class MessagePages:
@@ -67,9 +70,30 @@ class MessagePages:
         return visitor.page(
             "messages.html",
             event=event,
-            rows=[_summary(visitor, event, message) for message in page.items],
+            rows=[await _summary(visitor, event, message) for message in page.items],
             next_page=page.next_cursor and "?" + urlencode({"cursor": page.next_cursor}),
+            new=f"/console/events/{event.id}/messages/new",
+            zone=event.time_zone,
             asks_for_news=asks_for_news(event),
+        )
+
+    @console_page("GET", "/series/{series}/messages", "seriesMessages", Scope.READ)
+    async def of_series(self, visitor: Visitor) -> HttpResponse:
+        """The messages of recent and upcoming dates. A new message goes to all upcoming dates."""
+        whole, api, rows = await visitor.enter_series(), visitor.api, []
+        since = datetime.fromisoformat(whole.now).date() - timedelta(days=limits.SERIES_MESSAGES_PAST_DAYS)
+        query = {"from": since, "limit": limits.SERIES_MESSAGES_DATES_MAX}
+        dates = (await api.read(SeriesDatePage, f"{whole.api_path}/dates", **query)).items
+        for path in (f"/v1/events/{date.event}" for date in dates if date.event):
+            if messages := (await api.read(MessagePage, f"{path}/messages")).items:
+                event = await api.read(EventOut, path)
+                rows += [await _summary(visitor, event, message) for message in messages]
+        return visitor.page(
+            "messages.html",
+            rows=sorted(rows, key=lambda row: row.message.created_at, reverse=True),
+            next_page="",
+            new=whole.next_event and f"/console/events/{whole.next_event}/messages/new?dates=upcoming",
+            zone=whole.series.time_zone,
         )
 
     @console_page("GET", "/events/{event}/messages/new", "newMessage", Scope.WRITE)
@@ -83,8 +107,9 @@ class MessagePages:
             )
             return await _form(visitor, event, fields_of(view.message, event) | {"when": "now"})
         greetings = {f"text.{locale}": _greeting(locale) for locale in languages_of(visitor, event)}
+        options = {"guests": "1", "dates": visitor.query.get("dates", "")}
         return await _form(
-            visitor, event, ({} if selection == everybody(event) else selection) | greetings | {"guests": "1"}
+            visitor, event, ({} if selection == everybody(event) else selection) | greetings | options
         )
 
     @console_form("/events/{event}/messages/new", "writeMessage", Scope.WRITE)
@@ -102,7 +127,7 @@ class MessagePages:
         return visitor.page(
             "message.html",
             event=event,
-            summary=_summary(visitor, event, view.message),
+            summary=await _summary(visitor, event, view.message),
             body=await _sample_body(visitor, event, view.message),
             counts={name: count for name, count in msgspec.structs.asdict(view.deliveries).items() if count},
             is_sending=status == "sending" or view.deliveries.waiting > 0,
@@ -187,7 +212,7 @@ async def _form(
         return await _question(visitor, event, fields, sizes, count or 0)
     fields["email"] = fields.get("email") or visitor.console.sign_ins.profile(visitor.member).email
     totals = await visitor.api.read(EventSummary, f"/v1/events/{event.id}/summary")
-    filters = filter_fields(visitor, event, totals.tags, fields)
+    filters = await filter_fields(visitor, event, totals.tags, fields)
     without_field = body["to"].keys() - {"q", *(field.name for field in filters)}
     return visitor.page(
         "write_message.html",
@@ -200,7 +225,7 @@ async def _form(
         filters=filters,
         selection=body["to"],
         carried={name: body["to"][name] for name in sorted(without_field)},
-        group=_recipients(visitor, event, body["to"], people),
+        group=await _recipients(visitor, event, body["to"], people),
         size=sizes["size"].format(count=count),
         is_loading=not people.complete,
         readers=[(order.id, order.contact.name) for order in people.items if order.contact],
@@ -244,11 +269,11 @@ async def _preview(
     return await visitor.api.call(MessagePreview, "POST", f"/v1/events/{event.id}/message-preview", body)
 
 
-def _recipients(visitor: Visitor, event: EventOut, selection: Fields, people: RegistrationPage) -> str:
+async def _recipients(visitor: Visitor, event: EventOut, selection: Fields, people: RegistrationPage) -> str:
     """A few selected people are named."""
     if selection.keys() == {"registrations"} and 0 < len(people.items) <= _NAMED:
         return ", ".join(order.contact.name for order in people.items if order.contact)
-    return describe(visitor, event, selection)
+    return await describe(visitor, event, selection)
 
 
 def body_of(visitor: Visitor, fields: Fields, event: EventOut) -> dict[str, Any]:
@@ -312,14 +337,17 @@ async def _sample_body(visitor: Visitor, event: EventOut, message: MessageOut) -
         return markdown_to_html(message.texts[locale].text)
 
 
-def _summary(visitor: Visitor, event: EventOut, message: MessageOut) -> MessageSummary:
+async def _summary(visitor: Visitor, event: EventOut, message: MessageOut) -> MessageSummary:
     words = message.texts[_locale(visitor, event, message)]
     status = "unsent" if message.unsent else _status(message)
     return MessageSummary(
         message,
         _TITLE.sub(lambda _: text_of(event.title, visitor), words.subject),
-        visitor.text["news"]["earlier"] if message.earlier else describe(visitor, event, message.to),
+        visitor.text["news"]["earlier"] if message.earlier else await describe(visitor, event, message.to),
         Badge(visitor.text["message_status"][status], _TONES.get(status, "plain")),
+        visitor.text["messages"]["dates"][message.dates]
+        if message.dates
+        else visitor.fmt.day(event.starts_at, event.time_zone, short=True),
     )
 
 

@@ -127,7 +127,7 @@ class PrintPages:
             ],
             questions=[(question.key, text_of(question.label, visitor)) for question in event.form.questions],
             group=group,
-            group_text=describe(visitor, event, group) if group and group != everybody(event) else "",
+            group_text=await describe(visitor, event, group) if group and group != everybody(event) else "",
             kinds=[
                 Link(label, f"{page}?{urlencode({'kind': name, **group})}", current=name == kind)
                 for name, label in visitor.text["print"]["kinds"].items()

@@ -67,7 +67,7 @@ class AddPersonPages:
         }
         if event.status == "closed":
             body["while_closed"] = True
-        if fields.get("mail") == "":
+        if fields.get("mail") == "" or not fields.get("email"):
             body["mail"] = False
         if await self.console.is_upgraded(event.id):
             if _has_price(event, {category, *addons, *timed}):

@@ -40,7 +40,7 @@ class PeoplePages:
         totals = await visitor.api.read(EventSummary, f"/v1/events/{event.id}/summary")
         selection = _with_extra(event, selection_of(visitor) or everybody(event))
         if query.get("open") == "filters":
-            filters = filter_fields(visitor, event, totals.tags, selection)
+            filters = await filter_fields(visitor, event, totals.tags, selection)
             return visitor.page("people_filters.html", event=event, fields=selection, filters=filters)
         problem, page = None, RegistrationPage([], None, 0, complete=True)
         try:
@@ -57,7 +57,7 @@ class PeoplePages:
                 if page.total == len(page.items)
                 else words["orders"].format(count=page.total)
             )
-            result = f"{describe(visitor, event, selection)} · {count}"
+            result = f"{await describe(visitor, event, selection)} · {count}"
         return visitor.page(
             "people.html",
             problem,

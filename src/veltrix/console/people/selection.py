@@ -8,6 +8,9 @@ from typing import Final
 
 from veltrix.console.common.events import answer_labels, takes_applications, text_of, titles_of
 from veltrix.console.common.pages import Fields, Visitor
+from veltrix.console.common.slot_rows import read_slot_rows
+from veltrix.domain import limits
+from veltrix.domain.events.programme import row_key_of
 from veltrix.registrations.lists import RegistrationPage
 from veltrix.registrations.selections import SELECTION
 from veltrix.schemas.events import EventOut
@@ -45,7 +48,22 @@ async def search(visitor: Visitor, selection: Fields, limit: int, cursor: str = 
     return await visitor.api.read(RegistrationPage, path, **query, limit=limit, cursor=cursor)
 
 
-def filter_fields(
+async def slot_options(visitor: Visitor, event: EventOut, chosen: str = "") -> dict[str, str]:
+    """The labels of the rows of slots, each followed by its times. A long list has only the times of the
+    `chosen` row."""
+    rows, options, fmt, zone = await read_slot_rows(visitor, event), {}, visitor.fmt, event.time_zone
+    is_short = sum(len(row.slots) for row in rows.values()) <= limits.SLOT_FILTER_TIMES_MAX
+    for key, (item, _, slots) in rows.items():
+        title = text_of(item.title, visitor)
+        if event.days:
+            title += f", {fmt.day(slots[0].start_time, zone, short=True)}"
+        options[key] = f"{title}, {fmt.hours(slots[0].start_time, slots[-1].end_time, zone)}"
+        if key == row_key_of(chosen) or (is_short and len(slots) > 1):
+            options |= {slot.key: f"{title}, {fmt.time(slot.start_time, zone)}" for slot in slots}
+    return options
+
+
+async def filter_fields(
     visitor: Visitor, event: EventOut, tags: Iterable[str], chosen: Fields
 ) -> list[FilterField]:
     """The filters that can make a difference in this event. Each also offers its `chosen` value."""
@@ -62,6 +80,7 @@ def filter_fields(
             and (status not in _OF_DRAWS or event.draw)
         },
         "category": tickets if len(tickets) > 1 else {},
+        "slot": await slot_options(visitor, event, chosen.get("slot", "")),
         "addon": extras,
         "payment": dict(text["payment"]) if event.payment else {},
         "checked_in": {"true": words["came"], "false": words["not_came"]},
@@ -78,10 +97,14 @@ def filter_fields(
     ]
 
 
-def describe(visitor: Visitor, event: EventOut, selection: Fields) -> str:
+async def describe(visitor: Visitor, event: EventOut, selection: Fields) -> str:
     """A selection in words."""
     titles = titles_of(visitor, event) | dict(_answers(visitor, event))
-    parts = [_describe_value(visitor, event, titles, name, value) for name, value in selection.items()]
+    slots = await slot_options(visitor, event, selection["slot"]) if "slot" in selection else {}
+    parts = [
+        _describe_value(visitor, event, slots if name == "slot" else titles, name, value)
+        for name, value in selection.items()
+    ]
     return " · ".join(parts) or str(visitor.text["shortcuts"]["everybody"])
 
 
@@ -99,7 +122,7 @@ def _describe_value(visitor: Visitor, event: EventOut, titles: dict[str, str], n
         "suspicious": {value: text["shortcuts"]["suspicious"]},
         "pending": words["pending"],
         "mail": text["shortcuts"],
-        **dict.fromkeys(("category", "addon", "answer"), titles),
+        **dict.fromkeys(("category", "addon", "answer", "slot"), titles),
     }.get(name, {})
     return ", ".join(labels.get(part, part) for part in values)
 

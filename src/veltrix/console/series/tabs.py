@@ -12,6 +12,7 @@ from urllib.parse import urlencode
 from veltrix.console.common.events import practises
 from veltrix.console.common.pages import ConsolePages, Visitor, console_page
 from veltrix.console.common.whole_series import WholeSeries
+from veltrix.console.people.selection import slot_options
 from veltrix.console.series.options import settings_of
 from veltrix.domain import limits
 from veltrix.kit.parts import Badge, Link
@@ -84,13 +85,14 @@ class SeriesTabs:
         is_past, search = _is_past(whole, query), query.get("q", "").strip()
         page = await _dates(visitor, whole, is_past, _ROWS, query.get("cursor", ""))
         booked = [item for item in page.items if item.status != "cancelled" and (item.taken or item.waiting)]
-        people, is_complete = dict[str, PersonRow](), True
+        people, is_complete, slot = dict[str, PersonRow](), True, query.get("slot", "")
         for occurrence in booked:
             orders = await visitor.api.read(
                 RegistrationPage,
                 f"/v1/events/{occurrence.event}/registrations",
                 status=_ACTIVE,
                 q=search,
+                slot=slot,
                 limit=min(limits.PAGE_MAX_ROWS, limits.SERIES_PEOPLE_ROWS_MAX // len(booked)),
             )
             is_complete = is_complete and orders.next_cursor is None and orders.complete is not False
@@ -103,9 +105,10 @@ class SeriesTabs:
             filters=_filters(visitor, whole, is_past),
             when="past" if is_past else "upcoming",
             search=search,
+            slots=await slot_options(visitor, whole.model) if whole.model else {},
             people=sorted(people.values(), key=lambda person: person.name.casefold()),
             is_complete=is_complete,
-            more=_next_page(page.next_cursor, is_past, q=search),
+            more=_next_page(page.next_cursor, is_past, q=search, slot=slot),
         )
 
     @console_page("GET", "/series/{series}/people", "seriesPeople", Scope.READ)

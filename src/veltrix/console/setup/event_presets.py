@@ -62,9 +62,12 @@ KINDS: Final[Mapping[str, Kind]] = {
     ),
     "concert": Kind(3, 200, _TWO_PRICES, rules={"returning": False}),
     "course": Kind(2, 12, questions=(Question("phone", "phone"), _EXPERIENCE), rules=_WAITLIST),
+    "appointments": Kind(3, 1),
+    "performances": Kind(3, 100, (Ticket("regular"),), rules=_WAITLIST),
+    "tours": Kind(2, 15, rules=_WAITLIST),
 }
-OFFERED: Final = ("free", "conference", "course", "other")
-"""Only forms of earlier releases send the other kinds."""
+OFFERED: Final = ("free", "other", "conference")
+"""The choices for one event. Only forms of earlier releases send `meetup`, `talk` and `concert`."""
 FREE: Final = "free"
 USUAL: Final = "meetup"
 
@@ -116,7 +119,7 @@ def _tickets(
     for each in (Ticket("ticket"),) if free else kind.tickets:
         part = minor if free else _part(minor, each.share, currency)
         ticket: dict[str, Any] = {"key": each.key, "pools": ["all"]}
-        ticket |= {"title": _text(languages, "event_tickets", each.key)}
+        ticket |= {"title": standard_text(languages, "event_tickets", each.key)}
         ticket |= {"price": {"amount_minor": part, "currency": currency}}
         if each.key == "early":
             if early_until is None:
@@ -138,14 +141,14 @@ def _question(question: Question, languages: Sequence[str]) -> dict[str, Any]:
     """A question as the API has it."""
     return {
         "key": question.key,
-        "label": _text(languages, "event_questions", question.key),
+        "label": standard_text(languages, "event_questions", question.key),
         "kind": question.kind,
         "scope": "seat" if question.each else "registration",
-        "choices": {each: _text(languages, "event_questions", each) for each in question.choices},
+        "choices": {each: standard_text(languages, "event_questions", each) for each in question.choices},
     }
 
 
-def _text(languages: Sequence[str], *path: str) -> dict[str, Any]:
+def standard_text(languages: Sequence[str], *path: str) -> dict[str, Any]:
     """A text in all languages of the event."""
     values = {}
     for language in languages:

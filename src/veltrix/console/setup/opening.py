@@ -71,15 +71,16 @@ class OpeningPages:
 
 async def _dialog(visitor: Visitor, fields: Fields, problem: Problem | None = None) -> HttpResponse:
     event = await read_event(visitor)
-    drafts = None
+    drafts, subject = None, event
     if event.series and fields.get("all"):
         path = f"/v1/series/{event.series}/changes"
         drafts = await visitor.api.read(LaterDates, path, event=event.id, what="open")
+        subject = msgspec.structs.replace(event, id=event.series)  # so that each step changes all dates
     return visitor.page(
         "opening.html",
         problem,
         event=event,
-        checklist=await checklist_of(visitor, event),
+        checklist=await checklist_of(visitor, subject),
         found=drafts,
         fields=fields,
         mistakes=visitor.faults(problem).values(),

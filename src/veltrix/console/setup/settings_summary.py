@@ -104,7 +104,8 @@ class SettingsSummary:
         yield Setting(
             "picture", says.say("own_picture" if has_picture else "pattern"), f"{self._base}/picture"
         )
-        items = says.say("programme" if event.programme else "programme_zero", count=len(event.programme))
+        count = sum(not item.slots for item in event.programme)
+        items = says.say("programme" if count else "programme_zero", count=count)
         yield Setting("programme", items, f"{self._base}/programme", dialog=False)
 
     async def _payment(self) -> list[Setting]:

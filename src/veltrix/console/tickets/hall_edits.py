@@ -58,10 +58,10 @@ def hall_errors_at(field: str) -> Iterator[None]:
 
 def with_rows(hall: Hall | None, fields: Fields) -> str:
     """The plan with the form's rows behind their section, in its last price area. Raises `Problem`."""
-    count = _count("seats", fields.get("seats", ""), limits.ROW_CELLS_MAX)
+    count = count_up_to("seats", fields.get("seats", ""), limits.ROW_CELLS_MAX)
     numbers = NUMBERINGS.get(fields.get("numbering", ""), NUMBERINGS["left"])(range(1, count + 1))
     typed_aisles = "" if fields.get("tables") else fields.get("aisles", "")
-    aisles = {_count("aisles", text, count) for text in re.findall(r"[^\s,;]+", typed_aisles)}
+    aisles = {count_up_to("aisles", text, count) for text in re.findall(r"[^\s,;]+", typed_aisles)}
     seats = " ".join(
         f"{number} _" if place in aisles else str(number) for place, number in enumerate(numbers, 1)
     )
@@ -83,7 +83,7 @@ def with_rows(hall: Hall | None, fields: Fields) -> str:
         return write_hall(parse_sections([*before, f"= {name}", f"[{pools[-1]}]", f"{rows}: {seats}"]))
 
 
-def _count(field: str, text: str, most: int) -> int:
+def count_up_to(field: str, text: str, most: int) -> int:
     count = parse_count(text)
     if isinstance(count, ParseFailure):
         raise invalid_body(FieldFault(f"/{field}", count.code, count.params))

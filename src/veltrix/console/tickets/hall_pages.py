@@ -7,10 +7,10 @@ from contextlib import suppress
 from typing import Any, Final
 from urllib.parse import urlencode
 
-from veltrix.console.common.events import read_event, text_of
+from veltrix.console.common.events import read_event
 from veltrix.console.common.forms import short_name, unique
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page, on_problem
-from veltrix.console.common.spots import taken_spots
+from veltrix.console.common.spots import saved_halls, taken_spots
 from veltrix.console.common.ticket_types import area_names, area_of, currency_of, is_over, ticket_types
 from veltrix.console.common.uploads import Upload, post_file, read_upload
 from veltrix.console.tickets.hall_edits import (
@@ -28,7 +28,7 @@ from veltrix.domain.spots.hall import WHEELCHAIR_POOL, Hall, HallError, Section,
 from veltrix.imports.seating_plans import SeatingPlanOut, UnreadablePlan
 from veltrix.kit.seat_maps import Drawing, area_class
 from veltrix.ports.access import Scope
-from veltrix.schemas.events import CategoryOut, EventOut, EventPage
+from veltrix.schemas.events import CategoryOut, EventOut
 from veltrix.spreadsheets.column_mapping import column_letters
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse
@@ -280,13 +280,5 @@ async def _file_dialog(visitor: Visitor, event: EventOut, upload: Upload) -> Htt
 
 
 async def _import_dialog(visitor: Visitor, event: EventOut, problem: Problem | None = None) -> HttpResponse:
-    """Offers each different plan of the organizer's events once."""
-    sources, cursor = dict[str, tuple[str, str]](), ""
-    while True:
-        page = await visitor.api.read(EventPage, "/v1/events", limit=limits.PAGE_MAX_ROWS, cursor=cursor)
-        for other in page.items:
-            if other.hall and other.hall != event.hall:
-                day = visitor.fmt.day(other.starts_at, other.time_zone)
-                sources[other.hall] = other.id, f"{text_of(other.title, visitor)} · {day}"
-        if not (cursor := page.next_cursor or ""):
-            return _render(visitor, "seating_import.html", event, {}, problem, sources=[*sources.values()])
+    sources = [(hall.event, hall.label) for hall in await saved_halls(visitor) if hall.plan != event.hall]
+    return _render(visitor, "seating_import.html", event, {}, problem, sources=sources)

@@ -1,7 +1,7 @@
 """What the dialogs for time slots change in an event.
 
-Add-on slots get one category for each price. Its pool, and that of timed tickets, grows with the slots, so
-that only the slots limit the sale.
+Add-on slots get one category for each price. Its pool, and that of tickets which need a slot, grows with the
+slots, so that only the slots limit the sale.
 """
 
 from __future__ import annotations
@@ -45,23 +45,32 @@ def row_fields(item: ProgrammeItemOut, row: SlotRowOut) -> Fields:
     }
 
 
-def added_rows(event: EventOut, form: Row, category_title: str) -> _Body:
-    """The patch with a row for each line of `titles`. Raises `Problem`."""
-    body, lines = _editable(event), [line for line in form.text("titles").splitlines() if line.strip()]
-    if not lines:
-        raise invalid_body(FieldFault("/titles", "missing"))
-    if (count := len(lines) + len(event.programme)) > limits.PROGRAMME_MAX:
+def named_rows(lines: str, taken: set[str]) -> list[tuple[str, str, str]]:
+    """The key, title and place for each line such as `Mathematics, Room 12`. Adds the keys to `taken`.
+    Raises `Problem`."""
+    rows, filled = [], [text for line in lines.splitlines() if (text := line.strip(" \t,"))]
+    if len(filled) > limits.PROGRAMME_MAX:
         raise invalid_body(
-            FieldFault("/titles", "many_entries", {"count": count, "most": limits.PROGRAMME_MAX})
+            FieldFault("/titles", "many_entries", {"count": len(filled), "most": limits.PROGRAMME_MAX})
         )
-    categories = _categories(event, body, form, category_title)
-    taken = {item.slots.key for item in event.programme if item.slots}
-    taken |= {entry.key for entry in event.check_in_lists} | {day.key for day in event.days}
-    for line in lines:
-        title, comma, place = line.strip().replace("\t", ",").rpartition(",")
+    for line in filled:
+        title, comma, place = line.replace("\t", ",").rpartition(",")
         title, place = (title.strip(), place.strip()) if comma else (place, "")
         key = unique(short_name(short_name(title)[: limits.SLOT_ROW_KEY_MAX_CHARS - 4]) or "slots", taken)
         taken.add(key)
+        rows.append((key, title, place))
+    return rows
+
+
+def added_rows(event: EventOut, form: Row, category_title: str) -> _Body:
+    """The patch with a row for each line of `titles`. Raises `Problem`."""
+    taken = {item.slots.key for item in event.programme if item.slots}
+    taken |= {entry.key for entry in event.check_in_lists} | {day.key for day in event.days}
+    body, rows = _editable(event), named_rows(form.text("titles"), taken)
+    if not rows:
+        raise invalid_body(FieldFault("/titles", "missing"))
+    categories = _categories(event, body, form, category_title)
+    for key, title, place in rows:
         item = {"title": None, "slots": {"key": key, "categories": categories, "place": None}}
         body["programme"].append(_filled_in(item, event, form, title, place))
     return _patch(event, body)
@@ -201,9 +210,17 @@ def _patch(event: EventOut, body: _Body) -> _Body:
 
 
 def _slot_places(body: _Body, pool: str) -> int:
-    """The places in the slots of the pool's categories; 0 unless all of these have slots."""
-    users = {category["key"] for category in body["categories"] if pool in category["pools"]}
+    """The places in the slots of the pool's categories; 0 unless all of these need a slot. A ticket
+    that is valid on no day needs the slot of an add-on."""
+    timed = {key for row in _rows(body) for key in row["categories"]}
+    addons = timed & {category["key"] for category in body["categories"] if category["addon_to"] is not None}
+    users = set[str]()
+    for category in body["categories"]:
+        if pool in category["pools"]:
+            users |= (
+                addons if category.get("days") == [] and category["key"] not in timed else {category["key"]}
+            )
     rows = [row for row in _rows(body) if users.intersection(row["categories"])]
-    if users.difference(*(row["categories"] for row in rows)):
+    if not users <= timed:
         return 0
     return sum(row["count"] * row["capacity"] for row in rows)

@@ -12,7 +12,15 @@ from veltrix.console.common.slot_rows import SlotRowView, read_slot_rows, slot_n
 from veltrix.console.common.ticket_types import currency_of, ticket_types
 from veltrix.console.setup.settings_dialogs import programme_days
 from veltrix.console.tickets.form_values import Row
-from veltrix.console.tickets.slot_forms import EXTRA, ONLY, added_rows, changed_row, row_fields, without_slots
+from veltrix.console.tickets.slot_forms import (
+    ENTRY,
+    EXTRA,
+    ONLY,
+    added_rows,
+    changed_row,
+    row_fields,
+    without_slots,
+)
 from veltrix.domain import limits
 from veltrix.domain.identifiers import SERIES
 from veltrix.ports.access import Scope
@@ -39,8 +47,10 @@ class SlotPages:
     async def new(self, visitor: Visitor) -> HttpResponse:
         event = await read_event(visitor)
         first = event.days[0] if event.days else event
-        kind = ONLY if any(category.days == [] for category in event.categories) else EXTRA
-        fields = {"kind": kind, "time": first.starts_at[11:16], "until": first.ends_at[11:16]}
+        fields = {"time": first.starts_at[11:16], "until": first.ends_at[11:16], "once": "1"}
+        if rows := await read_slot_rows(visitor, event):  # another host usually has the same times
+            *_, last = rows.values()
+            fields = row_fields(last.item, last.settings) | {"kind": _kind_of(event, last)}
         return await _form(
             visitor, event, None, fields | {f"for.{ticket.key}": "1" for ticket in ticket_types(event)}
         )
@@ -97,6 +107,13 @@ class SlotPages:
 
 def _path(event: EventOut, row: SlotRowView | None = None) -> str:
     return f"/console/events/{event.id}/slots" + (f"/rows/{row.settings.key}" if row else "")
+
+
+def _kind_of(event: EventOut, row: SlotRowView) -> str:
+    tickets = [category for category in event.categories if category.addon_to is None]
+    if any(ticket.key in row.settings.categories for ticket in tickets):
+        return ENTRY
+    return ONLY if any(ticket.days == [] for ticket in tickets) else EXTRA
 
 
 def _has_bookings(event: EventOut) -> bool:

@@ -137,6 +137,8 @@ class TicketsView:
             for ticket in types
         }
         self.costs = any(ticket.may_cost for ticket in self._types)
+        timed = {key for item in event.programme if item.slots for key in item.slots.categories}
+        self.free_slot_extras = timed - {ticket.key for ticket in types if ticket.may_cost}
         self.rows = {
             "t": [self._ticket_row("t", ticket) for ticket in self._types if not ticket.is_extra],
             "x": [self._ticket_row("x", ticket) for ticket in self._types if ticket.is_extra],

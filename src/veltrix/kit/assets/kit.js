@@ -323,7 +323,7 @@ on("click", "[data-step]", (button) => {
 on("click", "[data-reveal]", (button) => {
   const part = document.getElementById(button.dataset.reveal);
   part.classList.remove("without-script");
-  part.querySelector("input")?.focus();
+  part.querySelector("input, select")?.focus();
   button.hidden = true;
 });
 

@@ -2,14 +2,25 @@
 const map = document.querySelector(".seat-map");
 const drawing = map.querySelector("svg");
 const lists = [...map.querySelectorAll("[data-spot]")];
+const rows = map.querySelector("[data-row]");
 const pitch = Number(map.dataset.pitch);
 const isWheelchair = (list) => "wheelchair" in list.options[0].dataset;
 
-function seatsOf(list) {
-  return [...list.options].filter(({ dataset }) => dataset.point).map(({ value, dataset }) => {
-    const [x, y] = dataset.point.match(/\d+/g).map(Number);
-    return { value, x, y };
-  });
+function seatOf({ value, dataset }) {
+  const [x, y] = dataset.point?.match(/\d+/g).map(Number) ?? [];
+  return { value, x, y };
+}
+
+const seatsOf = (list) => [...list.options].map(seatOf).filter(({ y }) => y);
+
+// "Row E, seats 9, 10" for a party in one row. Otherwise each seat is named.
+function label(chosen) {
+  const isTogether = chosen.length > 1 && chosen.every((option) => seatOf(option).y === Number(rows.value));
+  if (!isTogether || lists.some(isWheelchair)) return chosen.map(({ text }) => text).join("; ");
+  const numbers = chosen.map(({ value }) => value.split("/").at(-1)).sort((one, other) => one - other);
+  const isRange = numbers.length > 2 && numbers.at(-1) - numbers[0] === numbers.length - 1;
+  const seats = isRange ? `${numbers[0]}–${numbers.at(-1)}` : numbers.join(map.dataset.comma);
+  return rows.selectedOptions[0].dataset.party.replace("{seats}", seats);
 }
 
 function draw() {
@@ -21,7 +32,8 @@ function draw() {
   const chosen = lists.map((list) => list.selectedOptions[0]);
   const points = chosen.map(({ dataset }) => dataset.point ?? "");
   map.querySelector(".spots-mine").setAttribute("d", points.join(""));
-  map.querySelector("[aria-live]").textContent = chosen.map(({ text }) => text).join("; ");
+  rows.value = seatOf(chosen[0]).y;
+  map.querySelector("[aria-live]").textContent = label(chosen);
 }
 
 function move(party, seats) {
@@ -48,8 +60,7 @@ function gather(seat, target) {
 }
 
 // A tap moves the tickets of its price area. Everybody follows a wheelchair.
-drawing.addEventListener("click", ({ clientX, clientY }) => {
-  const tap = new DOMPoint(clientX, clientY).matrixTransform(drawing.getScreenCTM().inverse());
+function moveTo(tap) {
   const [tapped] = byDistance(lists.flatMap(seatsOf).map((seat) => [seat]), tap).flat();
   if (!tapped) return;
   gather(tapped, tap);
@@ -57,7 +68,18 @@ drawing.addEventListener("click", ({ clientX, clientY }) => {
   for (const [seat] of lists.filter((list) => !isWheelchair(list)).map(seatsOf)) {
     if (seat) gather(seat, tapped);
   }
+}
+
+drawing.addEventListener("click", ({ clientX, clientY }) => {
+  moveTo(new DOMPoint(clientX, clientY).matrixTransform(drawing.getScreenCTM().inverse()));
 });
+
+// In another row, the party begins in the middle of the free seats.
+const freeSeats = lists.flatMap(seatsOf);
+const seatsIn = (row) =>
+  freeSeats.filter(({ y }) => y === Number(row.value)).sort((one, other) => one.x - other.x);
+for (const row of rows.options) row.disabled = !seatsIn(row).length;
+rows.addEventListener("input", () => moveTo(seatsIn(rows).at(seatsIn(rows).length / 2)));
 
 // The party moves along its rows, to the next position at which all of its seats are free.
 // Wheelchair spaces are too few to move in step with other seats.

@@ -49,7 +49,12 @@ from veltrix.ports.registration import NotificationPorts, Ports
 from veltrix.records.store import RecordStore
 from veltrix.registrations.applications import DeclineNote
 from veltrix.registrations.note_operations import NoteBody
-from veltrix.registrations.selections import needs_journal_rules, people_query, select_registration_ids
+from veltrix.registrations.selections import (
+    SLOT_FILTER_RULES,
+    needs_journal_rules,
+    people_query,
+    select_registration_ids,
+)
 from veltrix.web.authentication import require_scope
 from veltrix.web.operations import ORGANIZER, Operation
 from veltrix.web.problems import FieldFault, Problem, invalid_body
@@ -267,6 +272,8 @@ class BulkActionOperations:
     async def _require_rules(self, entry: CachedEvent, body: ActionBody) -> None:
         if body.from_day or body.action in TASK_ACTIONS or "pending" in body.people:
             await self._gateway.require_rules_for(entry.partition, ReturnMoney("", elsewhere=True))
+        if "slot" in body.people:
+            await self._gateway.require_rules(entry.partition, SLOT_FILTER_RULES)
         is_about_unpaid = body.action in (Action.RELEASE_UNPAID, Action.ASK_TO_CONFIRM)
         if is_about_unpaid or needs_journal_rules(body.people) or body.note is not UNSET:  # new since 0.7.0
             await self._gateway.require_rules(entry.partition, JOURNAL_RULES)

@@ -25,8 +25,13 @@
         fitted(person.more, 107mm, 8mm, 9pt)
       },
       align(center, {
+        set par(leading: 0.15em, spacing: 2mm)
         qr(person.code, 46mm)
         text(size: 7pt, font: "DejaVu Sans Mono", person.text)
+        if person.at("spot", default: "") != "" {
+          parbreak()
+          fitted(person.spot, 46mm, 10mm, 16pt, weight: "bold")
+        }
       }),
     ),
   )

@@ -337,7 +337,7 @@ class BookingMails:
 
 def _titles(booked: BookedRegistrations, fmt: Formatter) -> str:
     """The distinct titles of the occurrences, usually one."""
-    return ", ".join(dict.fromkeys(spec.title.best(fmt.language) for _, spec in booked))
+    return fmt.comma.join(dict.fromkeys(spec.title.best(fmt.language) for _, spec in booked))
 
 
 def _spots_and_addons(registration: Registration, spec: EventSpec, fmt: Formatter) -> str:

@@ -18,6 +18,7 @@ from veltrix.console.access.sign_in_pages import Welcome
 from veltrix.console.access.team import TeamPages
 from veltrix.console.common.pages import ConsolePages
 from veltrix.console.common.sessions import SignIns
+from veltrix.console.creation.page import NewEventPages
 from veltrix.console.door.box_office import BoxOfficePages
 from veltrix.console.door.devices import Devices
 from veltrix.console.door.helper_page import HelperPages
@@ -65,7 +66,6 @@ from veltrix.console.series.options import SeriesOptionPages
 from veltrix.console.series.recurrence_pages import RecurrencePages
 from veltrix.console.series.tabs import SeriesTabs
 from veltrix.console.setup.copies import CopyPages
-from veltrix.console.setup.new_event import NewEventPages
 from veltrix.console.setup.opening import OpeningPages
 from veltrix.console.setup.series_updates import LaterDatePages
 from veltrix.console.setup.settings import SettingsPages

@@ -66,8 +66,10 @@ def programme(spec: EventSpec, fmt: Formatter) -> list[ProgrammeDay]:
     language = fmt.language
     days: dict[date, list[tuple[str, str, str, int]]] = {}
     for item in spec.programme:
-        if item.slots and (item.slots.count > 1 or item_slots(spec, item)[0].is_closed):
-            continue  # the checkout shows rows of slots
+        if item.slots and (
+            item.slots.count > 1 or not spec.is_addon_row(item.slots) or item_slots(spec, item)[0].is_closed
+        ):
+            continue  # the checkout shows rows of slots, and entry times
         parts = (item.details, item.slots.place if item.slots else None)
         details = " · ".join(part.best(language) for part in parts if part)
         day = item_date(spec, item)

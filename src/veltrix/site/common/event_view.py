@@ -125,6 +125,10 @@ class EventPageView(NamedTuple):
         has_files = any(question.kind == "file" for question in (*self.questions, *self.seat_questions))
         return "multipart/form-data" if has_files else None
 
+    def is_for_children(self, ticket: str) -> bool:
+        """Whether this ticket type has an age limit for children, for whom the buyer answers."""
+        return any(asked.is_for_children and asked.is_asked((ticket,)) for asked in self.seat_questions)
+
     @property
     def asks_friends(self) -> bool:
         """Whether the form needs a name or a required answer from every attendee, not only from the

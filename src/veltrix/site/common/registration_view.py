@@ -124,8 +124,11 @@ class SeatView(NamedTuple):
     @property
     def included(self) -> str:
         """The ticket's title, and those of the add-ons without a slot that it admits to."""
-        titles = [addon.title for addon in self.addons if not (addon.state or addon.is_timed)]
-        return " · ".join([self.title_with_spot, *titles])
+        return " · ".join([self.title_with_spot, *self.addon_titles])
+
+    @property
+    def addon_titles(self) -> list[str]:
+        return [addon.title for addon in self.addons if not (addon.state or addon.is_timed)]
 
     def included_prices(self, free: str) -> str:
         """The prices of what is `included`. `free` is the price of a free add-on, which is left out."""

@@ -51,12 +51,16 @@ class SlotPicker:
         self._time = cache(lambda at_ms: fmt.time(at_ms, self._spec.time_zone))
 
     def entry_groups(self, tickets: Collection[str], chosen: Collection[str]) -> list[SlotGroup]:
-        """The entry times for tickets of these categories."""
-        fields, groups = entry_fields(self._spec), []
+        """The entry times for tickets of these categories. Rows with the same heading are shown as one."""
+        fields, groups = entry_fields(self._spec), dict[tuple[str, str, str], list[SlotOption]]()
         for slots in self._rows(tickets):
             options = [self._option(slot, chosen)._replace(value=slot.key) for slot in slots]
-            groups.append(self._row_group(fields[slots[0].row.key], options)._replace(is_single=True))
-        return groups
+            heading = fields[slots[0].row.key], options[0].name, self._day_and_place(slots[0])
+            groups.setdefault(heading, []).extend(options)
+        return [
+            self._row_group(field, options)._replace(is_single=True)
+            for (field, *_), options in groups.items()
+        ]
 
     def addon_groups(
         self,
@@ -102,18 +106,27 @@ class SlotPicker:
             if on_sale := [slot for slot in slots if slot.is_on_sale(self._fmt.now_ms)]:
                 yield on_sale
 
-    def _row_group(self, field: str, options: list[SlotOption]) -> SlotGroup:
-        spec, fmt, first = self._spec, self._fmt, options[0].slot
+    def _day_and_place(self, slot: Slot) -> str:
+        spec, fmt = self._spec, self._fmt
         is_one_day = spec.starts_local[:10] == spec.ends_local[:10]
+        day = "" if is_one_day else fmt.day(slot.starts_ms, spec.time_zone, weekday=True, short=True)
+        return _joined(day, slot_place(slot, fmt.language))
+
+    def _row_group(self, field: str, options: list[SlotOption]) -> SlotGroup:
+        spec, first = self._spec, options[0].slot
         detail = _joined(
-            "" if is_one_day else fmt.day(first.starts_ms, spec.time_zone, weekday=True, short=True),
-            slot_place(first, fmt.language),
+            self._day_and_place(first),
             self._length(first.row.minutes) if spec.is_addon_row(first.row) else "",
             options[0].price,
             "" if any(self._view.free_in(option.slot) for option in options) else self._text["full"],
         )
-        return SlotGroup(
-            field, options[0].name, detail, is_row=True, is_single=first.row.once, options=options
+        title = self._text["entry_time"] if first.title == spec.title else options[0].name
+        return SlotGroup(field, title, detail, is_row=True, is_single=first.row.once, options=options)
+
+    def _is_scarce(self, slot: Slot, free: int) -> bool:
+        """An empty slot with room for any order needs no note."""
+        return free <= limits.FEW_TICKETS_LEFT and free < max(
+            slot.capacity, self._spec.seats_per_registration
         )
 
     def _length(self, minutes: int) -> str:
@@ -134,7 +147,7 @@ class SlotPicker:
             )
         elif not free:
             note = text["waitlist" if self._may_wait else "full"]
-        elif free <= limits.FEW_TICKETS_LEFT and slot.capacity > 1:
+        elif slot.capacity > 1 and self._is_scarce(slot, free):
             note = text["left"].format(count=free)
         is_offered = other is None and (free > 0 or self._may_wait)
         value, label = slot.key if free else slot.key + WAITS, self._time(slot.starts_ms)

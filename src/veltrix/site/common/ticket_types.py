@@ -201,7 +201,7 @@ class CategoryViewBuilder:
 
     def _days_text(self, category: Category) -> str:
         days = [day for day in self._spec.scheduled_days() if day.key in (category.valid_days or ())]
-        return ", ".join(
+        return self._fmt.comma.join(
             self._fmt.day(day.starts_local, self._spec.time_zone, weekday=True, short=True) for day in days
         )
 

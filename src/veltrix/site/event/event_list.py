@@ -31,7 +31,7 @@ from veltrix.records.brandings import BrandingStore
 from veltrix.records.cache import FallbackCache
 from veltrix.series.occurrence_generator import public_occurrences, template_title
 from veltrix.series.slugs import series_path
-from veltrix.site.common.cover_images import cover_svg
+from veltrix.site.common.cover_images import cover_svg, event_cover
 from veltrix.site.common.event_summary import event_venue
 from veltrix.site.common.event_view import event_view
 from veltrix.site.common.page_cache import RenderedPage
@@ -167,7 +167,7 @@ class PublicEventListPages:
             event_venue(event.spec, fmt.language).title,
             (page_view.closed or page_view.opens or note).removesuffix("."),
             branding.picture,
-            Markup(cover_svg(event.id, branding.colour)),  # noqa: S704 - contains no user input
+            Markup(event_cover(event, branding.colour)),  # noqa: S704 - contains no user input
         )
 
     def _series_card(self, request: HttpRequest, series: SeriesListRow) -> ListedEvent:

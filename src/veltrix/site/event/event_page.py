@@ -43,7 +43,7 @@ from veltrix.ports.queries import EventView
 from veltrix.ports.registration import Ports
 from veltrix.registrations.register import RegisterHandler
 from veltrix.schemas.events import seats_out
-from veltrix.site.common.cover_images import cover_svg
+from veltrix.site.common.cover_images import event_cover
 from veltrix.site.common.draw_view import awaits_draw
 from veltrix.site.common.event_summary import event_venue, programme, remote_times
 from veltrix.site.common.event_view import (
@@ -568,7 +568,7 @@ class EventPages:
             "remote": remote_times(event.spec, self._pages.formatter(request)),
             "programme": programme(event.spec, self._pages.formatter(request)),
             "head": event_head(event, page_view, language, branding, self._links),
-            "cover": Markup(cover_svg(event.id, branding.colour)),  # noqa: S704 - contains no user input
+            "cover": Markup(event_cover(event, branding.colour)),  # noqa: S704 - contains no user input
         }
 
     def _changed_terms(self, request: HttpRequest, values: dict[str, str], event: Event) -> list[str]:

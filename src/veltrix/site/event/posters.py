@@ -30,7 +30,7 @@ from veltrix.records.store import RecordStore
 from veltrix.series.occurrence_generator import public_occurrences
 from veltrix.series.records import SeriesStore
 from veltrix.series.slugs import series_path
-from veltrix.site.common.cover_images import cover_svg
+from veltrix.site.common.cover_images import event_cover
 from veltrix.site.common.event_summary import event_venue
 from veltrix.web.authorization import Audience
 from veltrix.web.disconnects import cancel_on_disconnect
@@ -189,5 +189,5 @@ def poster_data(event: Event, branding: Branding, locale: str) -> dict[str, obje
         "organizer": sanitize_multiline(branding.name or event.organizer),
         "when": f"{day}{comma} {hours}",
         "venue": sanitize_multiline(", ".join(filter(None, (venue.place or venue.title, venue.address)))),
-        "picture": cover_svg(event.id, branding.colour),
+        "picture": event_cover(event, branding.colour),
     }

@@ -134,6 +134,7 @@ class SeriesPages:
             self._occurrence_view(request, event_state, course_state)
             for event_state in candidates[:_NEXT_SHOWN_MAX]
         ]
+        listed = await self._short_list(request, upcoming, course_state) if next_free else []
         response = self._pages.page(
             request,
             "series.html",
@@ -149,7 +150,8 @@ class SeriesPages:
             ),
             time=common_value([row.time for row in next_rows]),
             venue=common_value([row.venue for row in next_rows]),
-            next=next_rows[:_NEXT_LISTED_MAX] if next_free else [],
+            next=listed or (next_rows[:_NEXT_LISTED_MAX] if next_free else []),
+            is_list=bool(listed),
             first=next((row for row in next_rows if row.free), None),
             several=len(next_free) > 1,
             whole=course_state,
@@ -164,6 +166,15 @@ class SeriesPages:
         )
         sale = await self._pass_sale_event(series)
         return RenderedPage(response, [view.event.spec for view in (*candidates, sale) if view is not None])
+
+    async def _short_list(
+        self, request: HttpRequest, upcoming: Sequence[Occurrence], course_state: str
+    ) -> list[OccurrenceView]:
+        """All upcoming occurrences, if they are too few for a calendar; otherwise none."""
+        if len(upcoming) > limits.SERIES_LISTED_DATES_MAX:
+            return []
+        views = [await self.published(occurrence) for occurrence in upcoming]
+        return [self._occurrence_view(request, view, course_state) for view in views if view]
 
     async def _pass_context(self, request: HttpRequest, series: Series, now_ms: int) -> dict[str, Any]:
         """Template variables for the passes on sale."""
@@ -438,12 +449,14 @@ class SeriesPages:
         fmt, zone = self._pages.formatter(request), spec.time_zone
         venue = spec.read_by(self._pages.preferred_languages(request)).venue
         venue_name = place_or_online("" if venue is None else venue.best(language), spec, language)
+        # The start alone would hide the later entry times.
+        ends = None if all(map(spec.is_addon_row, spec.slot_rows)) else spec.ends_local
         return OccurrenceView(
             view.event.id,
             *fmt.tile(spec.starts_local, zone),
             fmt.day(spec.starts_local, zone, weekday=True, short=True),
-            fmt.time(spec.starts_local, zone),
-            fmt.when(spec.starts_local, zone, short=True),
+            fmt.hours(spec.starts_local, ends, zone) if ends else fmt.time(spec.starts_local, zone),
+            fmt.when(spec.starts_local, zone, ends, short=True),
             note,
             bookable,
             spec.title.best(language),

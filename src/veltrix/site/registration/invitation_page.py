@@ -17,7 +17,7 @@ from veltrix.domain.rules.changing import party_size
 from veltrix.invitations.answers import InvitationAnswers, OpenedInvitation
 from veltrix.invitations.schemas import InvitationAnswer
 from veltrix.records.invitations import companions_allowed
-from veltrix.site.common.cover_images import cover_svg
+from veltrix.site.common.cover_images import event_cover
 from veltrix.site.common.event_view import EventPageView, event_view, paragraphs, terms_fingerprint
 from veltrix.site.common.pages import Pages
 from veltrix.site.event.event_page import EventPages
@@ -96,7 +96,7 @@ class InvitationPages:
             problem,
             event=page_view,
             facts=event_facts(event.spec, fmt),
-            cover=Markup(cover_svg(event.id, request.branding.colour)),  # noqa: S704 - contains no user input
+            cover=Markup(event_cover(event, request.branding.colour)),  # noqa: S704 - contains no user input
             invitee=request.invitee,
             message=paragraphs(opened.message),
             state=_state(opened),

@@ -12,7 +12,7 @@ from veltrix.domain.money.unpaid import needs_mail_code, was_asked_to_confirm
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.spot_labels import ticket_spots_label
 from veltrix.registrations.actions import RegistrationAccess
-from veltrix.site.common.cover_images import cover_svg
+from veltrix.site.common.cover_images import event_cover
 from veltrix.site.common.draw_view import EntryView
 from veltrix.site.common.payment_view import BankTransferView, PaymentView, RefundPreview
 from veltrix.site.common.registration_view import AddOnView, PermissionView, RegistrationPageView, SeatView
@@ -196,7 +196,7 @@ class OrderPageBuilder:
 
     def _cards(self, colour: str, validity: Validity) -> list[TicketCard]:
         seats, cards = [seat for seat in self._seats if seat.ticket], []
-        cover = cover_svg(self._event.id, colour) if seats else ""
+        cover = event_cover(self._event, colour) if seats else ""
         spec, registration = self._event.spec, self._subject.registration
         for number, seat in enumerate(seats, 1):
             if spec.has_own_schedules:

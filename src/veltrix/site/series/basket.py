@@ -262,7 +262,7 @@ class Basket(Checkout):
         (usual_minor, _), rows = Counter(date.total_minor for date in self.dates).most_common()[0], []
         for date in self.dates:
             waiting = (line.title for line in date.lines if line.waits)
-            missing = ", ".join(dict.fromkeys((*waiting, *self._missing_on(date).values())))
+            missing = self._fmt.comma.join(dict.fromkeys((*waiting, *self._missing_on(date).values())))
             notes = (
                 "" if date.total_minor == usual_minor else self._fmt.price(date.total_minor, self.currency),
                 missing and self._text["several_without"].format(names=missing),

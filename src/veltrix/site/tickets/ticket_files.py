@@ -170,8 +170,9 @@ class TicketDownloads:
                 {
                     "name": sanitize_multiline(seat.attendee or tickets.view.name),
                     "when": ticket_times(seat.number),
-                    "ticket": sanitize_multiline(seat.title_with_spot),
-                    "more": ", ".join(
+                    "ticket": sanitize_multiline(seat.title),
+                    "spot": sanitize_multiline(seat.spot),
+                    "more": fmt.comma.join(
                         sanitize_multiline(addon.title)
                         for addon in seat.addons
                         if addon.active and not addon.waits

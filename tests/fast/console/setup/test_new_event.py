@@ -44,7 +44,9 @@ async def test_an_event_is_made_and_opened_on_pages():
 
 
 @pytest.mark.parametrize("language", CONSOLE_LANGUAGES)
-@pytest.mark.parametrize("kind", KINDS)
+@pytest.mark.parametrize(
+    "kind", [kind for kind in KINDS if kind not in ("appointments", "performances", "tours")]
+)
 async def test_every_kind_of_event_can_be_opened(kind, language):
     """With a price and without one. All its texts are in the language of the page."""
     async with a_console() as (house, _, browser):
@@ -162,7 +164,7 @@ async def test_the_page_of_the_event_appears_beside_the_form():
     async with a_console() as (house, _, browser):
         ada = await browser()
         page = await ada.open("/console/events/new")
-        assert re.findall(r'name="kind" value="(\w+)"', page) == ["free", "conference", "course", "other"]
+        assert re.findall(r'name="kind" value="(\w+)"', page) == ["free", "other", "conference"]
         assert "50 seats" in page
         typed = {"title": "Soirée <b>", "begins": "", "price": "12"}
         shown = await ada.send(typed, "/console/events/new/preview")

@@ -18,7 +18,7 @@ pytestmark = pytest.mark.usefixtures("nothing_is_cached")
 async def test_the_page_shows_free_dates_and_a_month():
     """Each leads to its date. One that is full is in the calendar only."""
     async with a_house() as house:
-        series = await a_series(house)
+        series = await a_series(house, rule="FREQ=WEEKLY;COUNT=7")
         found = [each["event"] for each in await dates(house, series)]
         for _ in range(3):
             assert (await house.register(found[1], person("Ada"))).status_code == 201
@@ -70,8 +70,10 @@ async def test_a_postponed_date_is_offered_until_it_begins():
         times = {"starts_at": "2031-04-03T19:00", "ends_at": "2031-04-03T21:00"}
         assert (await house.organizer.patch(f"/v1/events/{found[1]}", json=times)).is_success
         wall_clock.move_to("2031-03-27T12:00")
-        page = (await house.public.get(f"/e/acme/{series}")).text.split('id="month"')[0]
-        assert re.findall(r'href="/e/(evt_\w+)', page) == [found[2], found[1]]
+        page = (await house.public.get(f"/e/acme/{series}")).text
+        assert re.findall(r'href="/e/(evt_\w+)', page) == [found[2], found[1], found[2]], (
+            "the list, and the button"
+        )
         assert (await house.organizer.get(f"/v1/series/{series}")).json()["coming"] == 2
 
 

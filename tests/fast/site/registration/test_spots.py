@@ -125,4 +125,4 @@ async def test_a_seat_is_written_in_the_direction_of_the_page():
         link = (await house.register(event, party("Ada", "A/1"))).json()["link"]
         for path in "", "/tickets":
             page = (await house.public.get(f"/r/{link}{path}?lang=ar")).text
-            assert f'dir="rtl">Standard · {spots_label(["Stalls/A/1"], "ar")}' in page
+            assert f'<p class="big">{spots_label(["Stalls/A/1"], "ar")}</p>' in page

@@ -11,7 +11,7 @@ async def test_a_course_is_planned_sold_and_changed(tab):
         await tab.open(link)
         await tab.follow("Sign in")
         await tab.open(f"{url}/console/events/new")
-        await tab.run("document.querySelector('[name=kind][value=course]').click()")
+        await tab.follow("Course or camp")
         join_url = "https://meet.example.org/clay"
         await tab.fill({"Name": "Clay", "Starts": "2031-01-16T18:00", "Link to join online": join_url})
         await tab.follow("Create draft")

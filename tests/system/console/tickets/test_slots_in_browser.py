@@ -27,7 +27,7 @@ async def test_slots_are_added_booked_and_swapped(tab):
         ):
             await tab.open_dialog("Add time slots")
             await tab.run(f"{option(kind)}.click()")
-            await tab.fill(fields | {"Places per slot": "3"})
+            await tab.fill({"Until": "22:00", "Places per slot": "3"} | fields)
             await look(tab)
             await tab.leave("document.querySelector('dialog[open] form.stack').requestSubmit()")
         await look(tab)
@@ -36,9 +36,10 @@ async def test_slots_are_added_booked_and_swapped(tab):
         await tab.run(f"{option('entry/1')}.click()")
         await look(tab)
         await tab.follow("Continue")
-        await tab.run(f"document.querySelector('.slots summary').click(); {option('maths/1')}.click()")
+        await tab.run(f"{option('maths/1')}.click()")
         assert "Overlaps with Maths" in await tab.run(f"{option('knots/1')}.closest('label').innerText")
-        await tab.run(";".join(f"{option(slot)}.click()" for slot in ("maths/1", "knots/1", "maths/4")))
+        await tab.click("Remove")
+        await tab.run(";".join(f"{option(slot)}.click()" for slot in ("knots/1", "maths/4")))
         assert await tab.run(f"{option('maths/3')}.disabled && !{option('radar/1')}.disabled")
         await tab.until("document.getElementById('total').textContent.includes('40')")
         await tab.run(

@@ -1,4 +1,5 @@
-// Switches off the time slots that overlap with those that a ticket has, and says why.
+// Switches off the time slots that overlap with those that a ticket has, and says why. Among many hosts, it
+// shows the times of one, below a list of the chosen times.
 const spanOf = (input) => input.dataset.span.split(" ").map(Number);
 const overlap = ([starts, ends], [otherStarts, otherEnds]) => starts < otherEnds && otherStarts < ends;
 
@@ -20,10 +21,33 @@ for (const picker of document.querySelectorAll(".slots[data-overlaps]")) {
         Object.assign(document.createElement("small"), { className: "clash", textContent }),
       );
     }
-    for (const row of picker.querySelectorAll("details")) {
-      const times = [...row.querySelectorAll(":checked + b")].map((time) => time.textContent);
-      row.querySelector("summary b").textContent = times.join(", ");
-    }
+  };
+  picker.addEventListener("input", update);
+  addEventListener("pageshow", update);
+  update();
+}
+
+function chosenItem(input, choice) {
+  const item = choice.querySelector("template").content.cloneNode(true);
+  const { name, detail } = input.closest("fieldset").dataset;
+  item.querySelector("b").textContent = `${input.nextElementSibling.textContent} · ${name}`;
+  item.querySelector("small").textContent = detail;
+  item.querySelector("button").addEventListener("click", () => {
+    input.checked = false;
+    input.dispatchEvent(new Event("input", { bubbles: true }));
+    choice.querySelector("select").focus();
+  });
+  return item;
+}
+
+for (const choice of document.querySelectorAll(".row-choice")) {
+  const picker = choice.parentElement;
+  const update = () => {
+    const { selectedIndex } = choice.querySelector("select");
+    picker.querySelectorAll("details").forEach((row, index) => row.open = index === selectedIndex);
+    const chosen = [...picker.querySelectorAll(".times :checked")];
+    chosen.sort((one, other) => spanOf(one)[0] - spanOf(other)[0]);
+    choice.querySelector("ul").replaceChildren(...chosen.map((input) => chosenItem(input, choice)));
   };
   picker.addEventListener("input", update);
   addEventListener("pageshow", update);

@@ -8,13 +8,14 @@ const saved = form.querySelector("[data-saved]");
 const HOUR_MS = 3600000;
 
 // A new event is in the browser's time zone.
-if (zone.value === "Europe/Berlin" && !form.querySelector("[aria-invalid]")) {
+if (zone.value === "Europe/Berlin" && !form.elements.title.value) {
   zone.value = Intl.DateTimeFormat().resolvedOptions().timeZone || zone.value;
 }
 
 // The end moves with the start, and is as usual for this kind of event until somebody types one.
 const time = (input) => Date.parse(`${input.value}Z`);
-const usual = () => Number(form.querySelector("[name=kind]:checked").dataset.hours) * HOUR_MS;
+const usual = () =>
+  Number(form.querySelector("[name=kind]:is(:checked, [type=hidden])").dataset.hours) * HOUR_MS;
 let before = time(begins);
 let ours = "";
 const typed = () => ends.value && ends.value !== ours; // also by the browser, which fires no event for that
@@ -28,7 +29,7 @@ const moveEnd = () => {
   ends.value = end;
   before = begin;
 };
-begins.addEventListener("change", moveEnd);
+if (ends) begins.addEventListener("change", moveEnd);
 for (const kind of form.querySelectorAll("[name=kind]")) {
   kind.addEventListener("change", () => typed() || moveEnd());
 }

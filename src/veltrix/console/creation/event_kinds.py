@@ -1,0 +1,259 @@
+"""Turns the forms for appointments, performances, tours and courses into ordinary settings.
+
+An event's kind is not stored. Each function adds to the request body that the fields of all kinds give, and
+raises `Problem` for a field that it cannot read.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Callable, Mapping
+from datetime import date, datetime, time, timedelta
+from itertools import islice
+from typing import Any, Final, NamedTuple
+
+from dateutil.rrule import rrulestr
+
+from veltrix.console.common.pages import Fields
+from veltrix.console.setup.event_presets import standard_text
+from veltrix.console.tickets.form_values import Row, worded
+from veltrix.console.tickets.hall_edits import count_up_to, hall_errors_at, with_rows
+from veltrix.console.tickets.slot_forms import named_rows
+from veltrix.domain import limits
+from veltrix.domain.events.local_times import existing_times
+from veltrix.domain.spots.hall import parse_hall
+from veltrix.formatting.date_parsing import parse_clock, parse_date
+from veltrix.formatting.time_parsing import parse_local_time, resolve_period
+from veltrix.schemas.recurrence import DAYS, LOCAL_TIME_FORMAT
+from veltrix.texts import texts
+from veltrix.web.problems import FieldFault, invalid_body
+
+NEW_HALL: Final = "new"
+_OVERNIGHT: Final = "overnight"
+_COURSE_RULES: Final = {
+    "weekdays": "FREQ=DAILY;BYDAY=MO,TU,WE,TH,FR",
+    "daily": "FREQ=DAILY",
+    "weekly": "FREQ=WEEKLY",
+}
+_DATE_CHANGE_H: Final = 24
+"""Guests of a tour can choose another date until so many hours before the start."""
+_Body = dict[str, Any]
+
+
+class Blueprint(NamedTuple):
+    """The request bodies for a new event, and for its series if it has several dates. `summary` tells the
+    organizer what the numbers add up to. `needs_days`: the days of a course are chosen in the next step."""
+
+    event: _Body
+    summary: str = ""
+    series: _Body | None = None
+    needs_days: bool = False
+
+
+class KindForm(Row):
+    """The submitted fields. `halls` are the organizer's seating plans, by the value of their option."""
+
+    def __init__(self, fields: Fields, halls: Mapping[str, str]) -> None:
+        super().__init__(fields, {})
+        self.fields = fields
+        self.halls = halls
+
+    def count(self, name: str, most: int) -> int:
+        return count_up_to(name, self.text(name), most)
+
+    @property
+    def length(self) -> timedelta:
+        return timedelta(minutes=self.count("minutes", limits.SLOT_ROW_MINUTES_MAX))
+
+    @property
+    def first_day(self) -> date:
+        day = parse_date(self.text("begins"), self.language)
+        if day is None or day.year > limits.SERIES_YEAR_MAX:
+            raise invalid_body(FieldFault("/begins", "no_day"))
+        return day
+
+    def local_time(self, name: str) -> datetime:
+        moment = parse_local_time(self.text(name))
+        if moment is None or moment.year > limits.SERIES_YEAR_MAX:
+            raise invalid_body(FieldFault(f"/{name}", "no_local_time", {"given": self.text(name)}))
+        return moment
+
+    def period(self, start: datetime, end: datetime) -> _Body:
+        starts_at, ends_at = existing_times(start, end, self.text("time_zone"))
+        return {"starts_at": starts_at, "ends_at": ends_at}
+
+    def summary(self, pattern: str, **counts: int) -> str:
+        """Fills each placeholder of the pattern with its count and noun, such as "3 days"."""
+        nouns = texts(self.language, "console")["new_event"]["counts"]
+        return pattern.format_map({name: nouns[name].format(count=count) for name, count in counts.items()})
+
+
+def date_fields(fields: Fields) -> list[str]:
+    """The names of the fields with the dates of performances."""
+    return ["begins", *(name for name in fields if name.startswith("begins."))]
+
+
+def _appointments(form: KindForm, event: _Body) -> Blueprint:
+    """Without hosts, each ticket is for one time. With hosts, a ticket books one time with each of them."""
+    opens, closes = (_clock(name, form.text(name)) for name in ("time", "until"))
+    period = resolve_period(form.first_day, opens, closes, form.text("time_zone"))
+    minutes, places = form.count("minutes", period.minutes), form.count("seats", limits.CAPACITY_MAX)
+    times, ticket, language = period.minutes // minutes, event["categories"][0], event["title"]["default"]
+    row: _Body = {"minutes": minutes, "count": times, "capacity": places}
+    hosts = named_rows(form.text("titles"), set())
+    total = (len(hosts) or 1) * times * places
+    event |= {"starts_at": period.starts_at, "ends_at": period.ends_at, "seats_per_registration": 1}
+    event["pools"][0]["capacity"] = total
+    if hosts:
+        ticket["days"] = []
+        title = standard_text(event["languages"], "event_tickets", "appointment")
+        event["pools"].append({"key": "slots", "capacity": total})
+        event["categories"].append(
+            {"key": "slots", "title": title, "pools": ["slots"], "addon_to": [], "price": ticket["price"]}
+        )
+        row |= {"categories": ["slots"], "once": True}
+        event["programme"] = [
+            _item(opens, worded(None, name, language), key=key, place=worded(None, place, language), **row)
+            for key, name, place in hosts
+        ]
+    else:
+        event["programme"] = [_entry_item(event, opens, **row)]
+    factors = ("{hosts}" if hosts else "", "{times}", "{places}" if places > 1 else "")
+    pattern = " × ".join(filter(None, factors)) + " = {appointments}"
+    return Blueprint(
+        event, form.summary(pattern, hosts=len(hosts), times=times, places=places, appointments=total)
+    )
+
+
+def _performances(form: KindForm, event: _Body) -> Blueprint:
+    further = filter(form.text, date_fields(form.fields))
+    first, *later = sorted(set(map(form.local_time, ("begins", *further))))
+    event |= form.period(first, first + form.length)
+    if form.text("reduced"):
+        regular = event["categories"][0]
+        price = regular["price"] | {"amount_minor": form.amount("reduced", regular["price"]["currency"])}
+        title = standard_text(event["languages"], "event_tickets", "reduced")
+        event["categories"].append(regular | {"key": "reduced", "title": title, "price": price})
+    hall = form.halls.get(form.text("hall"))
+    if form.text("hall") == NEW_HALL:
+        row_length = form.count("row_seats", limits.ROW_CELLS_MAX)
+        hall = with_rows(None, {"rows": form.text("rows"), "seats": str(row_length)})
+    if hall:
+        with hall_errors_at("rows"):
+            areas = parse_hall(hall).capacities
+        event |= {"hall": hall, "choose_spots": True, **_sale_by_area(event["categories"], areas)}
+        seats = sum(areas.values())
+    else:
+        seats = form.count("seats", limits.CAPACITY_MAX)
+    dates = len(later) + 1
+    return Blueprint(
+        event,
+        form.summary("{dates} × {seats} = {tickets}", dates=dates, seats=seats, tickets=dates * seats),
+        {"dates": [f"{start:{LOCAL_TIME_FORMAT}}" for start in later]} if later else None,
+    )
+
+
+def _sale_by_area(tickets: list[_Body], areas: Mapping[str, int]) -> _Body:
+    """A pool and these ticket types for each price area. If there are several areas, the titles name them."""
+    categories = []
+    for number, area in enumerate(areas, 1):
+        for ticket in tickets:
+            category = ticket | {"pools": [area]}
+            if len(areas) > 1:
+                name, titles = area.replace("-", " ").title(), ticket["title"]["values"]
+                values = {language: f"{name} · {title}" for language, title in titles.items()}
+                category |= {
+                    "key": f"{ticket['key']}-{number}",
+                    "title": ticket["title"] | {"values": values},
+                }
+            categories.append(category)
+    pools = [{"key": area, "capacity": seats} for area, seats in areas.items()]
+    return {"pools": pools, "categories": categories}
+
+
+def _tours(form: KindForm, event: _Body) -> Blueprint:
+    """A series without an end. Several times on a day are the entry times of one date."""
+    weekdays = [code for number, code in enumerate(DAYS, 1) if form.text(f"weekday.{number}")]
+    if not weekdays:
+        raise invalid_body(FieldFault("/weekdays", "missing"))
+    times = sorted({_clock("times", text) for text in re.split("[,;]", form.text("times").strip(",;"))})
+    rule, places = f"FREQ=WEEKLY;BYDAY={','.join(weekdays)}", form.count("seats", limits.CAPACITY_MAX)
+    first = rrulestr(rule, dtstart=datetime.combine(form.first_day, times[0]))[0]
+    event |= form.period(first, datetime.combine(first, times[-1]) + form.length)
+    event["pools"][0]["capacity"] = len(times) * places
+    if len(times) > 1:
+        minutes = form.whole("minutes")
+        event["programme"] = [_entry_item(event, start, minutes=minutes, capacity=places) for start in times]
+    summary = form.summary(
+        "{days} × {times} = {weekly}", days=len(weekdays), times=len(times), weekly=len(weekdays) * len(times)
+    )
+    return Blueprint(event, summary, {"rule": rule, "changeable_until": _DATE_CHANGE_H})
+
+
+def _course(form: KindForm, event: _Body) -> Blueprint:
+    """The times of the start and the end are the hours of each day."""
+    if form.text("children"):
+        event |= _for_children(form, event["languages"])
+    start, rule = form.local_time("begins"), _COURSE_RULES.get(form.text("meets"))
+    end = form.local_time("ends") if form.text("ends") else start
+    if rule is None or end.date() <= start.date():
+        return Blueprint(event, needs_days=form.text("meets") != _OVERNIGHT)
+    if end.time() <= start.time():
+        raise invalid_body(FieldFault("/ends", "course_hours"))
+    # The API refuses the day that exceeds the limit.
+    starts = islice(rrulestr(rule, dtstart=start).replace(until=end), limits.EVENT_DAYS_MAX + 1)
+    days = [form.period(day, datetime.combine(day, end.time())) for day in starts]
+    if not days:
+        raise invalid_body(FieldFault("/meets", "course_days"))
+    event |= {"days": days, "starts_at": days[0]["starts_at"], "ends_at": days[-1]["ends_at"]}
+    return Blueprint(event, form.summary("{course_days}", course_days=len(days)))
+
+
+def _for_children(form: KindForm, languages: list[str]) -> _Body:
+    kinds: dict[str, _Body] = {
+        "born": {"kind": "date", "scope": "seat", "max_age": limits.ADULT_MIN_AGE - 1},
+        "phone": {"kind": "phone"},
+        "guardian": {"kind": "consent"},
+    }
+    questions = [
+        {"key": key, "label": standard_text(languages, "event_questions", key), "required": True, **kind}
+        for key, kind in kinds.items()
+    ]
+    settings = {"attendee_names": True, "form": {"questions": questions}}
+    if form.text("siblings"):
+        settings["quantity_discounts"] = [{"min_tickets": 2, "percent": form.count("siblings", 100)}]
+    return settings
+
+
+def _clock(field: str, text: str) -> time:
+    clock = parse_clock(text.strip())
+    if clock is None:
+        raise invalid_body(FieldFault(f"/{field}", "no_clock", {"given": text}))
+    return clock
+
+
+def _item(start: time, title: object, **row: object) -> _Body:
+    return {"time": f"{start:%H:%M}", "title": title, "slots": row}
+
+
+def _entry_item(event: _Body, start: time, **row: object) -> _Body:
+    tickets = [ticket["key"] for ticket in event["categories"]]
+    return _item(start, event["title"], key=f"at-{start:%H%M}", categories=tickets, **row)
+
+
+class EventKind(NamedTuple):
+    """`initial` are the values with which the kind's form begins."""
+
+    icon: str
+    initial: Fields
+    complete: Callable[[KindForm, _Body], Blueprint]
+
+
+ONE_EVENT: Final = "event"
+EVENT_KINDS: Final[Mapping[str, EventKind]] = {
+    ONE_EVENT: EventKind("calendar", {}, lambda _, event: Blueprint(event)),
+    "appointments": EventKind("clock", {"minutes": "15", "seats": "1"}, _appointments),
+    "performances": EventKind("ticket", {"hall": NEW_HALL, "minutes": "150", "begins.1": ""}, _performances),
+    "tours": EventKind("pin", {"minutes": "90", "seats": "15"}, _tours),
+    "course": EventKind("people", {"meets": "weekdays"}, _course),
+}

@@ -1,0 +1,327 @@
+"""The page for a new event: a short form for each kind, and a preview beside it."""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Mapping
+from contextlib import suppress
+from datetime import datetime, timedelta
+from itertools import combinations
+from math import ceil
+from typing import Any, Final, NamedTuple
+from zoneinfo import ZoneInfo
+
+import msgspec
+from markupsafe import Markup
+
+from veltrix.console.common.event_days import split_into_days
+from veltrix.console.common.events import best
+from veltrix.console.common.forms import CURRENCIES, unique
+from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
+from veltrix.console.common.spots import SavedHall, saved_halls
+from veltrix.console.creation.event_kinds import EVENT_KINDS, ONE_EVENT, Blueprint, KindForm, date_fields
+from veltrix.console.setup.event_presets import FREE, KINDS, OFFERED
+from veltrix.console.setup.new_event import (
+    ACCOUNT_FIELDS,
+    WAYS_TO_PAY,
+    create,
+    event_of,
+    from_earlier_form,
+    missing,
+)
+from veltrix.domain import limits
+from veltrix.domain.event_validation import is_time_zone
+from veltrix.organizers.drafts import DraftOut
+from veltrix.ports.access import Scope
+from veltrix.schemas.events import EventPage
+from veltrix.series.schemas import SeriesOut
+from veltrix.site.common.cover_images import cover_svg
+from veltrix.web.problems import FieldFault, Problem, invalid_body
+from veltrix.web.requests import HttpResponse
+
+_NEWEST_DEFAULTS: Final = {
+    "one_application": True,
+    "hides_details": True,
+    "transfers_in_time": True,
+    "transfer_grace_days": limits.TRANSFER_GRACE_DAYS,
+}
+_DRAFT: Final = r"[0-9a-f]{16,64}"
+_NOT_KEPT: Final = frozenset({"csrf", "key", "later", "lang"})
+_SOON: Final = timedelta(days=30)
+_FIELD_OF: Final = {
+    "title": "title",
+    "slug": "title",
+    "venue": "venue",
+    "join_url": "join_url",
+    "time_zone": "time_zone",
+    "starts_at": "begins",
+    "ends_at": "ends",
+    "days": "begins",
+    "pools": "seats",
+    "categories": "price",
+    "hall": "rows",
+    "payment": "pay",
+    **{f"payment/transfer/{name}": name for name in ACCOUNT_FIELDS},
+}
+"""The fields of the form by the part of the request that they fill."""
+
+
+class NewEventPages:
+    """Handlers of the form for a new event."""
+
+    def __init__(self, console: ConsolePages) -> None:
+        self.console = console
+
+    @console_page("GET", "/events/new", "newEvent", Scope.WRITE)
+    async def new(self, visitor: Visitor) -> HttpResponse:
+        """The form for a new event, or one that somebody has begun to fill in."""
+        draft = visitor.query.get("draft", "")
+        if re.fullmatch(_DRAFT, draft):
+            kept = (await visitor.api.read(DraftOut, f"/v1/drafts/{draft}")).fields
+            return await self._form(visitor, kept | {"draft": draft})
+        chosen = {"kind": visitor.query.get("kind", FREE)}
+        return await self._form(
+            visitor, await _usual(visitor) | EVENT_KINDS[_kind_of(chosen)].initial | chosen
+        )
+
+    @console_form("/drafts", "saveDraft", Scope.WRITE)
+    async def keep(self, visitor: Visitor, fields: Fields) -> HttpResponse:
+        """Save the form while one types, or delete what was saved."""
+        draft = fields.get("draft", "")
+        if not re.fullmatch(_DRAFT, draft):
+            raise Problem("not_found")
+        if "discard" in fields:
+            await visitor.api.delete(f"/v1/drafts/{draft}")
+            return visitor.go("/console", "deleted")
+        await _save_draft(visitor, draft, fields)
+        return visitor.go("/console", "draft_saved") if "later" in fields else HttpResponse(204)
+
+    @console_form("/events/new/preview", "newEventPreview", Scope.WRITE)
+    async def preview(self, visitor: Visitor, fields: Fields) -> HttpResponse:
+        """The event's page as it would be; nothing while something typed cannot be read."""
+        return await self._drawn(visitor, fields) or HttpResponse(204)
+
+    @console_form("/events/new", "createEvent", Scope.WRITE)
+    async def create(self, visitor: Visitor, fields: Fields) -> HttpResponse:
+        """Create a draft, and show it."""
+        fields = _with_ways_to_pay(from_earlier_form(fields))
+        if "look" in fields:
+            return await self._form(visitor, fields)
+        if "add_date" in fields:
+            added = unique(f"begins.{len(date_fields(fields))}", set(fields))
+            return await self._form(visitor, fields | {added: ""})
+        if faults := missing(fields, visitor.text["new_event"]):
+            return await self._form(visitor, fields, invalid_body(), faults)
+        offered = {f"language.{tag}": "1" for tag in visitor.call.branding.languages}
+        try:
+            blueprint = _blueprint(offered | fields, await _halls(visitor, fields), self._now())
+            response = await _create_blueprint(visitor, blueprint, fields)
+        except Problem as problem:
+            return await self._form(visitor, fields, problem, by_field(visitor.faults(problem), fields))
+        if re.fullmatch(_DRAFT, fields.get("draft", "")) and not visitor.member.events:
+            await visitor.api.delete(f"/v1/drafts/{fields['draft']}")
+        return response
+
+    def _now(self) -> datetime:
+        return datetime.fromtimestamp(self.console.clock.now_ms() / 1000, ZoneInfo("UTC"))
+
+    async def _drawn(self, visitor: Visitor, fields: Fields) -> HttpResponse | None:
+        """The event's page. What is not typed yet has an example."""
+        now = self._now()
+        examples = {"title": visitor.text["events"]["unnamed"], "at_door": "1", "time_zone": "UTC"}
+        examples["begins"] = f"{now + _SOON:%Y-%m-%dT19:00}"
+        given = {name: text for name, text in fields.items() if text.strip()} | {"transfer": ""}
+        try:
+            body = msgspec.json.encode(event_of(examples | given, now))
+            answer = await visitor.api.send("POST", "/v1/preview", body)
+        except (Problem, TypeError):  # an amount that cannot be read is no JSON
+            return None
+        assert isinstance(answer, HttpResponse), "a page does not stream"
+        return answer
+
+    async def _form(
+        self,
+        visitor: Visitor,
+        fields: Fields,
+        problem: Problem | None = None,
+        faults: Mapping[str, str] | None = None,
+    ) -> HttpResponse:
+        fields = _with_ways_to_pay(from_earlier_form(fields))
+        fields["pay"] = " ".join(filter(fields.get, WAYS_TO_PAY))
+        fields.setdefault("draft", visitor.new_key())
+        kind, halls = _kind_of(fields), await _halls(visitor, fields)
+        if kind == ONE_EVENT and fields.get("kind") not in OFFERED:
+            fields["kind"] = "other" if fields.get("price") else FREE
+        typed = fields | {"lang": visitor.language}
+        try:
+            blueprint = _blueprint(typed, halls, self._now())
+        except Problem:  # the form is not complete yet
+            blueprint = Blueprint(event_of(typed | {"begins": ""}, self._now()))
+        return visitor.page(
+            "new_event.html",
+            problem,
+            fields=fields,
+            kind=kind,
+            kinds=EVENT_KINDS,
+            presets={name: KINDS[name] for name in (OFFERED if kind == ONE_EVENT else (kind,))},
+            halls=[(hall.event, hall.label) for hall in halls],
+            date_fields=date_fields(fields),
+            summary=blueprint.summary,
+            ways_to_pay=_ways_to_pay(visitor.text["new_event"]),
+            currencies=[(code, code) for code in CURRENCIES],
+            faults=faults or {},
+            card=_card(visitor, fields, blueprint.event),
+        )
+
+
+def _kind_of(fields: Fields) -> str:
+    """For one event, the field `kind` names a preset instead."""
+    return fields["kind"] if fields.get("kind") in EVENT_KINDS else ONE_EVENT
+
+
+async def _halls(visitor: Visitor, fields: Fields) -> list[SavedHall]:
+    return await saved_halls(visitor) if _kind_of(fields) == "performances" else []
+
+
+def _blueprint(fields: Fields, halls: list[SavedHall], now: datetime) -> Blueprint:
+    """Raises `Problem`."""
+    kind, zone = _kind_of(fields), fields.get("time_zone", "")
+    if kind != ONE_EVENT and not is_time_zone(zone):
+        raise invalid_body(FieldFault("/time_zone", "no_time_zone", {"given": zone}))
+    form = KindForm(fields, {hall.event: hall.plan for hall in halls})
+    return EVENT_KINDS[kind].complete(form, event_of(fields, now))
+
+
+async def _create_blueprint(visitor: Visitor, blueprint: Blueprint, fields: Fields) -> HttpResponse:
+    """Create the draft and its series, and lead to the next step. Raises `Problem`."""
+    event_id = await _create_with_newest_rules(visitor, blueprint.event, fields)
+    if blueprint.needs_days:
+        return visitor.go(f"/console/events/{event_id}/days/plan")
+    if blueprint.series is None:
+        return visitor.go(f"/console/events/{event_id}", "created")
+    body = blueprint.series | {"event": event_id}
+    try:
+        series = await visitor.api.call(SeriesOut, "POST", "/v1/series", body, key=fields.get("key", ""))
+    except Problem as problem:
+        if problem.code == "invalid_body":  # the corrected form creates another draft
+            await visitor.api.delete(f"/v1/events/{event_id}")
+        raise
+    return visitor.go(f"/console/series/{series.id}", "created")
+
+
+class Card(NamedTuple):
+    """The preview beside the form. What cannot be read yet is left out."""
+
+    cover: Markup
+    title: str
+    details: list[str]
+    prices: list[tuple[str, str]]
+
+
+def _card(visitor: Visitor, fields: Fields, event: dict[str, Any]) -> Card:
+    fmt, words = visitor.fmt, visitor.text["new_event"]
+    when = ""
+    with suppress(ValueError, OverflowError):
+        when = fmt.when(event["starts_at"], "UTC", event["ends_at"], short=True)
+    seats = event["pools"][0]["capacity"]
+    details = [
+        when,
+        fields.get("venue", ""),
+        visitor.text["settings"]["is_online"] if "join_url" in event else "",
+        words["seat_count"].format(count=seats)
+        if isinstance(seats, int) and len(event["pools"]) == 1
+        else "",
+    ]
+    prices = [
+        (
+            best(ticket["title"], visitor),
+            fmt.price(ticket["price"]["amount_minor"], ticket["price"]["currency"]),
+        )
+        for ticket in event["categories"]
+        if "addon_to" not in ticket
+        and isinstance(ticket["price"]["amount_minor"], int)
+        and ticket["price"]["currency"] in CURRENCIES
+    ]
+    cover = Markup(cover_svg(fields["kind"], visitor.call.branding.colour))  # noqa: S704 - it has no input
+    return Card(
+        cover,
+        fields.get("title", "").strip() or visitor.text["events"]["unnamed"],
+        list(filter(None, details)),
+        prices,
+    )
+
+
+def _unpaid_limit(body: dict[str, Any], fields: Fields) -> dict[str, int]:
+    """Where all tickets stay unpaid until the event, one address and one network can order for a class."""
+    seats = body["pools"][0]["capacity"]
+    if [way for way in WAYS_TO_PAY if fields.get(way)] != ["at_door"] or not isinstance(seats, int):
+        return {}
+    percent = ceil(100 * limits.UNPAID_CLASS_SEATS / max(seats, limits.UNPAID_CLASS_SEATS))
+    return {
+        "mailbox_seats": limits.UNPAID_CLASS_SEATS,
+        "network_percent": max(percent, limits.UNPAID_NETWORK_PERCENT),
+    }
+
+
+async def _create_with_newest_rules(visitor: Visitor, body: dict[str, Any], fields: Fields) -> str:
+    """Create an event with the console's defaults, and with days if it lasts several; without whatever the
+    pinned rules lack."""
+    key, newer = fields.get("key", ""), dict[str, Any](unpaid_limit=_unpaid_limit(body, fields))
+    if _kind_of(fields) == ONE_EVENT:
+        newer["days"] = split_into_days(body["starts_at"], body["ends_at"])
+    for defaults in (newer | _NEWEST_DEFAULTS, newer):
+        try:
+            return await create(visitor, body | defaults, key)
+        except Problem as problem:
+            if problem.code != "upgrade_in_progress":
+                raise
+    return await create(visitor, body, key)
+
+
+def _ways_to_pay(words: Mapping[str, Any]) -> list[tuple[str, str]]:
+    """The options of the field `pay`: each way, then their combinations."""
+    choices = (ways for count in range(len(WAYS_TO_PAY)) for ways in combinations(WAYS_TO_PAY, count + 1))
+    return [(" ".join(ways), " + ".join(words[way] for way in ways)) for ways in choices]
+
+
+def _with_ways_to_pay(fields: Fields) -> Fields:
+    """With a field for each chosen way to pay, as earlier forms have them."""
+    return fields | {way: "1" for way in WAYS_TO_PAY if way in fields.get("pay", "").split()}
+
+
+def by_field(faults: Mapping[str, str], fields: Fields) -> dict[str, str]:
+    """Faults by the fields of the form. The name of a fault that has no field is empty."""
+    own = {name: name for name in (*fields, "weekdays")}
+    field_of = own | {pointer: name for pointer, name in _FIELD_OF.items() if name in own}
+    if fields.get("reduced"):
+        field_of["categories/1"] = "reduced"
+    placed = {}
+    for pointer, text in faults.items():
+        name = pointer.strip("/")
+        while name and name not in field_of:
+            name = name.rpartition("/")[0]
+        placed[field_of.get(name, "")] = text
+    return placed
+
+
+async def _usual(visitor: Visitor) -> Fields:
+    """The fields of an empty form. Currency, VAT and payment are those of the newest event that has some."""
+    events = (await visitor.api.read(EventPage, "/v1/events", limit=200)).items[::-1]
+    fields = {"time_zone": "Europe/Berlin", "currency": "EUR"}
+    fields["account_holder"] = visitor.call.branding.name
+    for event in events:
+        if tickets := [ticket for ticket in event.categories if ticket.price.amount_minor]:
+            rate_bp = round(max(ticket.tax_percent for ticket in tickets) * 100)
+            fields |= {"currency": tickets[0].price.currency, "tax_bp": str(rate_bp)}
+            break
+    payments = [event.payment for event in events if event.payment]
+    if account := next((payment.transfer for payment in payments if payment.transfer), None):
+        fields |= {name: getattr(account, name) for name in ACCOUNT_FIELDS}
+    return fields | {way: "1" for way in WAYS_TO_PAY if payments and getattr(payments[0], way)}
+
+
+async def _save_draft(visitor: Visitor, draft: str, fields: Fields) -> None:
+    """Keep the fields of the form for later."""
+    kept = {name: text for name, text in fields.items() if text and name not in _NOT_KEPT}
+    body = {"title": fields.get("title", "").strip()[: limits.TEXT_MAX_CHARS], "fields": kept}
+    await visitor.api.put(f"/v1/drafts/{draft}", body)

@@ -1,0 +1,54 @@
+"""Events of each kind, created with the console's form."""
+
+from tests.support.console.forms import form_of
+from tests.support.series.series import dates, settled
+
+HOSTS = "\n".join(f"Subject {number}, Room {number}" for number in range(1, 41))
+BLOOD_DRIVE = {
+    "kind": "appointments",
+    "begins": "2031-01-20",
+    "time": "14:00",
+    "until": "19:00",
+    "seats": "4",
+}
+PARENTS_EVENING = BLOOD_DRIVE | {"time": "16:00", "minutes": "10", "seats": "1", "titles": HOSTS}
+THEATRE = {
+    "kind": "performances",
+    "begins": "2031-03-08T19:30",
+    "begins.1": "2031-03-07T19:30",
+    "begins.2": "2031-03-09T15:00",
+    "rows": "10",
+    "row_seats": "18",
+    "price": "24",
+    "reduced": "12",
+}
+TOURS = {"kind": "tours", "begins": "2027-04-05", "weekday.6": "1", "times": "14:00, 11:00", "price": "18"}
+CAMP = {
+    "kind": "course",
+    "begins": "2031-08-04T09:00",
+    "ends": "2031-08-15T16:00",
+    "seats": "24",
+    "price": "180",
+    "children": "1",
+    "siblings": "20",
+}
+
+
+async def submit(member, typed):
+    """Send the form of this kind with its initial values and the typed ones; the page that follows."""
+    initial = form_of(await member.open(f"/console/events/new?kind={typed['kind']}"))
+    return await member.send(initial | {"title": "Harbour days", "pay": "at_door"} | typed)
+
+
+async def opened(house, member, typed):
+    """Create and open an event, or all dates of a series; the first event as the API returns it."""
+    page = await submit(member, typed)
+    assert member.page.url.query == b"done=created", page
+    created = member.page.url.path.rpartition("/")[2]
+    events = [created]
+    if "series" in member.page.url.path:
+        await settled(house, created)
+        events = [date["event"] for date in await dates(house, created)]
+    for event in events:
+        assert (await house.organizer.post(f"/v1/events/{event}/open")).is_success
+    return (await house.organizer.get(f"/v1/events/{events[0]}")).json()

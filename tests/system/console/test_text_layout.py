@@ -1,0 +1,107 @@
+"""At 320 px, no text overlaps another text or is cut off, in any language."""
+
+from datetime import UTC, datetime, timedelta
+
+import pytest
+
+from tests.support.console.browsing import Browser
+from tests.support.console.in_browser import a_site, look
+from tests.support.console.kinds import BLOOD_DRIVE, CAMP, PARENTS_EVENING, THEATRE, TOURS, opened
+from tests.support.house import person
+from veltrix.console.creation.event_kinds import EVENT_KINDS
+from veltrix.texts import CONSOLE_LANGUAGES, LANGUAGES
+
+pytestmark = pytest.mark.timeout(600)
+
+
+async def sign_in(tab, house, link):
+    """Sign the tab in; a client with the same session."""
+    member = Browser(house.client())
+    await member.open(link[link.index("/console") :])
+    await member.send({})
+    await tab.look(width=320, dark=False, language="en")
+    await tab.open(link.partition("/console")[0] + "/console/sign-in")
+    for name, value in member.client.cookies.items():
+        await tab.run(f"document.cookie = '{name}={value}; path=/console/'")
+    return member
+
+
+async def damaged_pages(tab, url, paths, languages):
+    damaged = {}
+    for path in paths:
+        for language in languages:
+            await tab.open(f"{url}{path}{'&' if '?' in path else '?'}lang={language}")
+            assert await tab.run("[document.documentElement.lang, location.pathname]") == [
+                language,
+                path.partition("?")[0],
+            ]
+            if faults := await tab.damaged_text():
+                damaged[path, language] = faults
+    return damaged
+
+
+@pytest.mark.parametrize(
+    ("html", "fault"),
+    [
+        ("<p>One</p><p style='margin-top:-2em'>Two</p>", "overlaps"),
+        ("<p style='width:2em;overflow:hidden'>Warteliste</p>", "is cut off"),
+        ("<p style='width:2em;border:solid'>Warteliste</p>", "is cut off"),
+    ],
+)
+async def test_damaged_text_is_found(tab, html, fault):
+    """The check that the other tests rely on can fail."""
+    await tab.open(f"data:text/html,<!doctype html>{html}")
+    assert fault in " ".join(await tab.damaged_text())
+
+
+async def test_the_pages_of_each_kind_are_legible_in_every_language(tab):
+    """The pages of buyers in all languages, and the console in its own."""
+    async with a_site() as (house, url, link):
+        await house.organizer.put("/v1/branding", json={"languages": list(LANGUAGES)})
+        member = await sign_in(tab, house, link)
+        soon = {"begins": f"{datetime.now(UTC) + timedelta(days=80):%Y-%m-%d}", "weekday.5": "1"}
+        donors, parents, theatre, tours, camp = [
+            await opened(house, member, typed)
+            for typed in (BLOOD_DRIVE, PARENTS_EVENING, THEATRE, TOURS | soon, CAMP)
+        ]
+        order = (await house.register(theatre["id"], person(category="regular"))).json()["link"]
+        public = [
+            *(f"/e/acme/{event['series']}" for event in (tours, theatre)),
+            *(f"/e/{event['id']}" for event in (donors, theatre, camp)),
+            f"/e/{parents['id']}?step=details&n.ticket=1",
+            f"/e/{camp['id']}?step=details&n.ticket=2",
+            f"/r/{order}",
+            f"/r/{order}/spots",
+        ]
+        console = [
+            *(f"/console/events/new?kind={kind}" for kind in EVENT_KINDS),
+            *(f"/console/events/{parents['id']}/slots{page}" for page in ("", "/rows/subject-1")),
+            *(f"/console/series/{tours['series']}{page}" for page in ("", "/attendees", "/door")),
+        ]
+        damaged = await damaged_pages(tab, url, public, LANGUAGES)
+        assert damaged | await damaged_pages(tab, url, console, CONSOLE_LANGUAGES) == {}
+        assert tab.errors == []
+
+
+async def test_a_parent_chooses_among_forty_hosts_on_a_short_page(tab):
+    """Only one host's times are shown, below the chosen appointments."""
+    async with a_site() as (house, url, link):
+        event = await opened(house, await sign_in(tab, house, link), PARENTS_EVENING)
+        await tab.open(f"{url}/e/{event['id']}")
+        await tab.follow("Choose times")
+        assert await tab.run("document.documentElement.scrollHeight") < 1500
+        for host in (0, 20, 39):
+            await tab.run(f"""{{
+              const hosts = document.querySelector(".row-choice select");
+              hosts.selectedIndex = {host};
+              hosts.dispatchEvent(new Event("input", {{ bubbles: true }}));
+              document.querySelector(".slots [open] input:enabled").click();
+            }}""")
+        await tab.click("Remove")
+        chosen = await tab.run("[...document.querySelectorAll('.row-choice li b')].map((b) => b.innerText)")
+        assert chosen == ["16:10 · Subject 21", "16:20 · Subject 40"]
+        await tab.fill({"Name": "Ada", "E-mail": "ada@example.org"})
+        await look(tab)
+        await tab.leave("document.getElementById('order').click()")
+        bookings = (await house.organizer.get(f"/v1/events/{event['id']}/slots/bookings")).json()["items"]
+        assert sorted(booking["slot"] for booking in bookings) == ["subject-21/2", "subject-40/3"]
