@@ -151,16 +151,16 @@ class House:
         rules_version: int = NEWEST_RULES,
         **changes: Any,
     ) -> None:
-        clock = changes.pop("clock", None)
+        clock, cluster = changes.pop("clock", None), changes.pop("cluster", None) or MemoryCluster()
         self.clock = clock or SystemClock()
         self.entropy = changes.pop("entropy", None) or SystemEntropy()
         self.log: Any = changes.pop("log", None) or QuickLog(partitions, clock=self.clock)
-        self.ledger: Any = MemoryLedger(clock=clock)
+        self.ledger: Any = changes.pop("ledger", None) or MemoryLedger(clock=clock)
         self.vault: Any = changes.pop("vault", None) or MemoryVault()
         self.feed = MemoryFeed()
         self.replies: Any = changes.pop("replies", None) or MemoryReplies()
         self.access = MemoryAccess()
-        self.documents = MemoryDocuments()
+        self.documents: Any = changes.pop("documents", None) or MemoryDocuments()
         self.journal_store = MemoryJournal()
         self.beacon: Any = changes.pop("beacon", None) or MemoryBeacon(self.clock)
         self.signer = Signer(b"s" * 32)
@@ -202,7 +202,7 @@ class House:
         self.service: Any = RegistrationService(self.externals, settings or Settings())
         self._rules_version: int = rules_version
         self._processing: ProcessingService | None = None
-        self._cluster = MemoryCluster()
+        self._cluster = cluster
         self._responded_ms = 0
         self.public = self.client()
         self.organizer = self.public

@@ -4,6 +4,7 @@ retried request gets the same response. `generated_key` is the Idempotency-Key i
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable
+from contextlib import suppress
 from typing import Any
 
 from msgspec import UNSET
@@ -12,13 +13,16 @@ from veltrix.commands.event_cache import EventCache
 from veltrix.commands.gateway import DecidedCommand
 from veltrix.commands.waitlist_positions import WaitlistPositions
 from veltrix.domain.credentials import Signer
+from veltrix.domain.journal import EntryKind
 from veltrix.domain.money.orders import order_of
-from veltrix.domain.registration import RegistrationStatus
+from veltrix.domain.registration import Registration, RegistrationStatus
 from veltrix.domain.slots.schedule import ticket_schedule
 from veltrix.domain.statement import statement_of
-from veltrix.ports.access import ApiKey
+from veltrix.ports.access import ApiKey, Scope
+from veltrix.ports.errors import PortError
 from veltrix.ports.queries import Queries
 from veltrix.ports.vault import Vault
+from veltrix.records.notes import NoteStore
 from veltrix.schemas.events import event_out
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.schemas.registration_responses import (
@@ -26,10 +30,12 @@ from veltrix.schemas.registration_responses import (
     CheckedIn,
     Erased,
     Registered,
+    RegistrationOut,
     add_addon_positions,
     add_details,
     add_holder_balance,
     add_organizer_balance,
+    add_payments,
     attendee_out,
     balance_out,
     check_ins_out,
@@ -38,7 +44,9 @@ from veltrix.schemas.registration_responses import (
     hide_former_seats,
     opening_balance_out,
     registration_out,
+    row_out,
 )
+from veltrix.web.authentication import has_scope
 from veltrix.web.headers import etag
 from veltrix.web.links import Links
 from veltrix.web.problems import Problem
@@ -66,6 +74,7 @@ class DecisionResponses:
         links: Links,
         waitlists: WaitlistPositions,
         event_cache: EventCache,
+        notes: NoteStore,
     ) -> None:
         self._queries = queries
         self._vault = vault
@@ -73,29 +82,42 @@ class DecisionResponses:
         self._links = links
         self._waitlists = waitlists
         self._event_cache = event_cache
+        self._notes = notes
         self._by_kind: dict[str, Callable[[DecidedCommand, str | None], Awaitable[JsonResponse[Any]]]] = {
             "check_in": self._checked_in,
             "erase_person": self._erased,
             "delete_event": self._deleted,
-            **dict.fromkeys(EVENT_KINDS, self._event),
         }
 
     async def build(
         self, settled: DecidedCommand, generated_key: str | None, api_key: ApiKey | None
     ) -> JsonResponse[Any]:
-        """Without an `api_key` for its event, a registration is shown as its holder sees it."""
+        """Without an `api_key` for its event, a registration is shown as its holder sees it, but without
+        personal data: a decision stays readable after the holder's link has been replaced."""
         decision = settled.decision
-        for_organizer = (
-            api_key is not None and api_key.organizer == decision.organizer and api_key.sees(decision.event)
-        )
+        if api_key and not (api_key.organizer == decision.organizer and api_key.sees(decision.event)):
+            api_key = None
         if decision.kind == "register":
-            return await self._registered(settled, generated_key, for_organizer)
+            return await self._registered(settled, generated_key, api_key)
         if decision.kind in REGISTRATION_KINDS:
-            return await self._changed(settled, generated_key, for_organizer)
+            return await self._changed(settled, generated_key, api_key)
+        if decision.kind in EVENT_KINDS:
+            return await self._event(settled, generated_key, api_key)
         return await self._by_kind[decision.kind](settled, generated_key)
 
+    async def _add_readable(self, body: RegistrationOut, registration: Registration, api_key: ApiKey) -> None:
+        """Add what the key would get by reading the registration. The command has succeeded, so an
+        unavailable store only leaves these fields out."""
+        if not has_scope(api_key, Scope.READ):
+            return
+        with suppress(PortError):
+            event = (await self._event_cache.find(registration.event)).event
+            add_payments(add_details(body, registration, event.spec), statement_of(event, registration), {})
+            row_out(body, *await decrypt_registrations(self._vault, [registration]))
+            await self._notes.add_to(event.organizer, [body])
+
     async def _registered(
-        self, settled: DecidedCommand, generated_key: str | None, for_organizer: bool
+        self, settled: DecidedCommand, generated_key: str | None, api_key: ApiKey | None
     ) -> JsonResponse[Any]:
         """A new registration with its link."""
         own_fact = settled.own
@@ -106,10 +128,11 @@ class DecisionResponses:
         if registration.status is RegistrationStatus.WAITLISTED:
             ahead = await self._waitlists.ahead(registration, own_fact.partition)
         link = self._signer.link(registration.id, registration.holder)
-        registration_body = registration_out(registration, self._signer, ahead)
+        registration_body = add_details(registration_out(registration, self._signer, ahead), registration)
         registration_body.payment = opening_balance_out(registration)
-        if for_organizer:
+        if api_key:
             registration_body.order = order_of(registration)
+            await self._add_readable(registration_body, registration, api_key)
         if len(registration.seats) > 1:  # an add-on is not the only seat
             add_addon_positions(
                 registration_body, await self._waitlists.addons_ahead(registration, own_fact.partition)
@@ -124,7 +147,9 @@ class DecisionResponses:
             body.idempotency_key = generated_key
         return json_response(body, 201, [(b"location", f"/v1/registrations/{link}".encode())])
 
-    async def _event(self, settled: DecidedCommand, generated_key: str | None) -> JsonResponse[Any]:
+    async def _event(
+        self, settled: DecidedCommand, generated_key: str | None, api_key: ApiKey | None
+    ) -> JsonResponse[Any]:
         """An event that was created or changed."""
         own_fact, decision = settled.own, settled.decision
         event = own_fact.fact.event_after if own_fact is not None else None
@@ -139,14 +164,18 @@ class DecisionResponses:
             headers.append((b"location", f"/v1/events/{event.id}".encode()))
         if generated_key is not None:
             headers.append((b"idempotency-key", f'"{generated_key}"'.encode()))
-        body = event_out(event, self._links.event_page(event.id), full=True)
+        hashes = None
+        if event.spec.access_codes and api_key and has_scope(api_key, Scope.READ):
+            with suppress(PortError, Problem):  # a repeated request may find the event deleted
+                hashes = (await self._event_cache.find(event.id)).hashes
+        body = event_out(event, self._links.event_page(event.id), full=True, hashes=hashes)
         return json_response(body, 201 if created else 200, headers)
 
     async def _deleted(self, settled: DecidedCommand, generated_key: str | None) -> JsonResponse[Any]:
         return JsonResponse(204)
 
     async def _changed(
-        self, settled: DecidedCommand, generated_key: str | None, for_organizer: bool
+        self, settled: DecidedCommand, generated_key: str | None, api_key: ApiKey | None
     ) -> JsonResponse[Any]:
         """A changed registration.
 
@@ -162,11 +191,17 @@ class DecisionResponses:
             if registration is None:
                 raise Problem("unknown_registration")
         registration_body = add_details(registration_out(registration, ticket_signer), registration)
-        add_balance = add_organizer_balance if for_organizer else add_holder_balance
+        add_balance = add_organizer_balance if api_key else add_holder_balance
         add_balance(registration_body, (await self._event_cache.find(registration.event)).event, registration)
-        if not for_organizer:
-            hide_former_seats(registration_body, registration)
         body = Changed(registration_body, decision_ref(decision))
+        if api_key:
+            await self._add_readable(registration_body, registration, api_key)
+            entries = own_fact.fact.entries if own_fact else ()
+            body.payment = next(
+                (entry.payment for entry in entries if entry.kind is EntryKind.PAYMENT), UNSET
+            )
+        else:
+            hide_former_seats(registration_body, registration)
         if generated_key is not None:
             body.idempotency_key = generated_key
         return json_response(body, 200, [(b"etag", etag(registration.version))])

@@ -845,6 +845,7 @@ WEBHOOK_SECRETS_MAX: Final = 4
 WEBHOOK_OVERLAP_S: Final = 24 * 3_600
 WEBHOOK_OVERLAP_MAX_S: Final = 30 * 24 * 3_600
 ENDPOINTS_PER_ORGANIZER_MAX: Final = 50
+CHANGES_POLL_S: Final = 0.1  # while a strong read of the changes waits for facts to be published
 FACTS_SCANNED_MAX: Final = 2_000
 FACTS_CURSOR_MAX_CHARS: Final = 6_000
 

@@ -28,7 +28,7 @@ from veltrix.domain.facts import (
 from veltrix.domain.journal import EntryKind
 from veltrix.domain.registration import Invoice, Registration
 from veltrix.domain.rules.bridge.accounts import order_of_invoice
-from veltrix.encoding.public_facts import PublicEvent, PublicRegistration, public_fact
+from veltrix.encoding.public_facts import PublicDecision, PublicEvent, PublicRegistration, public_fact
 from veltrix.encoding.wire import FACT_VERSION, rfc3339
 
 
@@ -137,6 +137,8 @@ class ChangeData(msgspec.Struct, omit_defaults=True):
     reason: str | UnsetType = UNSET
     invitation: int | UnsetType = UNSET
     tasks: list[PublicTask] | UnsetType = UNSET
+    seat: int | UnsetType = UNSET
+    decision: PublicDecision | UnsetType = UNSET
 
 
 class ChangeEvent(msgspec.Struct, omit_defaults=True):

@@ -8,6 +8,7 @@ other organizer operations start with.
 from __future__ import annotations
 
 import hashlib
+from collections.abc import Callable
 from dataclasses import replace
 from typing import Any, Final, Protocol
 
@@ -204,6 +205,7 @@ class EventOperations:
         waits=True,
         etag=True,
         example=_EXAMPLE,
+        accepts=EventOut,
         returns="The draft",
         problems=(Refusal.SLUG_TAKEN, Refusal.INVALID_CHANGE, "upgrade_in_progress"),
     )
@@ -260,7 +262,7 @@ class EventOperations:
         views = await self._queries.events(organizer, after_id, limit + 1)
         page = views[:limit]
         next_cursor = encode_cursor("events", organizer, page[-1].event.id) if len(views) > limit else None
-        visible = [self._event_out(view, full=True) for view in page if key.sees(view.event.id)]
+        visible = [await self._event_out(view, full=True) for view in page if key.sees(view.event.id)]
         return EventPage(visible, next_cursor)
 
     async def _list_filtered(self, request: HttpRequest, query: dict[str, str], limit: int) -> EventPage:
@@ -295,7 +297,7 @@ class EventOperations:
         next_cursor = (
             encode_cursor("events", cursor_scope, page[-1].event.id) if len(views) > start + limit else None
         )
-        return EventPage([self._event_out(view, full=True) for view in page], next_cursor)
+        return EventPage([await self._event_out(view, full=True) for view in page], next_cursor)
 
     async def _load_all(self, organizer: str) -> list[EventView]:
         return [view async for view in all_events(self._queries, organizer)]
@@ -341,10 +343,7 @@ class EventOperations:
             part.strip().removeprefix(b"W/") for part in if_none_match.split(b",")
         ]:
             return HttpResponse(304, headers=headers, private=False)
-        hashes = None
-        if is_organizer and any(code.encrypted for code in view.event.spec.access_codes):
-            hashes = (await self._event_cache.find(view.event.id)).hashes
-        response = json_response(self._event_out(view, full=is_organizer, hashes=hashes), headers=headers)
+        response = json_response(await self._event_out(view, full=is_organizer), headers=headers)
         response.private = False
         return response
 
@@ -354,7 +353,10 @@ class EventOperations:
         "changeEvent",
         "Change an event",
         EVENTS,
-        "Send the changes as a merge patch (RFC 7396). Increase `form.version` when questions change.",
+        "Send the changes as a merge patch (RFC 7396). A list replaces the whole list, and omitted fields "
+        "of its entries get their defaults. To edit one entry, use `changeCategory`, `changeAccessCode` or "
+        "`changeQuestion`. Increase `form.version` when questions change.",
+        accepts=EventOut,
         scope=Scope.WRITE,
         idempotency=Idempotency.COMMAND,
         waits=True,
@@ -379,9 +381,21 @@ class EventOperations:
         self, request: HttpRequest, body: dict[str, Any], cached_event: CachedEvent
     ) -> JsonResponse[EventOut]:
         patch = whole_floats_to_int(body)
-        identity = self._submitter.request(request, _CHANGE_ROUTE)
+        return await self.submit_patch(request, cached_event, _CHANGE_ROUTE, patch, lambda _: patch)
+
+    async def submit_patch(
+        self,
+        request: HttpRequest,
+        cached_event: CachedEvent,
+        route: str,
+        body: object,
+        build_patch: Callable[[dict[str, Any]], dict[str, Any]],
+    ) -> JsonResponse[EventOut]:
+        """Apply the merge patch that `build_patch` derives from the event's editable fields. `route` and
+        `body` identify a repeated request."""
+        identity = self._submitter.request(request, route)
         accepted_versions = request.if_match()
-        content = fingerprint_content((_CHANGE_ROUTE, *map(str, sorted(accepted_versions or ()))), patch)
+        content = fingerprint_content((route, *map(str, sorted(accepted_versions or ()))), body)
         earlier_decision = await self._submitter.gateway.first_decision(
             self._submitter.command_id(identity, cached_event), cached_event.hashes.request(content)
         )
@@ -391,6 +405,18 @@ class EventOperations:
         event = view.event
         if accepted_versions is not None and event.version not in accepted_versions:
             raise Problem("precondition_failed")
+        command = await self._change_command(request, cached_event, view, build_patch(editable_fields(event)))
+        envelope = self._submitter.envelope(identity, cached_event, command, content)
+        response = await self._submitter.submit(request, identity, envelope, cached_event.partition)
+        if event.spec.series is not None and request.series is None:
+            await self._occurrences.date_changed(replace(event, spec=command.spec))
+        return response
+
+    async def _change_command(
+        self, request: HttpRequest, cached_event: CachedEvent, view: EventView, patch: dict[str, Any]
+    ) -> ChangeEvent:
+        """The command for a merge patch. Raises `Problem` if the patched event is invalid."""
+        event = view.event
         try:
             merged_body = msgspec.convert(merge_patch(editable_fields(event), patch), EventIn)
         except msgspec.ValidationError as error:
@@ -427,12 +453,7 @@ class EventOperations:
             if "change_note" in patch
             else UNSET
         )
-        command = ChangeEvent(spec, event.version, note, silent=merged_body.notify is False or UNSET)
-        envelope = self._submitter.envelope(identity, cached_event, command, content)
-        response = await self._submitter.submit(request, identity, envelope, cached_event.partition)
-        if old_series is not None and request.series is None:
-            await self._occurrences.date_changed(replace(event, spec=spec))
-        return response
+        return ChangeEvent(spec, event.version, note, silent=merged_body.notify is False or UNSET)
 
     @_status_operation("open", "Open or reopen registration")
     async def open(self, request: HttpRequest) -> JsonResponse[EventOut]:
@@ -552,7 +573,10 @@ class EventOperations:
         envelope = self._submitter.envelope(identity, cached_event, command, fingerprint_content((route,)))
         return await self._submitter.submit(request, identity, envelope, cached_event.partition)
 
-    def _event_out(self, view: EventView, *, full: bool, hashes: KeyedHashes | None = None) -> Any:
+    async def _event_out(self, view: EventView, *, full: bool) -> EventOut:
+        hashes = None
+        if full and any(code.encrypted for code in view.event.spec.access_codes):
+            hashes = (await self._event_cache.find(view.event.id)).hashes
         url = self._links.event_page(view.event.id)
         return event_out(
             view.event if full else view.event.for_strangers(), url, view.code_uses, full=full, hashes=hashes

@@ -2,7 +2,8 @@
 
 Facts of the current rules carry their rows. For those of rules 1 to 10, the rows are the difference between
 the accounts that the bridge derives before and after. So the store remembers the last derived account of each
-such registration, and the present terms of each event.
+such registration, and the present terms of each event. It also remembers the registrations of the orders
+that begin with a booking or a transfer, because a free order has no row to find them by.
 """
 
 from __future__ import annotations
@@ -19,6 +20,7 @@ from veltrix.domain.event import EventSpec
 from veltrix.domain.facts import REFUND, REFUND_FAILED, Fact, FactKind, NumberedFact
 from veltrix.domain.journal import Charge, Entry, EntryKind, charges_between, entries_between
 from veltrix.domain.money.allocation import rates_of
+from veltrix.domain.money.orders import order_of
 from veltrix.domain.registration import SEATED, Registration, Seat
 from veltrix.domain.rules.bridge.accounts import derive_account
 from veltrix.formatting.formats import local_day
@@ -52,6 +54,8 @@ def concerns_journal(fact: Fact) -> bool:
     registration = fact.registration
     if registration is None:
         return fact.event_after is not None
+    if _joins_order(fact, registration):
+        return True
     if registration.account is not UNSET:
         return bool(fact.charges or fact.entries)
     payment = registration.payment
@@ -60,6 +64,11 @@ def concerns_journal(fact: Fact) -> bool:
     if registration.has_price():
         return registration.version > 1 or registration.status in SEATED
     return fact.kind in _MAY_END_CHARGES
+
+
+def _joins_order(fact: Fact, registration: Registration) -> bool:
+    """Whether the registration becomes part of an order whose id does not follow from its own."""
+    return fact.kind in _TRANSFERS or (registration.version == 1 and registration.booking is not UNSET)
 
 
 class _Page:
@@ -105,6 +114,9 @@ class FactConverter:
             fact, registration = numbered.fact, numbered.fact.registration
             if fact.event_after is not None:
                 page.set_terms(fact.event, fact.event_after.spec)
+            if registration is not None and _joins_order(fact, registration):
+                order = order_of(registration)
+                page.put(order, (page.get(order) or b"") + f" {registration.id}".encode())
             if registration is not None and (rows := await self._rows(page, numbered, registration)):
                 where = fact.organizer, fact.event, registration.id, _currency(registration, page)
                 page.batch.rows += [
@@ -144,6 +156,8 @@ def _subjects(facts: Iterable[Fact]) -> list[str]:
         subjects[fact.event] = None
         if fact.registration is not None and fact.registration.version > 1:
             subjects[fact.registration.id] = None
+        if fact.registration is not None and _joins_order(fact, fact.registration):
+            subjects[order_of(fact.registration)] = None
     return list(subjects)
 
 

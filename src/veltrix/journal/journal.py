@@ -15,6 +15,7 @@ from typing import Protocol
 
 from veltrix.domain import limits
 from veltrix.domain.facts import FactKind, NumberedFact
+from veltrix.domain.identifiers import ORDER, REGISTRATION
 from veltrix.domain.journal import Charge, Totals
 from veltrix.journal.conversion import FactConverter, concerns_journal
 from veltrix.observability.logging import get_logger
@@ -184,6 +185,13 @@ class Journal:
         The oldest come first. Some may have been deleted since.
         """
         return await self._store.registrations_of(organizer, order, limits.ORDER_REGISTRATIONS_MAX)
+
+    async def registrations_without_rows(self, order: str) -> list[str]:
+        """The possible ids of the registrations of an order that has no rows, whoever its organizer is."""
+        ids = [REGISTRATION + order.removeprefix(ORDER)]
+        for partition in range(len(self._heard)):
+            ids += (await self._store.states(partition, [order])).get(order, b"").decode().split()
+        return sorted(set(ids))
 
     def apply_fact(self, fact: NumberedFact) -> None:
         """Remember a published fact, so that it need not be read from the ledger."""

@@ -68,8 +68,7 @@ class JournalOperations:
         "getOrder",
         "Read an order",
         ORGANIZER,
-        "One buyer's charges and payments, across all dates and transfers. An order exists from its first "
-        "charge or payment.",
+        "One buyer's charges and payments, across all dates and transfers.",
         scope=Scope.READ,
         by_event=True,
         returns="The order",
@@ -102,11 +101,15 @@ class JournalOperations:
     async def _registrations(self, request: HttpRequest) -> list[tuple[Event, Registration]]:
         """Those of the order in the path that the key may see. Raises `Problem` if there are none."""
         key, order, visible = request.organizer_key, request.params["order"], []
-        ids = await self._journal.registrations_of(key.organizer, order) if is_id(ORDER, order) else []
-        for registration_id in ids:
+        if not is_id(ORDER, order):
+            raise Problem("unknown_order")
+        ids = await self._journal.registrations_of(key.organizer, order)
+        for registration_id in ids or await self._journal.registrations_without_rows(order):
             registration = await self._queries.registration(registration_id)
             if registration is not None and key.sees(registration.event):
-                visible.append(((await self._event_cache.latest(registration.event)).event, registration))
+                event = (await self._event_cache.latest(registration.event)).event
+                if event.organizer == key.organizer:
+                    visible.append((event, registration))
         if not visible:
             raise Problem("unknown_order")
         return visible

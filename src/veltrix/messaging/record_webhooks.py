@@ -18,8 +18,11 @@ from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKin
 from veltrix.ports.queries import Queries
 from veltrix.ports.registration import NotificationPorts
 from veltrix.ports.system import Clock
+from veltrix.records.change_log import RecordChangeLog
 
 _TASK_RULES: Final = 12
+_LISTED_KINDS: Final = ("dispute.", "refund.", "series.")
+"""These are also in the list of changes. Invitations and tasks are only followed for subscribers."""
 
 
 def rules_for(kind: str) -> int:
@@ -28,7 +31,10 @@ def rules_for(kind: str) -> int:
 
 
 class RecordWebhooks:
-    def __init__(self, queries: Queries, clock: Clock, notification: NotificationPorts) -> None:
+    def __init__(
+        self, queries: Queries, clock: Clock, notification: NotificationPorts, change_log: RecordChangeLog
+    ) -> None:
+        self._change_log = change_log
         self._queries = queries
         self._clock = clock
         self._settings = notification.notification_settings
@@ -50,14 +56,22 @@ class RecordWebhooks:
         """The same for the changes of several subjects."""
         if not changes:
             return
+        record_changes = [
+            RecordChange(
+                blake2b(f"{kind} {subject} {once}".encode(), digest_size=16).hexdigest(), kind, subject, data
+            )
+            for subject, data in changes.items()
+        ]
+        if kind.startswith(_LISTED_KINDS):
+            for change in record_changes:
+                await self._change_log.append(change)
         targets = await self.endpoints_for(organizer, kind)
         head = await self._queries.head(0) if targets else None
         if head is None or head.rules_version < rules_for(kind):
             return
         actions, now_ms = list[AdminAction](), self._clock.now_ms()
-        for subject, data in changes.items():
-            identity = blake2b(f"{kind} {subject} {once}".encode(), digest_size=16).hexdigest()
-            payload = msgspec.json.encode(RecordChange(identity, kind, subject, data))
+        for change in record_changes:
+            payload = msgspec.json.encode(change)
             actions += [
                 AdminAction(
                     AdminActionKind.WEBHOOK,
@@ -65,7 +79,7 @@ class RecordWebhooks:
                     now_ms,
                     target=target,
                     payload=payload,
-                    request=f"{identity} {target}",
+                    request=f"{change.id} {target}",
                 )
                 for target in targets
             ]

@@ -146,6 +146,7 @@ class WebhookOperations:
         "Omitted fields stay as they are.",
         scope=Scope.WRITE,
         returns="The endpoint",
+        accepts=EndpointOut,
         example={"description": "The CRM", "on_unknown": "hold"},
         problems=("unknown_endpoint", "upgrade_in_progress"),
     )

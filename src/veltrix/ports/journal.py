@@ -84,7 +84,7 @@ class Cursor(NamedTuple):
 class JournalBatch:
     """What some consecutive facts add.
 
-    `states` is what the conversion of old facts remembers, by event or registration; None deletes a state.
+    `states` is what the conversion remembers, by event, registration or order; None deletes a state.
     """
 
     rows: list[JournalRow] = field(default_factory=list)

@@ -184,6 +184,12 @@ class Queries(Protocol):
         """Committed facts with a greater sequence number, in order."""
         ...
 
+    async def facts_of(
+        self, organizer: str, partition: int, after_seq: int, limit: int
+    ) -> list[NumberedFact]:
+        """Like `facts`, but only one organizer's. The cost does not grow with the facts of others."""
+        ...
+
     async def times(self, partition: int, offset: int, seq: int) -> tuple[int | None, int | None]:
         """When the decision of an offset was committed, by the ledger's clock, and when the fact `seq` was
         published, in ms. None if that has not happened, or an older version did not record it."""

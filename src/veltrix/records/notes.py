@@ -22,6 +22,7 @@ from veltrix.ports.system import Entropy
 from veltrix.ports.vault import Vault
 from veltrix.records.personal import Ciphertext, PersonalRecords, Transform
 from veltrix.records.store import Record, RecordStore
+from veltrix.schemas.registration_responses import RegistrationOut
 
 KIND: Final = "note"
 _FIRST_PAGE: Final = 10
@@ -65,6 +66,13 @@ class NoteStore:
         self._vault = vault
         self._entropy = entropy
         self.personal = PersonalRecords(self._records, _map_note)
+
+    async def add_to(self, organizer: str, registrations: Sequence[RegistrationOut]) -> None:
+        """Set `note` and `tags` in these response bodies."""
+        changes = await self.latest(organizer, [registration.id for registration in registrations])
+        for registration in registrations:
+            note = changes[registration.id].note if registration.id in changes else Note()
+            registration.note, registration.tags = note.text, note.tags
 
     async def latest(self, organizer: str, registrations: Sequence[str]) -> dict[str, NoteChange]:
         """The latest change of each registration's note, by registration id, for those that have one."""

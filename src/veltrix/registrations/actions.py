@@ -54,6 +54,7 @@ from veltrix.formatting.email_addresses import canonical_email, cleaned_email
 from veltrix.formatting.venues import join_url_for
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.registration import Ports
+from veltrix.records.notes import NoteStore
 from veltrix.records.restores import RestoreStore
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.schemas.registration_requests import (
@@ -82,8 +83,9 @@ from veltrix.schemas.registration_responses import (
     hide_other_attendees,
     is_missing_details,
     registration_out,
+    restrict_to_attendee,
     restrict_to_ticket,
-    restrict_view_to_ticket,
+    row_out,
     view_out,
 )
 from veltrix.schemas.requested_files import RequestedFile, missing_answers
@@ -270,7 +272,7 @@ def change_operation(
 
 
 class RegistrationOperations:
-    def __init__(
+    def __init__(  # noqa: PLR0913, PLR0917 - a registration's view involves all of these
         self,
         ports: Ports,
         settings: LiveSettings,
@@ -282,6 +284,7 @@ class RegistrationOperations:
         series_reader: SeriesReader,
         booked_occurrences: BookingLookup,
         invoices: OrderInvoices,
+        notes: NoteStore,
     ) -> None:
         self._ports = ports
         self._settings = settings
@@ -293,6 +296,7 @@ class RegistrationOperations:
         self._series_reader = series_reader
         self._booked_occurrences = booked_occurrences
         self._invoices = invoices
+        self._notes = notes
 
     @Operation(
         "GET",
@@ -554,9 +558,13 @@ class RegistrationOperations:
             queries, vault = self._ports.queries, self._ports.vault
             payers = {} if key is None else await previous_holders(queries, vault, key, registration, orders)
             add_payments(out, statement, payers)
+            await self._notes.add_to(event.organizer, [out])
         else:
             add_holder_balance(out, event, registration)
-        view = view_out(out, decrypted)
+        row_out(out, decrypted)
+        if subject.seat is not None:
+            restrict_to_attendee(out, subject.seat, decrypted)
+        view = view_out(out)
         view.missing_answers = [
             MissingAnswer(question.key, seat)
             for question, seat in missing_answers(event, registration, decrypted, self._ports.clock.now_ms())
@@ -570,7 +578,6 @@ class RegistrationOperations:
                 FormerHolderOut(order, person.name, person.email) for order, person in people.items()
             ]
         if subject.seat is not None:
-            restrict_view_to_ticket(view, subject.seat, decrypted)
             view.link, view.url = subject.link or "", self._links.page(subject.link or "")
         elif subject.link is not None:
             hide_other_attendees(out, decrypted, registration)

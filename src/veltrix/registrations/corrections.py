@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Collection, Iterable, Mapping
 from contextlib import AbstractAsyncContextManager
 from dataclasses import replace
-from typing import Annotated, Final, Protocol, TypeVar
+from typing import Annotated, Any, Final, Protocol, TypeVar
 
 import msgspec
 from msgspec import UNSET, Meta, UnsetType
@@ -60,11 +60,12 @@ from veltrix.schemas.registration_requests import (
     consents_of,
     is_asked,
 )
-from veltrix.schemas.registration_responses import Changed, format_timestamp
+from veltrix.schemas.registration_responses import Changed, RegistrationOut, format_timestamp
 from veltrix.schemas.requested_files import requested_files
 from veltrix.web.authorization import Audience
 from veltrix.web.operations import BY_REF_CHANGING, PUBLIC, BodySchema, Idempotency, Operation
 from veltrix.web.problems import FieldFault, Problem, invalid_body
+from veltrix.web.read_only_fields import without_read_only
 from veltrix.web.requests import HttpRequest, JsonResponse, sanitize_body
 
 V = TypeVar("V")
@@ -120,6 +121,7 @@ class ChangeBody(msgspec.Struct, forbid_unknown_fields=True):
     metadata: MetadataChanges = {}
     consents: Annotated[list[ConsentIn], Meta(max_length=limits.CONSENTS_MAX)] | None = None
     former_holder: FormerHolderChange | UnsetType = UNSET
+    id: Annotated[str, Meta(max_length=64)] | UnsetType = UNSET
 
 
 _EXAMPLE: Final = {"contact": {"name": "Ada King"}}
@@ -178,6 +180,7 @@ class CorrectionOperations:
             BodySchema(ChangeBody, example=_EXAMPLE),
             BodySchema(ChangeBody, "application/merge-patch+json", example=_EXAMPLE),
         ),
+        accepts=RegistrationOut,
         returns="The registration after the change",
         problems=(
             *BY_REF_CHANGING,
@@ -197,7 +200,10 @@ class CorrectionOperations:
     ) -> JsonResponse[Changed]:
         """Apply the changes to the decrypted data, and encrypt it again."""
         request_identity = self._registrations.build_request(request, "PATCH", "", subject)
-        command = await self.build_command(body, subject, request_identity)
+        changes = (
+            _differences(body, (await self._registrations.view(subject)).registration) if body.id else body
+        )
+        command = await self.build_command(changes, subject, request_identity)
         async with self.following.propagating(request.key, subject.registration, command):
             return await self._registrations.submit(request, request_identity, subject, command, body)
 
@@ -459,6 +465,33 @@ class CorrectionOperations:
             faults += check_texts(f"{pointer}/answers", merged)
             answers[indexes[0]] = merged or None
         return faults
+
+
+def _differences(body: ChangeBody, shown: RegistrationOut) -> ChangeBody:
+    """What a client has edited in a registration that it sends back. The rest may not be writable, such as a
+    guest's ticket, an uploaded file or a withdrawn consent."""
+    if body.id != shown.id:
+        raise invalid_body(FieldFault("/id", "wrong_value", {"expected": shown.id}))
+    current = without_read_only(msgspec.to_builtins(shown), ChangeBody, RegistrationOut)
+    edited = _edited(msgspec.to_builtins(body), current)
+    seats = {seat["number"]: seat for seat in current["seats"]}
+    edited["seats"] = [
+        change | {"number": seat["number"]}
+        for seat in edited.get("seats", ())
+        if (change := _edited(seat, seats.get(seat["number"], {})))
+    ]
+    return msgspec.convert(edited, ChangeBody)
+
+
+def _edited(sent: dict[str, Any], current: dict[str, Any]) -> dict[str, Any]:
+    """The fields that differ, and of `answers` only the answers that differ."""
+    return {
+        name: _edited(value, current.get(name, {}))
+        if name == "answers" and isinstance(value, dict)
+        else value
+        for name, value in sent.items()
+        if value != current.get(name)
+    }
 
 
 def _renames(body: ChangeBody, subject: RegistrationAccess, data: PersonalData) -> bool:

@@ -209,7 +209,7 @@ class RegistrationExports:
         """Pages of human-readable rows, including payments."""
         event_cancelled = cached_event.event.status is EventStatus.CANCELLED
         async for page in pages:
-            rows = await self.rows.build(cached_event, page, with_payments=True)
+            rows = await self.rows.build(cached_event, page)
             yield [
                 cells
                 for registration, (row, decrypted) in zip(page, rows, strict=True)

@@ -16,7 +16,7 @@ from veltrix.domain.registration import ACTIVE, Registration, RegistrationStatus
 from veltrix.domain.slots.timetable import find_slot
 from veltrix.encoding.encryption import Answer as FormAnswer
 from veltrix.ports.vault import Vault
-from veltrix.records.notes import Note, NoteStore
+from veltrix.records.notes import NoteStore
 from veltrix.schemas.personal_data import PersonalData, decrypt_registrations
 from veltrix.schemas.registration_responses import (
     RegistrationOut,
@@ -81,22 +81,18 @@ class RegistrationRows:
         self._notes = notes
 
     async def build(
-        self, cached_event: CachedEvent, registrations: list[Registration], *, with_payments: bool = False
+        self, cached_event: CachedEvent, registrations: list[Registration]
     ) -> list[tuple[RegistrationOut, PersonalData]]:
         """The row of each registration, paired with its decrypted data."""
-        spec, ids = cached_event.event.spec, [registration.id for registration in registrations]
+        spec = cached_event.event.spec
         decrypted = await decrypt_registrations(self._vault, registrations)
-        notes = await self._notes.latest(cached_event.event.organizer, ids)
         rows = [
             (row_out(add_details(registration_out(registration, None), registration, spec), data), data)
             for registration, data in zip(registrations, decrypted, strict=True)
         ]
+        await self._notes.add_to(cached_event.event.organizer, [row for row, _ in rows])
         for registration, (row, _) in zip(registrations, rows, strict=True):
-            statement = add_organizer_balance(row, cached_event.event, registration)
-            if with_payments:
-                add_payments(row, statement, {})
-            note = notes[row.id].note if row.id in notes else Note()
-            row.note, row.tags = note.text, note.tags
+            add_payments(row, add_organizer_balance(row, cached_event.event, registration), {})
             if registration.status not in ACTIVE:
                 for seat in row.seats:
                     seat.status = "cancelled"

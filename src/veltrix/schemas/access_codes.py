@@ -78,7 +78,7 @@ class DiscountOut(msgspec.Struct):
 class AccessCodeOut(msgspec.Struct):
     """An access code. `used` is null if it is not known yet.
 
-    `code` is its text. Only reading a single event returns it, and not for codes from before release 0.8.
+    `code` is its text. Codes from before release 0.8 lack it.
     """
 
     id: str

@@ -67,6 +67,8 @@ def parse_event_spec(
     they change.
     """
     faults: list[FieldFault] = []
+    if not body.pools and not body.hall:
+        raise invalid_body(FieldFault("/pools", "missing"))
     current_codes = current.access_codes if current else ()
     codes = tuple(parse_access_codes(body.access_codes, hashes, current_codes, faults))
     payment, batches = body.payment or None, body.code_batches or []

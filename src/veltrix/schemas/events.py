@@ -42,7 +42,7 @@ from veltrix.schemas.access_codes import (
     format_opens_at,
 )
 from veltrix.schemas.days import DayOut, DaysIn, Local, days_out
-from veltrix.schemas.draws import DrawIn, DrawOut, draw_out, editable_draw
+from veltrix.schemas.draws import DrawIn, DrawOut, draw_out
 from veltrix.schemas.payment_methods import (
     PaymentIn,
     PaymentOut,
@@ -60,6 +60,7 @@ from veltrix.schemas.registration_requests import Metadata
 from veltrix.schemas.registration_responses import Price, format_timestamp
 from veltrix.schemas.unsupported_pairs import unsupported_pairs
 from veltrix.web.problems import Explained, translate_faults
+from veltrix.web.read_only_fields import without_read_only
 
 Count = Annotated[int, Meta(ge=0, le=limits.CAPACITY_MAX)]
 Hours = Annotated[int, Meta(ge=1, le=limits.REMINDER_MAX_H)]
@@ -247,14 +248,14 @@ class EventIn(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
     event's page asks for the attendee of each ticket. Only you see `metadata`.
     """
 
-    REQUIRED_UNLESS: ClassVar[dict[str, str]] = {"starts_at": "days", "ends_at": "days"}
+    REQUIRED_UNLESS: ClassVar[dict[str, str]] = {"starts_at": "days", "ends_at": "days", "pools": "hall"}
 
     slug: Annotated[str, Meta(min_length=1, max_length=limits.SLUG_MAX_CHARS, examples=["summer-party"])]
     title: TextOrString
     time_zone: Annotated[str, Meta(min_length=1, max_length=64, examples=["Europe/Berlin"])]
     starts_at: Local | UnsetType = UNSET
     ends_at: Local | UnsetType = UNSET
-    pools: Annotated[list[PoolIn], Meta(min_length=1, max_length=limits.POOLS_MAX)]
+    pools: Annotated[list[PoolIn], Meta(min_length=1, max_length=limits.POOLS_MAX)] = []
     categories: Annotated[list[CategoryIn], Meta(min_length=1, max_length=limits.CATEGORIES_MAX)]
     description: TextOrString | None = None
     venue: TextOrString | None = None
@@ -738,13 +739,7 @@ def seats_out(view: EventView, *, full: bool = False) -> Seats:
     )
 
 
-_WRITABLE: Final = frozenset(EventIn.__struct_fields__)
-
-
 def editable_fields(event: Event) -> dict[str, Any]:
     """The event as its organizer would send it, as the base of a merge patch."""
-    full: dict[str, Any] = msgspec.to_builtins(event_out(event, "", full=True))
-    for code in (*full["access_codes"], *full["code_batches"]):
-        del code["used"]
-    full["draw"] = editable_draw(full["draw"])
-    return {name: value for name, value in full.items() if name in _WRITABLE}
+    shown = msgspec.to_builtins(event_out(event, "", full=True))
+    return dict(without_read_only(shown, EventIn, EventOut))

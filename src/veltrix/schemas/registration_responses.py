@@ -178,8 +178,8 @@ class EntryOut(msgspec.Struct):
 
 class RegistrationOut(msgspec.Struct, kw_only=True):
     """A registration. `arrival` is its position in the order of arrival: log generation and offset. In a
-    search by e-mail address, `matching_seats` are that person's seats. `note` and `tags` are the organizer's,
-    and appear in lists. `practice`: the tickets were bought in test mode and are not valid at the door.
+    search by e-mail address, `matching_seats` are that person's seats. Only organizers see `note` and
+    `tags`. `practice`: the tickets were bought in test mode and are not valid at the door.
     Organizers see the id of the current holder's `order`."""
 
     id: str
@@ -232,7 +232,7 @@ class MissingAnswer(msgspec.Struct):
 
 class RegistrationView(msgspec.Struct):
     """A registration with its personal data. `contact` is null if that was erased. Only organizers see
-    `former_holders`."""
+    `former_holders`. The fields from `contact` to `consents` repeat those of `registration`."""
 
     registration: RegistrationOut
     contact: ContactOut | None
@@ -265,6 +265,7 @@ class Changed(msgspec.Struct):
     registration: RegistrationOut
     decision: DecisionRef
     idempotency_key: str | UnsetType = UNSET
+    payment: str | UnsetType = UNSET
 
 
 class CheckedIn(msgspec.Struct):
@@ -519,7 +520,7 @@ def add_addon_positions(body: RegistrationOut, addons_ahead: Mapping[int, int]) 
 def add_details(
     body: RegistrationOut, registration: Registration, spec: EventSpec | None = None
 ) -> RegistrationOut:
-    """Add the fields that a full view has and the response to a registration lacks.
+    """Add check-ins, the source and the time of the last change.
 
     `spec` is the event's current one: a hold ends with the event, and the end may have moved.
     """
@@ -570,16 +571,16 @@ def restrict_to_ticket(body: RegistrationOut, number: int) -> None:
         body.external_ref = None
 
 
-def restrict_view_to_ticket(view: RegistrationView, number: int, personal_data: PersonalData) -> None:
+def restrict_to_attendee(body: RegistrationOut, number: int, personal_data: PersonalData) -> None:
     """For the link of a single ticket: show only this ticket, its add-ons and its attendee's data."""
-    restrict_to_ticket(view.registration, number)
+    restrict_to_ticket(body, number)
     holder = personal_data.seats.get(number)
-    view.contact = contact_out(holder)
-    view.erased = holder is None
-    view.answers = {} if holder is None else shown_answers(holder.answers)
-    view.metadata = {}
-    view.consents = []
-    view.decline_note = UNSET
+    body.contact = contact_out(holder)
+    body.erased = holder is None
+    body.answers = {} if holder is None else shown_answers(holder.answers)
+    body.metadata = {}
+    body.consents = []
+    body.decline_note = UNSET
 
 
 def is_missing_details(registration: Registration, index: int, person: Person, spec: EventSpec) -> bool:
@@ -634,20 +635,10 @@ def consents_out(person: Person | None, decided_at: str) -> list[ConsentOut]:
     ]
 
 
-def view_out(body: RegistrationOut, personal_data: PersonalData) -> RegistrationView:
-    """A registration and its personal data, for a single registration."""
-    add_attendees(body, personal_data)
-    person = personal_data.person
-    return RegistrationView(
-        body,
-        contact_out(person),
-        person is None,
-        personal_data.form_version,
-        {} if person is None else shown_answers(person.answers),
-        {} if person is None else person.metadata,
-        consents_out(person, body.decided_at),
-        decline_note=_decline_note(body, person),
-    )
+def view_out(row: RegistrationOut) -> RegistrationView:
+    """Wrap the result of `row_out`, and repeat its personal data beside it."""
+    names = ("contact", "erased", "form_version", "answers", "metadata", "consents", "decline_note")
+    return RegistrationView(row, **{name: getattr(row, name) for name in names})
 
 
 def _decline_note(body: RegistrationOut, person: Person | None) -> str | UnsetType:
@@ -656,7 +647,7 @@ def _decline_note(body: RegistrationOut, person: Person | None) -> str | UnsetTy
 
 
 def row_out(body: RegistrationOut, personal_data: PersonalData) -> RegistrationOut:
-    """A registration that contains its personal data, for lists and exports."""
+    """Add the personal data."""
     add_attendees(body, personal_data)
     person = personal_data.person
     body.erased = person is None

@@ -28,7 +28,6 @@ from veltrix.jobs.stalls import WorkKind
 from veltrix.messaging.record_webhooks import RecordWebhooks
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.queries import EventView, Filter, Queries
-from veltrix.ports.registration import NotificationPorts
 from veltrix.ports.system import Clock
 from veltrix.records.brandings import BrandingStore, StoredBranding
 from veltrix.records.store import Record
@@ -130,7 +129,7 @@ class OccurrenceGenerator:
         queries: Queries,
         clock: Clock,
         brandings: BrandingStore,
-        notification: NotificationPorts,
+        webhooks: RecordWebhooks,
         jobs: JobRunner,
         store: SeriesStore,
         requests: JobApiClient,
@@ -146,7 +145,7 @@ class OccurrenceGenerator:
         self.requests = self._requests = requests
         self._pass_sync = pass_sync
         self._alerts = alerts
-        self._webhooks = RecordWebhooks(queries, clock, notification)
+        self._webhooks = webhooks
         self.job_kind = JobKind(KIND, GenerationParams, GenerationProgress, self.step)
         self.work = DueWork(WorkKind.SERIES, store.records, self.reconcile, retries, leased=False)
 

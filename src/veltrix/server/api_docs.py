@@ -9,6 +9,7 @@ from typing import Any
 import msgspec
 
 from veltrix.manual.search import search, words_of
+from veltrix.server.api_core import CORE, CORE_TOPICS, REPLACEMENTS
 from veltrix.server.openapi import OpenApiBuilder
 from veltrix.site.common.event_view import paragraphs
 from veltrix.site.common.pages import Pages
@@ -38,8 +39,24 @@ class ApiDocs:
         return msgspec.json.encode(self.description)
 
     @cached_property
+    def _core_json(self) -> bytes:
+        core = [operation for operation in self._operations if operation.name in CORE]
+        return msgspec.json.encode(OpenApiBuilder(core, self._version, self._base_url).build())
+
+    @cached_property
     def _groups(self) -> list[tuple[str, list[dict[str, Any]]]]:
-        return group_operations(self.description)
+        """The topics of the core, those of the other operations, and last the deprecated operations."""
+        topics = group_operations(self.description)
+        by_name = {operation["id"]: operation for _, operations in topics for operation in operations}
+        core = [
+            (f"Core: {topic}", [*map(by_name.pop, names.split())]) for topic, names in CORE_TOPICS.items()
+        ]
+        deprecated = [*map(by_name.pop, REPLACEMENTS)]
+        others = [
+            (topic, [operation for operation in operations if operation["id"] in by_name])
+            for topic, operations in topics
+        ]
+        return [*core, *others, ("Deprecated", deprecated)]
 
     @Operation(
         "GET", "/openapi.json", "openapi", "The description", documented=False, open_to=Audience.EVERYBODY
@@ -47,6 +64,13 @@ class ApiDocs:
     async def openapi(self, request: HttpRequest) -> HttpResponse:
         """Return the OpenAPI description."""
         return HttpResponse(200, self._json, [(b"cache-control", b"no-cache")], private=False)
+
+    @Operation(
+        "GET", "/openapi-core.json", "openapiCore", "The core", documented=False, open_to=Audience.EVERYBODY
+    )
+    async def openapi_core(self, request: HttpRequest) -> HttpResponse:
+        """Return the OpenAPI description of the core operations."""
+        return HttpResponse(200, self._core_json, [(b"cache-control", b"no-cache")], private=False)
 
     @html_page("GET", "/docs", "docsPage", Audience.EVERYBODY)
     async def docs(self, request: HttpRequest) -> HttpResponse:

@@ -1,4 +1,4 @@
-"""The rules that all API operations share: fresh reads, paging of lists, and conditional changes.
+"""The rules that all API operations share: fresh reads, paging, conditional changes and dry runs.
 
 They follow from an operation's declaration, so no handler can forget one. Each rule wraps the handler and
 adds its parameters, headers and problems to the declaration, from which `/openapi.json` is built.
@@ -7,9 +7,12 @@ adds its parameters, headers and problems to the declaration, from which `/opena
 from __future__ import annotations
 
 import hashlib
-from collections.abc import Iterable
+import re
+from collections.abc import Awaitable, Iterable
 from copy import copy
+from functools import wraps
 from typing import Any, Final
+from urllib.parse import unquote_to_bytes
 
 import msgspec
 
@@ -18,17 +21,21 @@ from veltrix.records.locks import Locks
 from veltrix.schemas.iban_masking import with_masked_ibans
 from veltrix.web.cursors import paginate
 from veltrix.web.headers import etag, parse_if_match
-from veltrix.web.operations import CURSOR, STRONG, Operation, limit_param
-from veltrix.web.problems import Problem, invalid_query
+from veltrix.web.operations import CURSOR, STRONG, Idempotency, Operation, limit_param
+from veltrix.web.problems import FieldFault, Problem, invalid_body, invalid_query
 from veltrix.web.requests import HttpRequest, HttpResponse, Sendable
 from veltrix.web.url_repair import API
 
 _EDITS: Final = ("PUT", "PATCH")
 _REGISTRATION: Final = "/v1/registrations/{ref}"
 _ETAG_VALUES: Final = 10**9  # `If-Match` takes nine digits
+_DRY_RUN: Final = re.compile(rb'(?i)(?:^|[&"])(dry[-_]?run)\b(?!"?\s*[=:]\s*"?(?:false|0|no|null)\b)')
+"""Finds the request for a dry run in a query or a body."""
 
 
-def apply_api_rules(operations: Iterable[Operation], queries: Queries, locks: Locks) -> list[Operation]:
+def apply_api_rules(
+    operations: Iterable[Operation], queries: Queries, locks: Locks, body_max_bytes: int
+) -> list[Operation]:
     """The same operations in the same order, with the rules applied to those of the API."""
     ruled = {
         (operation.method, operation.path): with_masked_ibans(operation)
@@ -55,7 +62,27 @@ def apply_api_rules(operations: Iterable[Operation], queries: Queries, locks: Lo
     for (method, path), operation in ruled.items():
         if path.startswith(f"{_REGISTRATION}/") and operation.keyed and not operation.if_match:
             ruled[method, path] = _with_if_match(operation, registration, locks)
-    return list(ruled.values())
+    return [_with_dry_run_check(operation, body_max_bytes) for operation in ruled.values()]
+
+
+def _with_dry_run_check(operation: Operation, body_max_bytes: int) -> Operation:
+    """Refuse a dry run that the operation would ignore. Declared bodies refuse unknown fields themselves."""
+    is_change = operation.keyed or operation.idempotency is Idempotency.SCAN
+    if not is_change or any(param.name == "dry_run" for param in operation.query):
+        return operation
+
+    def check_query(request: HttpRequest) -> Awaitable[Sendable]:
+        if (query := request.scope["query_string"]) and (match := _DRY_RUN.search(unquote_to_bytes(query))):
+            raise invalid_query(match[1].decode(), "unknown_field")
+        return operation.handler(request)
+
+    async def check_body_and_query(request: HttpRequest) -> Sendable:
+        if match := _DRY_RUN.search(await request.peek_body(body_max_bytes)):
+            raise invalid_body(FieldFault(f"/{match[1].decode()}", "unknown_field"))
+        return await check_query(request)
+
+    handler = check_query if operation.body else check_body_and_query
+    return msgspec.structs.replace(operation, handler=wraps(operation.handler)(handler))
 
 
 def _response_fields(operation: Operation) -> tuple[str, ...]:

@@ -14,6 +14,7 @@ from veltrix.domain import limits
 from veltrix.domain.outcomes import Refusal
 from veltrix.ports.access import Scope
 from veltrix.schemas.registration_responses import RegistrationOut, Undecided
+from veltrix.server.api_core import REPLACEMENTS
 from veltrix.server.openapi_examples import ExampleBuilder, file_example, stream_example
 from veltrix.server.openapi_schemas import merge_patch_schema, schemas_of
 from veltrix.server.openapi_tags import TAG_DESCRIPTIONS, tags_of
@@ -24,17 +25,18 @@ from veltrix.web.problems import TYPE_PREFIX, ProblemBody
 
 _PROBLEM_MEDIA_TYPE: Final = "application/problem+json"
 _TEXT: Final = {"type": "string"}
+_KEY: Final = {"type": "string", "minLength": 1, "maxLength": 64}
 _BINARY: Final = {"type": "string", "format": "binary"}
 _UNDECIDED: Final = BodySchema(Undecided, meaning="The request is recorded, but not decided yet")
 
 _INTRODUCTION: Final = (
     "Registrations for events, decided one by one in order of arrival, and never oversold.\n\nSend an "
+    "`Idempotency-Key` with every change. The same key with the same body has no second effect and is "
+    "marked `Idempotent-Replayed: true`; with another body it gets `key_reused`. A request waits for its "
+    "decision for the time given in `Prefer: wait=N`. After that the response is 202, and `Location` "
+    "points to the decision. Errors are problems (RFC 9457) with a `type` that never changes, and a text "
+    "in the client's language (`Accept-Language`)."
 )
-"`Idempotency-Key` with every change. The same key with the same body has no second effect and is "
-"marked `Idempotent-Replayed: true`; with another body it gets `key_reused`. A request waits for its "
-"decision for the time given in `Prefer: wait=N`. After that the response is 202, and `Location` "
-"points to the decision. Errors are problems (RFC 9457) with a `type` that never changes, and a text "
-"in the client's language (`Accept-Language`)."
 
 _PATH_PARAMETERS: Final[dict[str, dict[str, Any]]] = {
     "event": {
@@ -58,6 +60,10 @@ _PATH_PARAMETERS: Final[dict[str, dict[str, Any]]] = {
         "description": "The payment's id.",
         "schema": {"type": "string", "pattern": "^pay_[0-9a-f]{32}$"},
     },
+    "refund": {"description": "The refund's id.", "schema": _KEY},
+    "category": {"description": "The key of the ticket type.", "schema": _KEY},
+    "code": {"description": "The access code's `id`, not its text.", "schema": _KEY},
+    "question": {"description": "The key of the question.", "schema": _KEY},
     "file": {
         "description": "The id of a file with refunds.",
         "schema": {"type": "string", "pattern": "^refund-[0-9a-f]{16}$"},
@@ -96,11 +102,11 @@ _PATH_PARAMETERS: Final[dict[str, dict[str, Any]]] = {
     },
     "day": {
         "description": "The key of one of the event's days.",
-        "schema": {"type": "string", "minLength": 1, "maxLength": 64},
+        "schema": _KEY,
     },
     "batch": {
         "description": "The key of the batch.",
-        "schema": {"type": "string", "minLength": 1, "maxLength": 64},
+        "schema": _KEY,
     },
     "invitation": {
         "description": "The last part of an invitation's link.",
@@ -287,6 +293,9 @@ class OpenApiBuilder:
             "responses": self._responses(operation),
         }
         paragraphs = [operation.description] if operation.description else []
+        if replacement := REPLACEMENTS.get(operation.name):
+            entry["deprecated"] = True
+            paragraphs.insert(0, f"Deprecated: use `{replacement}`.")
         paragraphs.append(_access_sentence(operation))
         entry["description"] = "\n\n".join(paragraphs)
         key_security: list[dict[str, list[str]]] = [] if operation.scope is None else [{"organizer": []}]

@@ -74,12 +74,14 @@ def _requires(*fields: str, **constraints: Any) -> Schema:
     return {"required": list(fields), "properties": properties, "additionalProperties": True}
 
 
+_POOLS_OR_HALL: Final = {"if": _requires("hall", type="string", minLength=1), "else": _requires("pools")}
 _CONDITIONS: Final[dict[str, Schema]] = {
     "CheckInBody": {"if": _requires("ticket"), "else": _requires("seat", "holder")},
     "EraseBody": {"if": _requires("registration", minLength=1), "else": _requires("email")},
     "EventIn": {
         "if": _requires("days", type=["array", "object"], items={}, minItems=1),
-        "else": _requires("starts_at", "ends_at"),
+        "then": _POOLS_OR_HALL,
+        "else": _requires("starts_at", "ends_at") | _POOLS_OR_HALL,
     },
     "InvoiceDetails": {
         "if": _requires("receipts", const=True),

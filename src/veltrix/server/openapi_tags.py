@@ -12,6 +12,7 @@ from veltrix.web.operations import Operation
 
 TAG_DESCRIPTIONS: Final = {
     "Events": "Events, and their free seats.",
+    "Ticket types, codes and questions": "Parts of an event, changed one at a time.",
     "Registrations": "Create and manage a single registration.",
     "Organizing": "All registrations of an event, for its organizer.",
     "Payments": "Online payments, payments that you record, and your provider's payouts.",
@@ -44,6 +45,7 @@ TAG_DESCRIPTIONS: Final = {
 _PATH_PARTS: Final = {
     "Bank statements": "/bank-statements /payment-questions /payments/uploads",
     "Time slots": "/slots",
+    "Ticket types, codes and questions": "/categories /access-codes /questions",
     "Files": "/answer-file /answer-files /answer-archive",
     "Series": "/series /bookings /dates /other-dates /visits /card /withdraw",
     "Payments": "/payments /online-payments /online-payment-problems /unaccounted-payments /payment-account"

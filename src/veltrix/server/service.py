@@ -54,7 +54,9 @@ class RegistrationService:
         loaders = argument_loaders(base.event_cache, features.registrations.actions)
         binder = OperationBinder(loaders, settings.body_max_bytes)
         operations = binder.bind(*all_handlers(base, features, pages, public_events, self._probes))
-        operations = apply_api_rules(operations, base.ports.queries, base.stores.turns)
+        operations = apply_api_rules(
+            operations, base.ports.queries, base.stores.turns, settings.body_max_bytes
+        )
         self._api_docs = ApiDocs(pages, operations, settings.version, settings.base_url)
         idempotent = map(base.idempotency_keys.wrap_operation, map(waiting.wrap_operation, operations))
         documentation = binder.bind(self._api_docs, ManualPages(pages))

@@ -126,6 +126,7 @@ class Operation(msgspec.Struct, frozen=True):
     - `example`: a valid request body. `returns`: what the response is, in a few words.
     - `body`, `answers`: the request bodies, and the body of each successful status. They follow from the
       signature. Give them only for what a type cannot say, such as the media type of a file.
+    - `accepts`: the response type that clients may send back as the body (`read_only_fields.py`).
     - `problems`: problem codes beside those that follow from the other fields.
     - `masks_ibans`: the response has people's bank data, which callers who may only read get masked.
     - `queued`: a registration for the event in its path, of which thousands may arrive at once (`Intake`).
@@ -154,6 +155,7 @@ class Operation(msgspec.Struct, frozen=True):
     masks_ibans: bool = False
     body: tuple[BodySchema, ...] = ()
     body_required: bool = True
+    accepts: type | None = None
     example: object = None
     returns: str = ""
     query: tuple[QueryParam, ...] = ()

@@ -30,12 +30,14 @@ import msgspec
 
 from veltrix.web.lenient_operations import OPTIONAL_BODIES, UNCHECKED_QUERIES
 from veltrix.web.operations import BodySchema, Operation, TypedHandler, declared_operations
+from veltrix.web.read_only_fields import without_read_only
 from veltrix.web.requests import (
     Handler,
     HttpRequest,
     HttpResponse,
     JsonResponse,
     Sendable,
+    decode_body,
     json_response,
     sanitize_body,
 )
@@ -146,6 +148,16 @@ class OperationBinder:
         def unread(request: HttpRequest) -> UnreadBody[Any]:
             return UnreadBody(request, _decoder(body_type), max_bytes, is_required)
 
+        async def read_writable(request: HttpRequest) -> Any:
+            sent = await request.unsanitized_json(_decoder(dict[str, Any]), max_bytes)
+            request_type = (
+                (operation.body[0].patch_of or operation.body[0].type) if operation.body else body_type
+            )
+            writable = without_read_only(sent, request_type, operation.accepts)
+            return sanitize_body(decode_body(_decoder(body_type), msgspec.json.encode(writable)))
+
+        if operation.accepts:
+            return read_writable
         return unread if get_origin(type_) is UnreadBody else lambda request: unread(request).read()
 
 

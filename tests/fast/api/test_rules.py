@@ -9,13 +9,14 @@ import jsonschema_rs
 
 from tests.support.api.scenarios import ALL_SCENARIOS
 from tests.support.api.walking import Walk, api_operations, play
-from tests.support.house import House, a_house
+from tests.support.house import House, a_house, strong_key
 from tests.support.invoices.business import SELLER
 from tests.support.series.bookings import booking
 from tests.support.series.series import a_series, dates
 from veltrix.adapters.memory import MemoryMembers
 from veltrix.ports.registration import ConsolePorts
 from veltrix.server.openapi_tags import tags_of
+from veltrix.web.operations import Idempotency
 
 WITHOUT_ETAG = {"saveRefundAccount"}
 """Payers save it, and cannot read it. If-Match is about the registration."""
@@ -34,6 +35,8 @@ class RuleWalk(Walk):
         is_editable = "GET" in methods and not methods.keys().isdisjoint({"PUT", "PATCH"})
         if operation.method == "GET":
             return await self._read(step) if step.path.startswith("/v1/") else await step.send()
+        if operation.idempotency is not Idempotency.READ_ONLY:
+            await self._check_dry_run(step)
         if is_editable and operation.name not in WITHOUT_ETAG:
             return await self._edit(step)
         if operation.keyed and operation.path.startswith("/v1/registrations/{ref}/"):
@@ -44,6 +47,24 @@ class RuleWalk(Walk):
         if response.status_code == 201:
             await self._check_location(step, response.headers["location"])
         return response
+
+    async def _check_dry_run(self, step):
+        """A dry run appends no command, and is refused unless the operation declares it in that place."""
+        operation, appended = step.operation, await self.house.appended()
+        attempts = [(await step.send({"dry_run": "true"}), [param.name for param in operation.query])]
+        if step.body is None or isinstance(step.body, dict):
+            body, headers = (step.body or {}) | {"dry_run": True}, {"idempotency-key": strong_key()}
+            response = await step.client.request(operation.method, step.path, json=body, headers=headers)
+            attempts.append(
+                (response, operation.body and getattr(operation.body[0].type, "__struct_fields__", ()))
+            )
+        for response, declared in attempts:
+            is_refused = response.status_code in (400, 422) and "dry_run" in response.text
+            assert response.is_success if "dry_run" in declared else is_refused, (
+                operation.name,
+                response.text,
+            )
+        assert await self.house.appended() == appended, operation.name
 
     async def _check_location(self, step, location):
         route, _ = self.house.service.app.paths.find(
@@ -101,12 +122,24 @@ class RuleWalk(Walk):
 
 
 def test_every_operation_follows_the_rules():
-    """Reads take `consistency`, lists have pages, edits honour If-Match, and a 201 has a Location."""
+    """Reads take `consistency`, lists have pages, edits honour If-Match, a 201 has a Location, and a dry run
+    has no effect."""
     walks = [play(scenario, RuleWalk) for scenario in ALL_SCENARIOS]
     visited = {name for walk in walks for name in walk.visited}
     assert visited == api_operations(walks[0].house).keys(), "add each new operation to a scenario"
     paged = {name for walk in walks for name in walk.paged}
     assert paged >= {"getHistory", "listDrafts", "listFacts", "listKeys", "listPayouts", "listOtherDates"}
+
+
+async def test_a_dry_run_in_any_spelling_cancels_no_event():
+    """A request that declines the dry run is carried out."""
+    async with a_house() as house:
+        path = f"/v1/events/{await house.open_event()}"
+        for query in ("dry_run", "dry_run=1", "a=b&dryRun=True", "dry-run=yes", "dry%5Frun=true"):
+            assert (await house.organizer.post(f"{path}/cancel?{query}")).status_code == 400, query
+        assert (await house.organizer.get(path)).json()["status"] == "open"
+        response = await house.organizer.post(f"{path}/cancel?dry_run=false&a=b", json={"dry_run": False})
+        assert response.json()["status"] == "cancelled"
 
 
 def test_every_operation_has_a_topic():

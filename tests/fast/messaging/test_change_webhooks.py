@@ -5,10 +5,12 @@ from __future__ import annotations
 import json
 from collections import Counter
 from functools import cache
+from unittest.mock import ANY
 
 import jsonschema_rs
 import pytest
 
+from tests.support.api.changes import ChangeReader
 from tests.support.clock import wall_clock
 from tests.support.docs.asyncapi import document
 from tests.support.house import a_house, person
@@ -49,7 +51,8 @@ async def subscribe(house, kinds=CHANGE_KINDS, **fields):
 
 
 async def delivered(house):
-    """Run a new notification process until all is sent; the bodies by endpoint, checked against AsyncAPI."""
+    """Run a new notification process until all is sent; the bodies by endpoint, checked against AsyncAPI and
+    the list of changes."""
     poster = Poster(lambda _: OK)
     service = NotificationService(
         notices=house.notices,
@@ -78,10 +81,14 @@ async def delivered(house):
     finally:
         await service.stop()
     components, bodies = described(), {}
+    listed = {change["id"]: change for change in await ChangeReader().catch_up(house.organizer)}
     for post in poster.posts:
         body = json.loads(post.body)
         kind = body["type"].removeprefix("veltrix.").removesuffix(".v1")
         jsonschema_rs.validate(components["messages"][kind]["payload"] | {"components": components}, body)
+        if not kind.startswith("invitation."):
+            assert listed[body["id"]] | {"time": ANY, "source": ANY, "data": ANY} == body
+            assert listed[body["id"]]["data"].keys() == body["data"].keys()
         bodies.setdefault(post.endpoint, []).append(body | {"kind": kind})
     assert all(len({body["id"] for body in some}) == len(some) for some in bodies.values())
     return bodies

@@ -90,10 +90,11 @@ async def test_changes_are_kept_while_the_store_is_away(monkeypatch):
 
 
 async def test_a_query_hides_no_change():
-    """`dry_run=true` exempts only operations that have a dry run. Others ignore it and make their change."""
+    """`dry_run=true` is not logged, whether it is previewed or refused. `dry_run=false` is a change."""
     async with a_house() as house:
         event = await house.open_event()
-        closed = await house.organizer.post(f"/v1/events/{event}/close?dry_run=true")
+        assert (await house.organizer.post(f"/v1/events/{event}/close?dry_run=true")).status_code == 400
+        closed = await house.organizer.post(f"/v1/events/{event}/close?dry_run=false")
         assert closed.json()["status"] == "closed"
         checked = await house.organizer.post(
             f"/v1/events/{event}/imports?dry_run=true",

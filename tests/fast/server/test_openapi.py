@@ -280,4 +280,4 @@ def test_every_field_is_explained():
     described = {f"{name}.{field}" for name, field in field_descriptions()}
     assert described <= fields.keys() | {name.replace("Patch.", ".") for name in fields}
     assert "commercial register" in fields["InvoiceDetails.registration"]["description"]
-    assert "id of the online payment" in fields["RefundBody.payment"]["description"]
+    assert "id of the payment" in fields["RefundBody.payment"]["description"]

@@ -52,6 +52,19 @@ async def events(walk):
     )
 
 
+async def event_parts(walk):
+    walk.params["event"] = (await walk.house.organizer.post("/v1/events", json=EVENT)).json()["id"]
+    for name, parameter, identity, other in [
+        ("Category", "category", "key", {"key": "child"}),
+        ("AccessCode", "code", "id", {"code": "PRESS-2031"}),
+        ("Question", "question", "key", {"key": "age", "label": "Age"}),
+    ]:
+        walk.params[parameter] = (await walk(f"add{name}", other=other))[identity]
+        await walk.read(f"get{name}")
+        await walk(f"change{name}", other=other)
+        await walk(f"remove{name}")
+
+
 async def answer_files(walk):
     event = await walk.house.open_event(**CAMP)
     answer = (await walk("uploadAnswerFile", PDF, event=event))["answer"]
@@ -299,7 +312,13 @@ async def bank_refunds(walk):
     walk.params["event"] = event = await walk.house.open_event(**TERMS, categories=categories)
     created = (await walk.register("Ada", payment="transfer"))["registration"]
     await walk("writeInvoice", {"buyer": COMPANY})
-    await walk("recordPayment", other={"amount_minor": 1})
+    payment = (await walk("recordPayment", other={"amount_minor": 1}))["payment"]
+    refunded = await walk(
+        "refundOnlinePayment", {"payment": payment, "amount_minor": 100, "accept_less": True}
+    )
+    await walk.read(
+        "getPayment", "getRefund", "pollChanges", payment=payment, refund=refunded["refunds"][0]["id"]
+    )
     await Office(walk.house, event).cancel(created)
     await walk("returnMoney", other={"keep": True})
     await walk("saveRefundAccount")
@@ -340,6 +359,7 @@ async def online_payments(walk):
     await shop.came(house, registration_id, "confirmed")
     await walk("refundOnlinePayment", {"payment": payment, "amount_minor": 100}, ref=registration_id)
     await refunds.failed(house, provider, event, payment)
+    await walk.read("getPayment", "pollChanges", payment=payment)
     await walk.read("getPaymentAccount", "getOnlinePayments", "listOnlinePayments", event=event)
     await walk.read("listOnlinePaymentProblems", "getUnsentRefunds", event=event)
     await walk("dismissOnlinePaymentProblem", event=event, payment=payment)
@@ -356,7 +376,7 @@ async def online_payments(walk):
 SCENARIOS = (
     events, days, registrations, applications, holders, door, jobs, organizers, messaging, bounces, series,
     bank_statements, bank_refunds, mail_account, legal_texts, online_payments,
-    answer_files, invitations, draws, reserved_seats,
+    event_parts, answer_files, invitations, draws, reserved_seats,
 )  # fmt: skip
 """Those that make changes."""
 

@@ -12,6 +12,7 @@ from veltrix.domain.registration import RegistrationStatus
 from veltrix.encoding.change_webhooks import ChangeKind
 from veltrix.encoding.public_facts import PUBLIC_KINDS
 from veltrix.ports.notification.notices import NoticeStatus
+from veltrix.server.api_core import CORE_TOPICS, REPLACEMENTS
 from veltrix.server.openapi_tags import TAG_DESCRIPTIONS, tags_of
 from veltrix.web.authorization import Audience
 from veltrix.web.operations import Operation
@@ -47,14 +48,21 @@ def who(operation: Operation) -> str:
 
 
 def operations_page(operations: Iterable[Operation]) -> str:
-    """docs/api/operations.md, with a table for each topic."""
-    rows = defaultdict(list)
+    """docs/api/operations.md: the core, a table for each topic, and the deprecated operations."""
+    rows, deprecated = defaultdict(list), []
     for operation in operations:
         row = f"| `{operation.method} {operation.path}` | {who(operation)} | `{operation.name}` |"
-        rows[tags_of(operation)[-1]].append(row)
-    topics = sorted(rows, key=list(TAG_DESCRIPTIONS).index)
-    return _OPERATIONS + "".join(
-        _section(topic, ["Operation", "Scope", "Name"], rows[topic]) for topic in topics
+        if operation.name in REPLACEMENTS:
+            deprecated.append(f"{row} `{REPLACEMENTS[operation.name]}` |")
+        else:
+            rows[tags_of(operation)[-1]].append(row)
+    core = [f"| {topic} | `{'`, `'.join(names.split())}` |" for topic, names in CORE_TOPICS.items()]
+    columns, topics = ["Operation", "Scope", "Name"], sorted(rows, key=list(TAG_DESCRIPTIONS).index)
+    return (
+        _OPERATIONS
+        + _section("The core", ["Topic", "Operations"], core)
+        + "".join(_section(topic, columns, rows[topic]) for topic in topics)
+        + _section("Deprecated", [*columns, "Replacement"], deprecated)
     )
 
 

@@ -82,6 +82,12 @@ def _query_values(parameter: Json, example: Example) -> list[Any]:
     return schema.get("enum", []) if name in REPRESENTATIONS else []
 
 
+def _first_parts(event: Json) -> Iterator[dict[str, str]]:
+    yield {"category": event["categories"][0]["key"]}
+    yield from ({"code": code["id"]} for code in event["access_codes"][:1])
+    yield from ({"question": question["key"]} for question in event["form"]["questions"][:1])
+
+
 async def listed_examples(platform: Platform, organizer: str) -> AsyncIterator[Example]:
     """Everything of an organizer that the API lists."""
 
@@ -94,6 +100,10 @@ async def listed_examples(platform: Platform, organizer: str) -> AsyncIterator[E
             yield Example(organizer, {name: item["id"]})
     for order in dict.fromkeys(row["order"] for row in await items("/v1/journal")):
         yield Example(organizer, {"order": order})
+    for row in await items("/v1/journal?limit=500"):
+        for name in ("payment", "refund"):
+            if row["entry"] and row["entry"]["kind"] == name and row["entry"][name]:
+                yield Example(organizer, {"ref": row["registration"], name: row["entry"][name]})
     for template in await items("/v1/templates"):
         yield Example(organizer, {"kind": template["kind"], "locale": template["locale"]})
     for event in await items("/v1/events?limit=100"):
@@ -102,6 +112,8 @@ async def listed_examples(platform: Platform, organizer: str) -> AsyncIterator[E
         yield Example("", of_event, with_documents=False)
         if event.get("series"):
             yield Example(organizer, of_event | {"series": event["series"]})
+        for part in _first_parts(event):
+            yield Example(organizer, of_event | part)
         for name, part in EVENT_LISTS.items():
             for item in await items(f"{path}/{part}"):
                 yield Example(organizer, of_event | {name: item["id"]})

@@ -6,16 +6,23 @@ so; with VELTRIX_REQUIRE_ENGINES=1 they fail instead.
 
 from __future__ import annotations
 
+import asyncio
 import json
 import os
+import re
 import shutil
+import sqlite3
 import subprocess
+from contextlib import closing, suppress
+from datetime import datetime
 from pathlib import Path
 
 import httpx
 import pytest
 
 from tests.support.api.server import Server, serving
+from tests.support.docs import pages
+from tests.support.e2e.running import person
 from tests.support.engines import unavailable
 from tests.support.paths import SUPPORT
 from veltrix.lab.cluster.tools import CHECKOUT, EngineMissing, Tools
@@ -95,6 +102,82 @@ def test_openapi_python_client(workshop, server):
     said = workshop.run(workshop.python, *command, "--output-path", "generated")
     assert "will not be generated" not in said
     workshop.run(workshop.python, workshop.take("openapi_python_client.py"), server.url, server.key)
+
+
+async def sell_until_killed(platform, key, event, numbers):
+    """Buyers register, pay, get refunds and cancel. The server is killed once half of them are done."""
+
+    async def buy(client, number):
+        with suppress(httpx.TransportError):
+            created = await client.post(f"/v1/events/{event}/registrations", json=person(number))
+            path = f"/v1/registrations/{created.json()['registration']['id']}"
+            paid = await client.post(f"{path}/payments", json={"amount_minor": 2500})
+            if number % 2 and paid.is_success:
+                await client.post(f"{path}/refunds", json={"payment": paid.json()["payment"]})
+            if number % 3 == 0:
+                await client.post(f"{path}/cancel")
+
+    async with platform.organizer(key) as client:
+        for finished, buyer in enumerate(asyncio.as_completed([buy(client, number) for number in numbers])):
+            await buyer
+            if finished == len(numbers) // 2:
+                await platform.kill()
+
+
+async def test_the_manuals_copy_of_all_orders_equals_the_export_after_kills(workshop, platform):
+    """The client is generated from the core. Both the server and the example are killed during the sale."""
+    (example,) = [
+        block
+        for block in pages.blocks(pages.read(pages.DOCS / "api/changes.md"))
+        if "copy_orders.py" in block.info
+    ]
+    assert len(example.text.splitlines()) < 60
+    (workshop.directory / "copy_orders.py").write_text(example.text)
+    command = ("-m", "openapi_python_client", "generate", "--url", f"{platform.url}/openapi-core.json")
+    workshop.run(workshop.python, *command, "--meta", "none", "--output-path", "veltrix_client")
+    key = await platform.key()
+    event = await platform.open_event(key, payment={"at_door": True}, pools=[{"key": "main", "capacity": 50}])
+
+    def start_copying():
+        environment = {"URL": platform.url, "KEY": key}
+        return asyncio.create_subprocess_exec(
+            workshop.python,
+            "-u",
+            "copy_orders.py",
+            cwd=workshop.directory,
+            env=environment,
+            stdout=subprocess.PIPE,
+        )
+
+    async def assert_equal_after_copying():
+        copier = await start_copying()
+        await copier.communicate()
+        assert copier.returncode == 0
+        with closing(sqlite3.connect(workshop.directory / "orders.db")) as copy:
+            copied = [body for (body,) in copy.execute("SELECT body FROM orders")]
+        exported = [json.dumps(row) for row in await platform.export(key, event)]
+        assert len(exported) > 45
+        assert by_id(copied) == by_id(exported)
+
+    for first in (0, 30, 60):
+        copier = await start_copying()
+        assert await copier.stdout.readline()  # it has stored a page
+        if first == 30:
+            copier.kill()
+        await sell_until_killed(platform, key, event, range(first, first + 30))
+        await copier.communicate()
+        await platform.start()
+    async with platform.organizer(key) as client:
+        for action, body in (("registrations", person(90)), ("erasures", {"email": "person2@example.org"})):
+            assert (await client.post(f"/v1/events/{event}/{action}", json=body)).is_success
+            await assert_equal_after_copying()
+
+
+def by_id(rows):
+    """The generated client writes the same instants in another form."""
+    instant = re.compile(r'\d{4}-\d\d-\d\dT[^"]+')
+    texts = (instant.sub(lambda match: datetime.fromisoformat(match[0]).isoformat(), row) for row in rows)
+    return {row["id"]: row for row in map(json.loads, texts)}
 
 
 def test_openapi_generator(workshop, server, engine_tools: Tools):

@@ -54,7 +54,15 @@ LOST = (
 """Addresses of pages that say why they show nothing."""
 READERS = ("", "owner", "viewer", "door", "phone")
 """Everybody, three members with different rights, and a phone at the door."""
-STRANGERS = ("/", "/console/sign-in", "/docs", "/door/worker.js", "/embed.js", "/openapi.json")
+STRANGERS = (
+    "/",
+    "/console/sign-in",
+    "/docs",
+    "/door/worker.js",
+    "/embed.js",
+    "/openapi.json",
+    "/openapi-core.json",
+)
 """What people open who have no link."""
 NOT_LINKED = {
     "/a/{proof}": "a mail to a new address leads there",

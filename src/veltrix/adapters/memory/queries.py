@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from bisect import bisect_left, bisect_right
 from collections import Counter
 from collections.abc import AsyncGenerator, Iterator, Sequence
@@ -148,6 +149,12 @@ class MemoryQueries:
         self._check_open()
         found = self._tables.partitions.get(partition)
         return [] if found is None else found.facts[max(0, after_seq) : max(0, after_seq) + limit]
+
+    async def facts_of(
+        self, organizer: str, partition: int, after_seq: int, limit: int
+    ) -> list[NumberedFact]:
+        facts = await self.facts(partition, after_seq, sys.maxsize)
+        return [numbered for numbered in facts if numbered.fact.organizer == organizer][:limit]
 
     async def times(self, partition: int, offset: int, seq: int) -> tuple[int | None, int | None]:
         self._check_open()

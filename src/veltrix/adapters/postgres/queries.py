@@ -52,6 +52,15 @@ JOIN ledger.partitions p ON p.partition = e.partition
 """
 _HEAD: Final = f"SELECT {HEAD_COLUMNS} FROM ledger.partitions WHERE partition = $1"
 _NEXT_OFFSET: Final = "SELECT next_offset FROM ledger.partitions WHERE partition = $1"
+_FACTS_OF: Final = """
+SELECT (SELECT data FROM ledger.facts WHERE partition = $2 AND seq = wanted)
+FROM (
+    SELECT first_seq, facts FROM ledger.decisions
+    WHERE organizer = $1 AND partition = $2 AND first_seq + facts > $3 AND facts > 0
+    ORDER BY first_seq + facts LIMIT $4
+) AS decided, generate_series(greatest(first_seq, $3), first_seq + facts - 1) AS wanted
+ORDER BY wanted LIMIT $4
+"""
 _FACTS: Final = "SELECT data FROM ledger.facts WHERE partition = $1 AND seq > $2 ORDER BY seq LIMIT $3"
 _TIMES: Final = """
 SELECT (SELECT committed_ms FROM ledger.decisions WHERE partition = $1 AND "offset" = $2),
@@ -254,6 +263,12 @@ class PostgresQueries:
 
     async def facts(self, partition: int, after_seq: int, limit: int) -> list[NumberedFact]:
         return [decode_fact(data) for (data,) in await self._rows(_FACTS, partition, after_seq, limit)]
+
+    async def facts_of(
+        self, organizer: str, partition: int, after_seq: int, limit: int
+    ) -> list[NumberedFact]:
+        rows = await self._rows(_FACTS_OF, organizer, partition, after_seq + 1, limit)
+        return [decode_fact(data) for (data,) in rows]
 
     async def times(self, partition: int, offset: int, seq: int) -> tuple[int | None, int | None]:
         ((committed_ms, published_ms),) = await self._rows(_TIMES, partition, offset, seq)

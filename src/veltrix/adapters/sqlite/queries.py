@@ -78,6 +78,12 @@ SELECT asked.value ->> 0, (
 ) FROM json_each(?1) asked
 """
 _HEAD: Final = f"SELECT {HEAD_COLUMNS} FROM partitions WHERE partition = ?"
+_FACTS_OF: Final = f"""
+SELECT f.data FROM decisions AS d CROSS JOIN facts AS f
+    ON f.id >= (?2 << {SHIFT}) + max(d.first_seq, ?3) AND f.id < (?2 << {SHIFT}) + d.first_seq + d.facts
+WHERE d.organizer = ?1 AND d.partition = ?2 AND d.first_seq + d.facts > ?3 AND d.facts > 0
+ORDER BY d.first_seq + d.facts, f.id LIMIT ?4
+"""
 _FACTS: Final = "SELECT data FROM facts WHERE id > ? AND id <= ? ORDER BY id LIMIT ?"
 _COMMITTED: Final = "SELECT committed_ms FROM decisions WHERE id = ?"
 _PUBLISHED: Final = "SELECT at_ms FROM published WHERE id BETWEEN ? AND ? ORDER BY id LIMIT 1"
@@ -273,6 +279,13 @@ class SqliteQueries:
         after, last = key_of(partition, max(0, after_seq)), key_of(partition, NUMBERS)
         with self._snapshots.now() as connection:
             rows = connection.execute(_FACTS, (after, last, limit)).fetchall()
+        return [fact_of(data) for (data,) in rows]
+
+    async def facts_of(
+        self, organizer: str, partition: int, after_seq: int, limit: int
+    ) -> list[NumberedFact]:
+        with self._snapshots.now() as connection:
+            rows = connection.execute(_FACTS_OF, (organizer, partition, after_seq + 1, limit)).fetchall()
         return [fact_of(data) for (data,) in rows]
 
     async def times(self, partition: int, offset: int, seq: int) -> tuple[int | None, int | None]:

@@ -280,6 +280,11 @@ class SimLedger:
         """Return the decisions that name a person."""
         return await self._read(lambda ledger: ledger.history(event, person, after, limit))
 
+    async def facts_of(
+        self, organizer: str, partition: int, after_seq: int, limit: int
+    ) -> list[NumberedFact]:
+        return await self._read(lambda ledger: ledger.facts_of(organizer, partition, after_seq, limit))
+
     async def times(self, partition: int, offset: int, seq: int) -> tuple[int | None, int | None]:
         """Return when a decision was committed and a fact published."""
         return await self._read(lambda ledger: ledger.times(partition, offset, seq))

@@ -115,7 +115,7 @@ class RefundOut(msgspec.Struct):
 
 
 class PaymentShown(msgspec.Struct):
-    """An online payment. `url` is the provider's page while it can be paid, and null before it is open.
+    """A payment. `url` is the provider's page while it can be paid, and null before it is open.
     `fee_minor` is the provider's fee, if reported. `problem` is the provider's error message if creating the
     payment failed."""
 
@@ -135,6 +135,7 @@ class PaymentShown(msgspec.Struct):
     dispute_status: DisputeStatus | UnsetType = UNSET
     respond_by: str | UnsetType = UNSET
     withdrawn_minor: int | UnsetType = UNSET
+    source: MoneySource = MoneySource.PROVIDER
 
     @property
     def is_contested(self) -> bool:
@@ -297,24 +298,8 @@ class OnlinePaymentOperations:
         records = [await self._payments.records.get(event.organizer, identity) for identity in payment_ids]
         return PaymentList([await self._out(record) for record in records if record], None)
 
-    @Operation(
-        "POST",
-        "/v1/registrations/{ref}/refunds",
-        "refundOnlinePayment",
-        "Refund an online payment",
-        ORGANIZER,
-        "The original payer is refunded within a few days, even if the ticket was transferred. Check the "
-        "refund's `state`, which can be `failed`. The Idempotency-Key is scoped to the payment, not to the "
-        "API key.",
-        scope=Scope.WRITE,
-        replay="_replay_refund",
-        example={"payment": "pay_0123456789abcdef0123456789abcdef"},
-        returns="The payment with its refunds",
-        problems=(*BY_REF_CHANGING, Refusal.UNKNOWN_SEAT, "no_payment_account", "unknown_payment"),
-    )
     async def refund(self, request: HttpRequest, body: RefundBody) -> JsonResponse[PaymentShown]:
         """Request a refund, even while a worker changes the payment."""
-        request.result = body.payment
         for _ in range(_TRIES):
             record, is_repeated = await self._with_refund(request, body)
             if record is not None:
@@ -322,9 +307,15 @@ class OnlinePaymentOperations:
                 return json_response(payment, headers=[REPLAYED] if is_repeated else [])
         raise Problem("unavailable").retry_after(1)
 
-    async def _replay_refund(self, request: HttpRequest, subject: RegistrationAccess) -> PaymentShown:
-        organizer = subject.entry.event.organizer
-        return await self._out(await self._load(organizer, request.result))
+    async def find(self, subject: RegistrationAccess, payment_id: str) -> PaymentShown | None:
+        """An online payment that was begun for the registration, or whose money it has had."""
+        event, registration = subject.entry.event, subject.registration
+        record = await self._payments.records.get(event.organizer, payment_id)
+        is_related = record is not None and (
+            registration.id in {record.value.registration, *record.value.versions}
+            or any(line.payment.id == payment_id for line in statement_of(event, registration).payments)
+        )
+        return await self._out(record) if record and is_related else None
 
     async def _with_refund(
         self, request: HttpRequest, body: RefundBody

@@ -15,6 +15,7 @@ from veltrix.events.beacon_status import BeaconOperations
 from veltrix.events.code_batches import AccessCodeOperations
 from veltrix.events.draw_files import DrawFileOperations
 from veltrix.events.operations import EventOperations
+from veltrix.events.parts import EventPartOperations
 from veltrix.events.plans import PlanOperations
 from veltrix.imports.operations import ImportOperations
 from veltrix.imports.run import Importer
@@ -22,6 +23,7 @@ from veltrix.imports.seating_plans import SeatingPlanOperations
 from veltrix.jobs.files import JobFileOperations
 from veltrix.journal.finances import FinanceOperations
 from veltrix.journal.operations import JournalOperations
+from veltrix.messaging.change_list import ChangeListOperations
 from veltrix.messaging.fact_feed import FactFeedOperations
 from veltrix.messaging.mail_accounts import MailAccountOperations
 from veltrix.messaging.mail_forecast import MailForecastOperations
@@ -63,6 +65,7 @@ from veltrix.payments.online.reconciliation import Reconciliation, Reconciliatio
 from veltrix.payments.online.unaccounted_operations import UnaccountedOperations
 from veltrix.payments.online.webhook_monitor import WebhookMonitor
 from veltrix.payments.operations import ManualPaymentOperations
+from veltrix.payments.payment_operations import PaymentOperations
 from veltrix.planning.inputs import Setup
 from veltrix.printing.designs import PrintDesigns
 from veltrix.printing.layouts import PrintLayouts
@@ -127,21 +130,26 @@ def all_handlers(
     ]
 
 
+def _event_settings(base: Foundation, features: Features) -> list[object]:
+    events = EventOperations(
+        base.ports.log,
+        base.ports.queries,
+        base.ports.clock,
+        base.settings,
+        base.links,
+        base.event_cache,
+        base.submitter,
+        base.stores.series,
+        features.series.generator,
+        features.invitations.removal,
+    )
+    return [events, EventPartOperations(events, base.stores.turns)]
+
+
 def _events(base: Foundation, features: Features, pages: Pages) -> list[object]:
     series, actions = features.series, features.registrations.actions
     return [
-        EventOperations(
-            base.ports.log,
-            base.ports.queries,
-            base.ports.clock,
-            base.settings,
-            base.links,
-            base.event_cache,
-            base.submitter,
-            base.stores.series,
-            series.generator,
-            features.invitations.removal,
-        ),
+        *_event_settings(base, features),
         BeaconOperations(base.beacon, base.ports.clock),
         DrawFileOperations(base.ports.queries, base.ports.clock, base.settings),
         _plans(base, features),
@@ -396,6 +404,9 @@ def _notification(base: Foundation, features: Features) -> list[object]:
     return [
         WebhookOperations(base.ports.clock, base.ports.entropy, base.links, base.submitter, notification),
         NoticeOperations(base.ports.clock, base.submitter, notification),
+        ChangeListOperations(
+            base.ports, base.links, base.stores.changes, base.stores.restores, base.event_cache, base.rows
+        ),
         FactFeedOperations(base.ports.log, base.ports.queries, base.settings),
         SuppressionOperations(base.ports.clock, notification, hashes),
         features.mails.bounces,
@@ -503,21 +514,23 @@ def _jobs(base: Foundation, features: Features) -> list[object]:
 
 def _online_payments(base: Foundation, features: Features) -> list[object]:
     payments = features.online_payments
+    online = OnlinePaymentOperations(
+        base.ports.queries,
+        base.ports.vault,
+        base.ports.clock,
+        features.registrations.actions,
+        payments,
+        WebhookMonitor(base.ports.documents, base.ports.clock, base.stores.payments, base.meters),
+        features.websites,
+        base.submitter.gateway,
+    )
     books = OnlineAccountingOperations(base.event_cache, payments)
     return [
         ProviderAccounts(
             base.ports.clock, base.settings, base.stores.payment_accounts, payments.practice_tickets
         ),
-        OnlinePaymentOperations(
-            base.ports.queries,
-            base.ports.vault,
-            base.ports.clock,
-            features.registrations.actions,
-            payments,
-            WebhookMonitor(base.ports.documents, base.ports.clock, base.stores.payments, base.meters),
-            features.websites,
-            base.submitter.gateway,
-        ),
+        online,
+        PaymentOperations(online, features.registrations.actions, base.submitter.gateway),
         books,
         OnlineAccountingExports(base.event_cache, base.isolation, books),
         ReconciliationOperations(

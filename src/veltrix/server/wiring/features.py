@@ -29,7 +29,6 @@ from veltrix.messaging.bounce_inboxes import BounceInboxes
 from veltrix.messaging.bounces import BounceHandler
 from veltrix.messaging.message_sending import MessageSender
 from veltrix.messaging.past_attendees import PastAttendees
-from veltrix.messaging.record_webhooks import RecordWebhooks
 from veltrix.messaging.series_recipients import SeriesRecipients
 from veltrix.organizers.bulk.actions import BulkActions
 from veltrix.organizers.bulk.day_operations import DayOperations
@@ -256,7 +255,7 @@ class SeriesParts:
             base.ports.queries,
             base.ports.clock,
             base.stores.brandings,
-            base.notification,
+            base.record_webhooks,
             runner,
             store,
             jobs.requests,
@@ -613,7 +612,7 @@ def _online_payments(base: Foundation, mails: MailParts) -> OnlinePayments:
         ),
         practice_tickets,
         mails.payers,
-        RecordWebhooks(base.ports.queries, base.ports.clock, base.notification),
+        base.record_webhooks,
         base.stores.retries,
         base.submitter.gateway,
         base.settings.current.provider_rates,
@@ -681,6 +680,7 @@ def _registration_operations(base: Foundation) -> RegistrationOperations:
         base.stores.series,
         base.booked_occurrences,
         base.billing.bills,
+        base.stores.notes,
     )
 
 

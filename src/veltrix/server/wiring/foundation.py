@@ -42,6 +42,7 @@ from veltrix.messaging.combined_mails import CombinedMails
 from veltrix.messaging.deliverability import DeliverabilityChecker
 from veltrix.messaging.direct_mails import DirectMailer
 from veltrix.messaging.mail_state import MailStates
+from veltrix.messaging.record_webhooks import RecordWebhooks
 from veltrix.observability.tracing import Tracer
 from veltrix.organizers.privacy.key_rotation import KeyRotation
 from veltrix.payments.bank.refund_accounts import RefundAccounts
@@ -66,6 +67,7 @@ from veltrix.records.actors import ActorDirectory
 from veltrix.records.answer_files import AnswerFileStore
 from veltrix.records.audit_log import AuditLog
 from veltrix.records.brandings import BrandingStore
+from veltrix.records.change_log import RecordChangeLog
 from veltrix.records.idempotency import IdempotencyKeys
 from veltrix.records.invitations import InvitationStore
 from veltrix.records.legal_texts import LegalTextStore
@@ -135,6 +137,7 @@ class Stores:
         )
         self.refund_files = RefundFileStore(ports.documents, signer, ports.entropy)
         self.bank_records = bank_records(ports.documents, ports.queries, ports.vault, signer, ports.entropy)
+        self.changes = RecordChangeLog(ports, signer)
         self.restores = RestoreStore(ports.documents)
         self.statement_times = StatementTimeStore(ports.documents, signer, ports.entropy)
         self.unconfirmed_refunds = UnconfirmedRefunds(
@@ -238,6 +241,9 @@ class Foundation:
         self.billing = self._build_billing()
         self.journal_balance = BalanceCheck(ports.journal, self.meters)
         self.journal = self._build_journal()
+        self.record_webhooks = RecordWebhooks(
+            self.ports.queries, self.ports.clock, self.notification, self.stores.changes
+        )
         self.rows = RegistrationRows(self.ports.vault, self.signer, self.stores.notes)
 
     def _build_mail_checks(self) -> tuple[MailStates, DeliverabilityChecker]:
@@ -320,7 +326,13 @@ class Foundation:
             Announcer(RefundChecks(self.stores.payments, ports.clock), self.stores.visits),
             MailLimit(ports, self.settings, self.signer, self.combined_mails),
             DecisionResponses(
-                ports.queries, ports.vault, self.signer, self.links, self.waitlists, self.event_cache
+                ports.queries,
+                ports.vault,
+                self.signer,
+                self.links,
+                self.waitlists,
+                self.event_cache,
+                self.stores.notes,
             ),
             self.links,
             ports.clock,

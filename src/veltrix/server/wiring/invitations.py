@@ -16,7 +16,6 @@ from veltrix.invitations.sending import InvitationSender
 from veltrix.jobs.runner import JobKind, JobRunner
 from veltrix.messaging.direct_mails import DirectMailer
 from veltrix.messaging.message_sending import MessageSender
-from veltrix.messaging.record_webhooks import RecordWebhooks
 from veltrix.server.wiring.foundation import Foundation
 
 
@@ -25,7 +24,7 @@ class InvitationParts:
         self, base: Foundation, jobs: JobRunner, mailer: DirectMailer, messages: MessageSender
     ) -> None:
         ports, store, cache = base.ports, base.stores.invitations, base.event_cache
-        webhooks = RecordWebhooks(ports.queries, ports.clock, base.notification)
+        webhooks = base.record_webhooks
         self.removal = InvitationRemoval(ports.queries, ports.clock, store, base.notification, jobs)
         self.answers = answers = InvitationAnswers(
             ports.queries, ports.clock, base.signer, cache, base.submitter, base.people, store

@@ -6,7 +6,6 @@ from veltrix.invoices.issuer import InvoiceDetailsOperations
 from veltrix.jobs.runner import JobRunner
 from veltrix.messaging.bounce_inboxes import BounceInboxes
 from veltrix.messaging.mail_backlog import MailBacklog
-from veltrix.messaging.record_webhooks import RecordWebhooks
 from veltrix.messaging.unsent_mails import UnsentMails
 from veltrix.payments.bank.refund_files import RefundFiles
 from veltrix.payments.bank.restore_operations import RestoreOperations
@@ -71,6 +70,5 @@ class TaskParts:
         self.operations = TaskOperations(ports, base.settings, self.list, indexes, stores.invitations)
         self.notifier = None
         if console is not None:
-            webhooks = RecordWebhooks(ports.queries, ports.clock, base.notification)
-            announcer = NewsAnnouncer(base.settings, console.subscribers, webhooks)
+            announcer = NewsAnnouncer(base.settings, console.subscribers, base.record_webhooks)
             self.notifier = TaskNotifier(ports, base.signer, self.list, announcer, jobs)

@@ -539,6 +539,28 @@ def test_waiting_and_held_addons_are_found_by_their_indexes():
     connection.close()
 
 
+def test_a_page_of_an_organizers_facts_takes_as_many_steps_in_ten_times_the_data():
+    """The organizer's own facts and those of others both grow."""
+
+    def count_steps(size):
+        connection, steps = sqlite3.connect(":memory:"), []
+        connection.executescript(layout("ledger").script)
+        for seq in range(1, size):
+            organizer = "other" if seq % (size // 1_000) else "acme"
+            connection.execute("INSERT INTO facts VALUES (?, x'00')", (seq,))
+            connection.execute(
+                "INSERT INTO decisions VALUES "
+                "(?1, '', 0, 1, '', '', '', '', ?2, '', '', '', '', '', ?1, 1, 0, 0, 0)",
+                (seq, "acme" if seq > size * 0.8 else organizer),
+            )
+        connection.set_progress_handler(lambda: steps.append(1), 1)
+        assert len(connection.execute(queries._FACTS_OF, ("acme", 0, size // 2, 50)).fetchall()) == 50
+        connection.close()
+        return len(steps)
+
+    assert count_steps(2_000) == count_steps(20_000)
+
+
 async def test_a_ledger_of_an_older_program_is_read_and_gets_what_it_lacks(tmp_path: Path):
     """Without what came later it can be audited as it is; opened for writing it gets the same tables as a new
     one, and keeps its rows."""

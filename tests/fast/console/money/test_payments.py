@@ -188,7 +188,7 @@ async def test_money_that_was_paid_online_goes_back_from_a_persons_page():
         assert "Up to €20<" in await ada.open(page), "no more is left to give back"
         text = await ada.open(page)
         assert "€5 is being refunded" in text
-        assert "Online payment refunded" in text
+        assert "Payment refunded" in text
         found = (await house.organizer.get(f"/v1/registrations/{registration}")).json()["registration"]
         seat = found["seats"][0]["number"]
         contact = {"name": "Bo", "email": "bo@example.org"}

@@ -49,7 +49,7 @@ WITHOUT_ATTENDEES_DATA = {
         another_date answers-deleted booking card_visit closed_month door_conflict event_settlement
         file-erasures invoice_check job-people job-report payment-answer payment_problem practice_payment
         invitation-quota invitation-review mail_catch_up waiting_refund
-        provider_comparison settled_payment
+        change provider_comparison settled_payment
         refund-unsent stall statement_time task_review task_snapshots turn event-with-pins
         coordinator.terms journal.journal_rows journal.journal_cursors journal.journal_states
         journal.journal_totals log.identity ledger.spots

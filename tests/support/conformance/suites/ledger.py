@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 from dataclasses import replace
+from itertools import product
 
 import pytest
 
@@ -104,6 +105,23 @@ async def test_a_batch_moves_the_head(ledger: Subject[WholeLedger]):
     assert (head.log_time_ms, head.term) == (changes.log_time_ms, TERM)
     assert await ledger.it.facts(0, 0, 10) == changes.facts
     assert [row[1][:2] for row in await rows(ledger.it, "decisions")] == [(0, 0), (0, 1)]
+
+
+async def test_an_organizers_facts_are_read_from_any_position(ledger: Subject[WholeLedger]):
+    """Other organizers and partitions are left out, and a page may begin and end within a decision."""
+    await (await gateway(ledger.it)).create()
+    at = await gateway(ledger.it, 1)
+    event = await at.create(
+        replace(event_spec(), slug="full", pools=(PoolSpec("main", 1),), waitlist=Waitlist(5))
+    )
+    first = await at.registered(event)
+    await at.decide(replace(at.ask(CreateEvent(event_spec(), "key_hash")), organizer="other"), b"garbage")
+    await at.registered(event)
+    assert len((await at.decide(at.ask(Cancel(first.id), event))).facts) == 2
+    facts = await ledger.it.facts(1, 0, 100)
+    for organizer, after_seq, limit in product((ORGANIZER, "other"), range(len(facts) + 1), (1, 2, 100)):
+        expected = [numbered for numbered in facts[after_seq:] if numbered.fact.organizer == organizer]
+        assert await ledger.it.facts_of(organizer, 1, after_seq, limit) == expected[:limit]
 
 
 async def test_an_older_term_writes_nothing(ledger: Subject[WholeLedger]):

@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 import asyncio
+import json
 import signal
 import time
 from collections.abc import AsyncIterator
-from contextlib import AsyncExitStack
+from contextlib import AsyncExitStack, asynccontextmanager
 from dataclasses import replace
 from pathlib import Path
 from typing import Any
@@ -14,6 +15,7 @@ from typing import Any
 import asyncpg
 import pytest
 
+from tests.support.api.changes import ROOMY, ChangeReader, assert_complete, sell_while_reading
 from tests.support.conformance.batches import LOG, TERM, CommandGateway, gateway, rows
 from tests.support.conformance.on_postgres import OwnLedger, opened_server, settings_of
 from tests.support.conformance.own_postgres import pgbouncer
@@ -28,9 +30,13 @@ from tests.support.conformance.postgres_faults import (
     without_standby,
 )
 from tests.support.engines import PostgresServer, directory_for, free_port, running
-from veltrix.adapters.postgres import Postgres, PostgresLedger
+from tests.support.house import House, QuickLog, a_house, quick
+from veltrix.adapters.memory import MemoryCluster, MemoryVault
+from veltrix.adapters.postgres import Postgres, PostgresLedger, queries
 from veltrix.adapters.postgres.connections import ANY_AGE, connect, find_primary
-from veltrix.adapters.postgres.roles import PROCESSING
+from veltrix.adapters.postgres.roles import PROCESSING, REGISTRATION
+from veltrix.adapters.postgres.tables import PostgresTables
+from veltrix.adapters.sql.documents import SqlDocuments
 from veltrix.lab.cluster.postgres import start_command
 from veltrix.lab.cluster.tools import Tools, unprivileged
 from veltrix.ops.cluster_files.postgres import PostgresNode
@@ -449,6 +455,64 @@ async def test_a_standby_is_no_primary_until_it_is_promoted(server: PostgresServ
         assert found.age.timeline == 2
         with pytest.raises(Unavailable, match="not the primary"):
             await find_primary(both.settings, "probe", [(server.host, server.port)], found.age)
+
+
+@asynccontextmanager
+async def _house_on(server: PostgresServer, **shared: Any) -> AsyncIterator[House]:
+    """The services with their ledger and documents on this server, each under its own role."""
+    ledger, postgres = await owner_of(server), await Postgres.open(settings_of(server, REGISTRATION))
+    stores = {"ledger": ledger, "documents": SqlDocuments(PostgresTables(postgres))}
+    try:
+        settings = quick(wait_default_s=60.0)
+        async with a_house(
+            settings, wrap_ledger=lambda _: PostgresLedger(postgres), **stores, **shared
+        ) as house:
+            yield house
+    finally:
+        await ledger.close()
+        await postgres.close()
+
+
+async def test_the_list_of_changes_misses_nothing_in_a_failover(
+    server: PostgresServer, standby: PostgresServer
+):
+    """The reader's cursor is even ahead of the new primary, which decides the last orders again."""
+    reader, shared = ChangeReader(), {"log": QuickLog(2), "vault": MemoryVault(), "cluster": MemoryCluster()}
+    async with _house_on(server, **shared) as house, superuser(server) as old, superuser(standby) as new:
+        events = [await house.open_event(**ROOMY) for _ in range(4)]
+        await sell_while_reading(house, reader, events, range(12))
+        written = await old.fetchval("SELECT pg_current_wal_insert_lsn()")
+        await old.execute("SELECT pg_switch_wal()")
+        await until(lambda: new.fetchval("SELECT pg_last_wal_replay_lsn() >= $1", written))
+        assert await new.fetchval("SELECT pg_promote()")
+        for event in events:
+            await house.register(event)
+        await assert_complete(house, reader, 12)
+    async with _house_on(standby, **shared) as house:
+        await sell_while_reading(house, reader, events, range(12, 24))
+        await assert_complete(house, reader, 24)
+
+
+async def test_a_page_of_an_organizers_facts_reads_as_much_in_ten_times_the_data(server: PostgresServer):
+    """The query is planned as in a service, while the tables are empty. An index may get one level deeper."""
+    blocks = []
+    async with superuser(server) as connection:
+        for name, value in settings_of(server, REGISTRATION).session_settings().items():
+            await connection.execute("SELECT set_config($1, $2, false)", name, value)
+        await connection.execute("SET statement_timeout = 0; TRUNCATE ledger.facts, ledger.decisions")
+        await connection.execute(f"PREPARE page AS {queries._FACTS_OF}; EXECUTE page('7', 0, 1, 50)")
+        for first, last in ((1, 5_000), (5_001, 50_000)):
+            await connection.execute(f"""
+                INSERT INTO ledger.facts SELECT 0, seq, 'x' FROM generate_series({first}, {last}) AS seq;
+                INSERT INTO ledger.decisions
+                SELECT 0, seq, '', 0, 1, '', '', '', '', seq % 20, '', '', NULL, NULL, '', seq, 1
+                FROM generate_series({first}, {last}) AS seq
+            """)
+            explain = f"EXPLAIN (ANALYZE, BUFFERS, FORMAT JSON) EXECUTE page('7', 0, {last // 2}, 50)"
+            (result,) = json.loads(await connection.fetchval(explain))
+            assert result["Plan"]["Actual Rows"] == 50
+            blocks.append(result["Plan"]["Shared Hit Blocks"] + result["Plan"]["Shared Read Blocks"])
+    assert blocks[1] <= 1.5 * blocks[0]
 
 
 async def _reads(ledger: OwnLedger) -> bool:

@@ -142,6 +142,7 @@ CREATE TABLE decisions (
     partition INTEGER AS (id >> 48) VIRTUAL,
     "offset" INTEGER AS (id & 281474976710655) VIRTUAL
 ) STRICT;
+CREATE INDEX decisions_by_organizer ON decisions (organizer, partition, (first_seq + facts)) WHERE facts > 0;
 CREATE INDEX decisions_unused ON decisions (id) WHERE key_id IS NOT NULL AND outcome <> 'accepted';
 CREATE INDEX decisions_quarantined ON decisions (id) WHERE outcome = 'quarantined';
 CREATE INDEX decisions_erasures ON decisions (id) WHERE kind = 'erase_person' AND outcome = 'accepted';

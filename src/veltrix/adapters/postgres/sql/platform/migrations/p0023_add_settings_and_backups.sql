@@ -13,3 +13,7 @@ CREATE TABLE IF NOT EXISTS ledger.backups (
 );
 GRANT SELECT ON ledger.settings, ledger.backups
     TO veltrix_registration, veltrix_processing, veltrix_notification, veltrix_audit;
+
+-- Finds an organizer's facts, for the list of changes.
+CREATE INDEX IF NOT EXISTS decisions_by_organizer ON ledger.decisions (organizer, partition, (first_seq + facts))
+    WHERE facts > 0;

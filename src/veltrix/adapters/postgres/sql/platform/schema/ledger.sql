@@ -152,6 +152,8 @@ CREATE TABLE ledger.decisions (
 );
 CREATE UNIQUE INDEX one_first_decision ON ledger.decisions (command) WHERE original IS NULL AND command <> '';
 CREATE INDEX decisions_by_person ON ledger.decisions (person) WHERE person IS NOT NULL;
+CREATE INDEX decisions_by_organizer ON ledger.decisions (organizer, partition, (first_seq + facts))
+    WHERE facts > 0;
 CREATE INDEX decisions_unused ON ledger.decisions (partition, "offset")
     WHERE key_id IS NOT NULL AND outcome <> 'accepted';
 CREATE INDEX decisions_quarantined ON ledger.decisions (partition, "offset") WHERE outcome = 'quarantined';

@@ -1,0 +1,192 @@
+"""Adds, reads, changes and removes a single ticket type, access code or question of an event.
+
+Each change becomes a merge patch with the whole list, so it is validated and decided like any other change of
+the event, and has the event's ETag.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from http import HTTPStatus
+from typing import Any, Final
+
+import msgspec
+
+from veltrix.commands.event_cache import CachedEvent
+from veltrix.domain.outcomes import Refusal
+from veltrix.events.operations import EventOperations
+from veltrix.ports.access import Scope
+from veltrix.records.locks import Locks
+from veltrix.schemas.access_codes import CODE_ID_CHARS, AccessCodeIn, AccessCodeOut
+from veltrix.schemas.events import CategoryIn, CategoryOut, QuestionIn, QuestionOut
+from veltrix.web.form_merging import merge_patch
+from veltrix.web.operations import EVENTS, BodySchema, Idempotency, Operation
+from veltrix.web.problems import Problem
+from veltrix.web.requests import PATCH_TYPES, HttpRequest, HttpResponse, json_response, whole_floats_to_int
+
+Json = dict[str, Any]
+
+_VERBS: Final = {"POST": "add", "GET": "get", "PATCH": "change", "DELETE": "remove"}
+_REFUSALS: Final = (Refusal.EVENT_CANCELLED, Refusal.EVENT_ENDED, Refusal.INVALID_CHANGE)
+
+
+@dataclass(frozen=True, slots=True)
+class _Part:
+    """One of an event's lists. `field` holds the list, and `identity` is the field that names an entry."""
+
+    field: str
+    identity: str
+    parameter: str
+    noun: str
+    request_type: type
+    response_type: type
+    example: Json
+
+    def operation(self, method: str) -> Operation:
+        verb, is_change = _VERBS[method], method != "GET"
+        path = "/v1/events/{event}/" + self.field.replace("_", "-")
+        bodies = {
+            "POST": (BodySchema(self.request_type, example=self.example),),
+            "PATCH": tuple(
+                BodySchema(Json, type_, "", self.request_type, self.example) for type_ in PATCH_TYPES
+            ),
+        }
+        entry = BodySchema(self.response_type, meaning=f"The {self.noun}")
+        return Operation(
+            method,
+            path if method == "POST" else f"{path}/{{{self.parameter}}}",
+            verb + self.request_type.__name__.removesuffix("In"),
+            f"{verb.title()} a {self.noun}",
+            EVENTS,
+            "Everything else stays as it is. After a 202, the decision has the whole event."
+            if is_change
+            else "",
+            scope=Scope.WRITE if is_change else Scope.READ,
+            idempotency=Idempotency.COMMAND,
+            waits=is_change,
+            etag=True,
+            if_match=is_change,
+            body=bodies.get(method, ()),
+            accepts=self.response_type,
+            answers={204: None} if method == "DELETE" else {201 if method == "POST" else 200: entry},
+            problems=(
+                "unknown_event",
+                "not_found",
+                *is_change * (*_REFUSALS, "invalid_body", "upgrade_in_progress"),
+            ),
+        )
+
+    def entries(self, event: Json) -> dict[str, Json]:
+        """The entries in an event's body, by their key or id."""
+        parent = event["form"] if self is _QUESTIONS else event
+        return {entry[self.identity]: entry for entry in parent[self.field]}
+
+    def find(self, event: Json, key: str) -> Json:
+        if (entry := self.entries(event).get(key)) is None:
+            raise Problem("not_found")
+        return entry
+
+    def patch(self, event: Json, entries: list[Json]) -> Json:
+        """The merge patch that gives the event these entries. Other questions need a new form version."""
+        if self is not _QUESTIONS:
+            return {self.field: entries}
+        return {"form": {self.field: entries, "version": event["form"]["version"] + 1}}
+
+
+_CATEGORIES: Final = _Part(
+    "categories", "key", "category", "ticket type", CategoryIn, CategoryOut,
+    {"key": "reduced", "price": {"amount_minor": 1500}},
+)  # fmt: skip
+_CODES: Final = _Part(
+    "access_codes", "id", "code", "code", AccessCodeIn, AccessCodeOut,
+    {"code": "MEMBER-2031", "discount": {"percent": 10}},
+)  # fmt: skip
+_QUESTIONS: Final = _Part(
+    "questions", "key", "question", "question", QuestionIn, QuestionOut, {"key": "diet", "label": "Diet"}
+)
+_BY_FIELD: Final = {part.field: part for part in (_CATEGORIES, _CODES, _QUESTIONS)}
+
+
+class EventPartOperations:
+    def __init__(self, events: EventOperations, locks: Locks) -> None:
+        self._events = events
+        self._locks = locks
+
+    @_CATEGORIES.operation("POST")
+    @_CODES.operation("POST")
+    @_QUESTIONS.operation("POST")
+    async def add(self, request: HttpRequest, body: Json, cached_event: CachedEvent) -> HttpResponse:
+        response = await self._submit(request, cached_event, body)
+        if response.status != HTTPStatus.OK:
+            return response
+        part, _ = _target(request)
+        key, entry = part.entries(msgspec.json.decode(response.body)).popitem()
+        location = f"{request.scope['path']}/{key}".encode()
+        return json_response(entry, 201, [*response.headers, (b"location", location)])
+
+    @_CATEGORIES.operation("GET")
+    @_CODES.operation("GET")
+    @_QUESTIONS.operation("GET")
+    async def read(self, request: HttpRequest, _cached_event: CachedEvent) -> HttpResponse:
+        return _entry_response(await self._events.read(request), *_target(request))
+
+    @_CATEGORIES.operation("PATCH")
+    @_CODES.operation("PATCH")
+    @_QUESTIONS.operation("PATCH")
+    async def change(self, request: HttpRequest, body: Json, cached_event: CachedEvent) -> HttpResponse:
+        response = await self._submit(request, cached_event, body)
+        part, key = _target(request)
+        if text := body.get("code"):  # the id follows from the text
+            return _entry_response(response, part, cached_event.hashes.access_code(text)[:CODE_ID_CHARS])
+        return _entry_response(response, part, body.get("key", key))
+
+    @_CATEGORIES.operation("DELETE")
+    @_CODES.operation("DELETE")
+    @_QUESTIONS.operation("DELETE")
+    async def remove(self, request: HttpRequest, cached_event: CachedEvent) -> HttpResponse:
+        response = await self._submit(request, cached_event, None)
+        return HttpResponse(204, headers=response.headers) if response.status == HTTPStatus.OK else response
+
+    async def _submit(
+        self, request: HttpRequest, cached_event: CachedEvent, body: Json | None
+    ) -> HttpResponse:
+        """Merge `body` into the entry in the path or into a new one; None removes the entry. Responds with
+        the event. The lock keeps concurrent changes of different entries from conflicting."""
+        (part, key), body, pointer = _target(request), whole_floats_to_int(body), ""
+
+        def build_patch(event: Json) -> Json:
+            nonlocal pointer
+            entries = part.entries(event)
+            entries[key] = merge_patch(part.find(event, key) if key else {}, body)
+            if body is None:
+                del entries[key]
+            else:
+                pointer = f"{'/form' if part is _QUESTIONS else ''}/{part.field}/{list(entries).index(key)}"
+            return part.patch(event, list(entries.values()))
+
+        route = f"{request.method} {part.field}"
+        try:
+            async with self._locks.hold(cached_event.event.organizer, f"edit-{cached_event.event.id}"):
+                return await self._events.submit_patch(request, cached_event, route, [key, body], build_patch)
+        except Problem as problem:
+            problem.errors = [
+                fault._replace(field=fault.field.removeprefix(pointer))
+                if f"{fault.field}/".startswith(f"{pointer}/")
+                else fault
+                for fault in problem.errors
+            ]
+            raise
+
+
+def _target(request: HttpRequest) -> tuple[_Part, str]:
+    """The list in the path, and the key of the entry; empty for a new entry."""
+    part = _BY_FIELD[request.scope["path"].split("/")[4].replace("-", "_")]
+    return part, request.params.get(part.parameter, "")
+
+
+def _entry_response(event_response: HttpResponse, part: _Part, key: str) -> HttpResponse:
+    if event_response.status != HTTPStatus.OK:
+        return event_response
+    return json_response(
+        part.find(msgspec.json.decode(event_response.body), key), headers=event_response.headers
+    )

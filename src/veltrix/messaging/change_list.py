@@ -1,0 +1,212 @@
+"""GET /v1/changes: an organizer's facts and other changes as one list, merged by time.
+
+The sources are the log's partitions and the `RecordChangeLog`. Each source only grows at its end, and the
+cursor has a position in each. So a change that is committed late is never skipped, whatever its time.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import zlib
+from collections import defaultdict
+from collections.abc import AsyncIterator, Sequence
+from typing import Final, NamedTuple
+
+import msgspec
+from msgspec import UNSET, UnsetType
+
+from veltrix.commands.event_cache import EventCache
+from veltrix.domain import limits
+from veltrix.domain.registration import Registration
+from veltrix.encoding.change_webhooks import ChangeEvent, changes_of, encode_fact_change, encode_record_change
+from veltrix.encoding.public_facts import encode_public_fact, is_public
+from veltrix.messaging.fact_feed import FeedPosition, decode_feed_cursor, encode_feed_cursor
+from veltrix.ports.access import Scope
+from veltrix.ports.registration import Ports
+from veltrix.records.change_log import RecordChangeLog
+from veltrix.records.restores import RestoreStore
+from veltrix.registrations.rows import RegistrationRows
+from veltrix.schemas.registration_requests import parse_instant
+from veltrix.schemas.registration_responses import RegistrationOut
+from veltrix.web.cursors import page_size
+from veltrix.web.links import Links
+from veltrix.web.operations import LIMIT, WEBHOOKS, Operation, QueryParam
+from veltrix.web.problems import Problem, invalid_query
+from veltrix.web.requests import HttpRequest
+from veltrix.web.signatures import Query
+
+_HISTORY, _RECORDS, _FIRST_PARTITION = range(3)
+"""The numbers in a cursor: a checksum of the organizer and the last restore, then the sources' positions."""
+_POSITIONS_PER_FACT: Final = 1024
+"""A page can end between a fact and its changes, so each of these has a position in the partition."""
+
+
+class ChangePage(msgspec.Struct):
+    """A page of changes, the oldest first."""
+
+    items: list[ChangeEvent]
+    next_cursor: str | None
+    resume_cursor: str
+    registrations: list[RegistrationOut] | UnsetType = UNSET
+
+
+class _Entry(NamedTuple):
+    at_ms: int
+    source: int
+    position: int
+    webhook_body: bytes
+
+
+class ChangeListOperations:
+    def __init__(
+        self,
+        ports: Ports,
+        links: Links,
+        change_log: RecordChangeLog,
+        restores: RestoreStore,
+        event_cache: EventCache,
+        rows: RegistrationRows,
+    ) -> None:
+        self._log = ports.log
+        self._queries = ports.queries
+        self._links = links
+        self._change_log = change_log
+        self._restores = restores
+        self._event_cache = event_cache
+        self._rows = rows
+
+    @Operation(
+        "GET",
+        "/v1/changes",
+        "pollChanges",
+        "List changes",
+        WEBHOOKS,
+        "The changes of events, registrations, payments, refunds, invoices, disputes and series, as the "
+        "CloudEvents of their webhooks. Store `resume_cursor` to continue later without missing a change.",
+        scope=Scope.READ,
+        by_event=True,
+        query=(
+            QueryParam(
+                "cursor",
+                "`next_cursor` or `resume_cursor` of the previous page.",
+                {"type": "string", "maxLength": limits.FACTS_CURSOR_MAX_CHARS},
+            ),
+            QueryParam(
+                "since", "Without a cursor: start at this time.", {"type": "string", "format": "date-time"}
+            ),
+            QueryParam(
+                "expand",
+                "`registrations`: add the current state of the changed registrations.",
+                {"type": "string", "enum": ["registrations"]},
+            ),
+            LIMIT,
+        ),
+        returns="A page",
+        problems=("bad_cursor",),
+    )
+    async def poll(self, request: HttpRequest, organizer: str, query: Query) -> ChangePage:
+        if query.get("expand", "registrations") != "registrations":
+            raise invalid_query("expand", "wrong_value", expected="registrations")
+        limit, partitions = page_size(query), range(self._log.identity.partitions)
+        last_seqs = [await self._published_seq(partition, strong=request.strong) for partition in partitions]
+        cursor = await self._start(organizer, query, last_seqs)
+        sources = [
+            self._record_entries(organizer, cursor),
+            *(self._fact_entries(organizer, cursor, *end, limit) for end in enumerate(last_seqs)),
+        ]
+        upcoming = {entry: source for source in sources if (entry := await anext(source, None))}
+        changes = list[ChangeEvent]()
+        while upcoming and len(changes) < limit:
+            oldest = min(upcoming)
+            changes.append(msgspec.json.decode(oldest.webhook_body, type=ChangeEvent))
+            cursor.advance(oldest.source, oldest.position)
+            source = upcoming.pop(oldest)
+            if entry := await anext(source, None):
+                upcoming[entry] = source
+        items = [
+            change for change in changes if request.organizer_key.sees(change.data.event or change.subject)
+        ]
+        resume_cursor = encode_feed_cursor(cursor)
+        registrations = await self._registrations(items) if "expand" in query else UNSET
+        return ChangePage(items, resume_cursor if upcoming else None, resume_cursor, registrations)
+
+    async def _published_seq(self, partition: int, *, strong: bool) -> int:
+        """The last published fact, which no failover undoes. A strong read waits for all committed ones."""
+        first_head = head = await self._queries.head(partition)
+        try:
+            async with asyncio.timeout(limits.WAIT_DEFAULT_S):
+                while strong and first_head and head and head.relayed_seq < first_head.next_seq - 1:
+                    await asyncio.sleep(limits.CHANGES_POLL_S)
+                    head = await self._queries.head(partition)
+        except TimeoutError:
+            raise Problem("unavailable").retry_after(1) from None
+        return head.relayed_seq if head else 0
+
+    async def _start(self, organizer: str, query: Query, last_seqs: Sequence[int]) -> FeedPosition:
+        """Where the page begins. A restore reuses positions, so it invalidates all cursors."""
+        restore = await self._restores.last()
+        history = zlib.crc32(f"{organizer} {restore and restore.restored_ms}".encode())
+        if query.get("cursor"):
+            cursor = decode_feed_cursor(query["cursor"])
+            if cursor.last_seq(_HISTORY) != history:
+                raise Problem("bad_cursor")
+            return cursor
+        positions = [history]
+        if "since" in query:
+            if (since_ms := parse_instant(query["since"])) is None:
+                raise invalid_query("since", "no_time")
+            _, number = await self._change_log.last(organizer, (since_ms, ""))
+            positions += [number, *[await self._position_at(since_ms, *end) for end in enumerate(last_seqs)]]
+        return FeedPosition(seqs=positions)
+
+    async def _position_at(self, since_ms: int, partition: int, last_seq: int) -> int:
+        """The position before the partition's first fact from this time on, by binary search."""
+        low, high = 0, last_seq
+        while low < high:
+            middle = (low + high) // 2
+            facts = await self._queries.facts(partition, middle, 1)
+            low, high = (middle + 1, high) if facts and facts[0].log_time_ms < since_ms else (low, middle)
+        return low * _POSITIONS_PER_FACT
+
+    async def _record_entries(self, organizer: str, cursor: FeedPosition) -> AsyncIterator[_Entry]:
+        number = cursor.last_seq(_RECORDS)
+        while record := await self._change_log.get(organizer, number := number + 1):
+            at_ms = record.document.created_ms
+            yield _Entry(
+                at_ms, _RECORDS, number, encode_record_change(record.value, at_ms, self._links.base_url)
+            )
+
+    async def _fact_entries(
+        self, organizer: str, cursor: FeedPosition, partition: int, last_seq: int, limit: int
+    ) -> AsyncIterator[_Entry]:
+        """Reads double in size, so that a partition costs in proportion to its share of the page."""
+        source, base_url = _FIRST_PARTITION + partition, self._links.base_url
+        seq, size = cursor.last_seq(source) // _POSITIONS_PER_FACT, 2
+        while seq < last_seq and (facts := await self._queries.facts_of(organizer, partition, seq, size)):
+            for numbered in facts:
+                if numbered.seq > last_seq or not is_public(numbered.fact):
+                    continue
+                for index in range(len(changes_of(numbered)) + 1):
+                    position = (numbered.seq - 1) * _POSITIONS_PER_FACT + index + 1
+                    if position > cursor.last_seq(source):
+                        body = (
+                            encode_fact_change(numbered, index, base_url)
+                            if index
+                            else encode_public_fact(numbered, base_url)
+                        )
+                        yield _Entry(numbered.log_time_ms, source, position, body)
+            seq, size = facts[-1].seq, min(2 * size, limit)
+
+    async def _registrations(self, changes: Sequence[ChangeEvent]) -> list[RegistrationOut]:
+        """The registrations of these changes as lists and exports have them, without deleted ones."""
+        by_event = defaultdict[str, list[Registration]](list)
+        for registration_id in sorted(
+            {change.data.registration.id for change in changes if change.data.registration}
+        ):
+            if registration := await self._queries.registration(registration_id):
+                by_event[registration.event].append(registration)
+        return [
+            row
+            for event_id, registrations in by_event.items()
+            for row, _ in await self._rows.build(await self._event_cache.latest(event_id), registrations)
+        ]

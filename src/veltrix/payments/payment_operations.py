@@ -1,0 +1,173 @@
+"""Reads and refunds one payment, in the same way for every payment method."""
+
+from __future__ import annotations
+
+from http import HTTPStatus
+from typing import Final
+
+from veltrix.commands.gateway import CommandGateway
+from veltrix.domain.account import MoneySource, Refund, RefundStatus
+from veltrix.domain.commands import RecordRefund
+from veltrix.domain.outcomes import Refusal
+from veltrix.domain.rules.bridge.commands import JOURNAL_RULES
+from veltrix.domain.statement import PaymentLine, Statement, statement_of
+from veltrix.payments.online.operations import OnlinePaymentOperations, PaymentShown, RefundBody, RefundOut
+from veltrix.payments.online.records import RefundReason, Stage
+from veltrix.payments.operations import check_refunded_seat
+from veltrix.ports.access import Scope
+from veltrix.ports.payment_provider import RefundState
+from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
+from veltrix.schemas.registration_responses import format_timestamp
+from veltrix.web.operations import BY_REF, BY_REF_CHANGING, ORGANIZER, Operation
+from veltrix.web.problems import FieldFault, MoneyParam, Problem, invalid_body
+from veltrix.web.requests import HttpRequest, JsonResponse, json_response
+
+_REFUND_STATES: Final = {RefundStatus.SENDING: RefundState.ON_ITS_WAY, RefundStatus.SENT: RefundState.DONE}
+
+
+class PaymentOperations:
+    def __init__(
+        self, online: OnlinePaymentOperations, registrations: RegistrationOperations, gateway: CommandGateway
+    ) -> None:
+        self._online = online
+        self._registrations = registrations
+        self._gateway = gateway
+
+    @Operation(
+        "GET",
+        "/v1/registrations/{ref}/payments/{payment}",
+        "getPayment",
+        "Read a payment",
+        ORGANIZER,
+        scope=Scope.READ,
+        returns="The payment with its refunds",
+        problems=(*BY_REF, "organizers_only", "unknown_payment"),
+    )
+    async def read(self, subject: RegistrationAccess, payment_id: str) -> PaymentShown:
+        if payment := await self._online.find(subject, payment_id):
+            return payment
+        statement = statement_of(subject.entry.event, subject.registration)
+        for line in statement.payments:
+            if line.payment.id == payment_id:
+                return _payment_out(statement, line)
+        raise Problem("unknown_payment")
+
+    @Operation(
+        "GET",
+        "/v1/registrations/{ref}/refunds/{refund}",
+        "getRefund",
+        "Read a refund",
+        ORGANIZER,
+        scope=Scope.READ,
+        returns="The refund",
+        problems=(*BY_REF, "organizers_only", "not_found"),
+    )
+    async def read_refund(self, subject: RegistrationAccess, refund_id: str) -> RefundOut:
+        statement = statement_of(subject.entry.event, subject.registration)
+        refunds = {refund.id: _refund_out(subject.registration.id, refund) for refund in statement.refunds}
+        for line in statement.payments:
+            if payment := await self._online.find(subject, line.payment.id):
+                refunds |= {refund.id: refund for refund in payment.refunds}
+        if refund_id not in refunds:
+            raise Problem("not_found")
+        return refunds[refund_id]
+
+    @Operation(
+        "POST",
+        "/v1/registrations/{ref}/refunds",
+        "refundOnlinePayment",
+        "Refund a payment of any method",
+        ORGANIZER,
+        "An online payment is refunded to its payer within a few days, even if the ticket was transferred. "
+        "Check the refund's `state`, which can be `failed`. Its Idempotency-Key is scoped to the payment, "
+        "not to the API key.\n\n"
+        "For any other payment, you return the money, and the refund is recorded as `done`.",
+        scope=Scope.WRITE,
+        replay="_read_refunded",
+        example={"payment": "pay_0123456789abcdef0123456789abcdef"},
+        returns="The payment with its refunds",
+        problems=(
+            *BY_REF_CHANGING,
+            Refusal.UNKNOWN_SEAT,
+            Refusal.PAYMENT_REFUSED,
+            Refusal.REFUND_IN_PROGRESS,
+            "no_payment_account",
+            "unknown_payment",
+            "upgrade_in_progress",
+        ),
+    )
+    async def refund(
+        self, request: HttpRequest, body: RefundBody, subject: RegistrationAccess
+    ) -> JsonResponse[PaymentShown]:
+        request.result = body.payment
+        registration = subject.registration
+        statement = statement_of(subject.entry.event, registration)
+        line = next((line for line in statement.payments if line.payment.id == body.payment), None)
+        if line is None or line.payment.source is MoneySource.PROVIDER:
+            return await self._online.refund(request, body)
+        await self._gateway.require_rules(subject.entry.partition, JOURNAL_RULES)
+        if body.seat:
+            await check_refunded_seat(self._gateway, subject, body.seat)
+        left_minor = line.held_minor - line.sending_minor
+        amount_minor = body.amount_minor or left_minor
+        # An interrupted attempt may have made the refund. The log then recognizes the repeated command.
+        if not 0 < amount_minor <= left_minor and not request.is_resumed:
+            fault, most = (
+                "too_large" if left_minor else "nothing_to_refund",
+                MoneyParam(left_minor, statement.currency),
+            )
+            raise invalid_body(FieldFault("/amount_minor", fault, {"most": most}))
+        command = RecordRefund(
+            registration.id,
+            registration.person,
+            amount_minor,
+            line.refund_source,
+            payments=(body.payment,),
+            accept_less=body.accept_less,
+            seat=body.seat,
+        )
+        response = await self._registrations.submit_action(request, "refunds", subject, command, body)
+        if response.status == HTTPStatus.ACCEPTED:
+            raise Problem("outcome_unknown").retry_after(1)
+        return json_response(await self._read_refunded(request))
+
+    async def _read_refunded(self, request: HttpRequest) -> PaymentShown:
+        return await self.read(await self._registrations.resolve(request), request.result)
+
+
+def _payment_out(statement: Statement, line: PaymentLine) -> PaymentShown:
+    """A payment that no provider manages."""
+    payment = line.payment
+    refunds = [_refund_out(line.registration, refund, payment.id) for refund in statement.refunds]
+    return PaymentShown(
+        payment.id,
+        line.registration,
+        Stage.PAID,
+        url=None,
+        amount_minor=line.held_minor + line.refunded_minor,
+        currency=statement.currency,
+        fee_minor=None,
+        paid_at=format_timestamp(payment.at_ms) if payment.at_ms else None,
+        disputed=False,
+        dispute_won=False,
+        refunds=[refund for refund in refunds if refund.amount_minor],
+        problem="",
+        source=payment.source,
+    )
+
+
+def _refund_out(registration_id: str, refund: Refund, payment_id: str = "") -> RefundOut:
+    """A refund that no provider manages; with `payment_id`, only its part of that payment."""
+    return RefundOut(
+        refund.id,
+        registration_id,
+        sum(part.amount_minor for part in refund.parts if payment_id in ("", part.payment)),
+        _REFUND_STATES.get(refund.status, RefundState.FAILED),
+        RefundReason.DECIDED,
+        format_timestamp(refund.at_ms),
+        detail="",
+        unsettled=False,
+        owed=False,
+        owed_to=None,
+        awaits_balance=False,
+    )

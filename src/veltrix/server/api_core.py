@@ -1,0 +1,38 @@
+"""The operations that most integrations need, and the operations that others have replaced.
+
+`tests/fast/api/test_core.py` holds the core to stricter rules than the rest of the API.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+CORE_TOPICS: Final = {
+    "Events": "createEvent listEvents getEvent changeEvent openEvent closeEvent cancelEvent getSeats",
+    "Ticket types": "addCategory getCategory changeCategory removeCategory",
+    "Codes": "addAccessCode getAccessCode changeAccessCode removeAccessCode",
+    "Questions": "addQuestion getQuestion changeQuestion removeQuestion",
+    "Orders": "register getDecision listRegistrations getRegistration changeRegistration cancelRegistration"
+    " getOrder",
+    "Payments": "payOnline recordPayment getPayment",
+    "Refunds": "refundOnlinePayment getRefund returnMoney",
+    "Invoices": "writeInvoice listInvoices getInvoiceFile",
+    "Check-in": "checkIn",
+    "Changes and webhooks": "pollChanges createEndpoint listEndpoints getEndpoint changeEndpoint"
+    " removeEndpoint",
+}
+CORE: Final = frozenset(" ".join(CORE_TOPICS.values()).split())
+
+REPLACEMENTS: Final = {
+    "listFacts": "pollChanges",
+    "registerWalkIn": "sellAtDoor",
+    "importPayments": "importBankStatement",
+    "uploadPayments": "uploadBankStatement",
+    "getUploadedPayments": "getUploadedBankStatement",
+    "recordUploadedPayments": "importUploadedBankStatement",
+    "listPaymentQuestions": "listAllPaymentQuestions",
+    "recordQuestionedPayment": "recordPaymentQuestion",
+    "dismissQuestionedPayment": "dismissPaymentQuestion",
+    "reopenQuestionedPayment": "reopenPaymentQuestion",
+}
+"""Each deprecated operation with its replacement. Deprecated operations keep working."""

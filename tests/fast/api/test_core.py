@@ -1,0 +1,233 @@
+"""The core of the API: objects have one shape and can be sent back, and ids can be fetched."""
+
+import re
+
+import pytest
+
+from tests.support.api import scenarios
+from tests.support.api.walking import Walk, play
+from tests.support.house import EVENT, a_house, person
+from tests.support.series.bookings import booking
+from tests.support.series.series import dates, settled
+from tests.support.site.camp import CAMP, QUESTIONS, child, family, upload
+from veltrix.server.api_core import CORE, REPLACEMENTS
+
+PATHS = {
+    "evt": "/v1/events/{id}",
+    "reg": "/v1/registrations/{id}",
+    "ord": "/v1/orders/{id}",
+    "pay": "/v1/registrations/{ref}/payments/{id}",
+    "rfd": "/v1/registrations/{ref}/refunds/{id}",
+    "ep": "/v1/endpoints/{id}",
+    "sgn": "/v1/endpoints",
+    "srs": "/v1/series/{id}",
+}
+"""Where an id is fetched, by its prefix. A signing secret is a part of its endpoint."""
+ID = re.compile(r'"([a-z]{2,3}_[0-9a-f]{32})"')
+MARKS = {"evt": "pools", "reg": "waitlist_ahead", "pay": "refunds", "rfd": "state", "ep": "kinds"}
+"""A field that tells the object itself from a reference to it."""
+NOT_READ_AGAIN = {"ticket", "idempotency_key"}
+WITHOUT_API_KEY = {"getDecision"}
+CORE_SCENARIOS = (
+    scenarios.events, scenarios.event_parts, scenarios.registrations, scenarios.door, scenarios.messaging,
+    scenarios.bank_refunds, scenarios.online_payments, scenarios.queues_and_codes,
+    scenarios.documents_and_payouts,
+)  # fmt: skip
+
+
+def objects_in(value):
+    if isinstance(value, dict):
+        yield value
+    for item in value.values() if isinstance(value, dict) else value if isinstance(value, list) else ():
+        yield from objects_in(item)
+
+
+def shape(value):
+    """The names of the fields at any depth."""
+    if isinstance(value, dict):
+        return {name: shape(item) for name, item in value.items() if name not in NOT_READ_AGAIN}
+    return [shape(item) for item in value] if isinstance(value, list) else None
+
+
+def unwrapped(response):
+    body = response.json()
+    return body["registration"] if isinstance(body.get("registration"), dict) else body
+
+
+async def send_back(client, path, **edits):
+    """Patch an object with what was read, and check that only the edits change it."""
+    sent = unwrapped(await client.get(path)) | edits
+    response = await client.patch(path, json=sent)
+    assert response.is_success, (path, response.text)
+    counters = {"version": 0, "changed_at": ""}
+    assert unwrapped(await client.get(path)) | counters == sent | counters
+
+
+class CoreWalk(Walk):
+    async def visit(self, step):
+        name, organizer = step.operation.name, self.house.organizer
+        if name not in CORE:
+            return await step.send()
+        step.client = organizer
+        response = await step.send()
+        if response.headers.get("content-type") != "application/json":
+            return response
+        fetched = {id_: await self._fetch(id_, response.text) for id_ in ID.findall(response.text)}
+        for value in objects_in(response.json()) if name not in WITHOUT_API_KEY else ():
+            if value.get("id") in fetched and MARKS.get(value["id"].partition("_")[0]) in value:
+                assert shape(value) == shape(fetched[value["id"]]), name
+        if step.operation.path.split("/")[4:5] in (["categories"], ["access-codes"], ["questions"]):
+            read = (await organizer.get(response.headers.get("location", step.path))).json()
+            assert shape(response.json()) == shape(read), name
+            assert read in objects_in((await organizer.get("/v1/events")).json()), name
+        if step.operation.method == "PATCH":
+            await send_back(organizer, step.path)
+        return response
+
+    async def _fetch(self, id_, text):
+        """Payments and refunds are fetched below a registration that the same response names."""
+        for ref in re.findall(r"reg_[0-9a-f]{32}", text) or [""]:
+            response = await self.house.organizer.get(PATHS[id_.partition("_")[0]].format(id=id_, ref=ref))
+            if response.is_success and id_ in response.text:
+                return unwrapped(response)
+        pytest.fail(f"{id_} cannot be fetched: {text}")
+
+
+def test_every_core_operation_follows_the_rules_of_the_core():
+    """Its objects have the shape of a read, its ids can be fetched, and a patch accepts what was read."""
+    assert {name for scenario in CORE_SCENARIOS for name in play(scenario, CoreWalk).visited} >= CORE
+
+
+async def test_the_core_has_its_own_description_and_comes_first():
+    """The file is complete in itself, and deprecated operations name a replacement that is not deprecated."""
+    async with a_house(deciding=False) as house:
+        response = await house.public.get("/openapi-core.json")
+        core, whole = (
+            {operation["operationId"]: operation for path in paths.values() for operation in path.values()}
+            for paths in (response.json()["paths"], house.service.description["paths"])
+        )
+        assert core == {name: whole[name] for name in CORE}
+        assert len(core) <= 45
+        schemas = response.json()["components"]["schemas"]
+        assert set(re.findall(r'"#/components/schemas/(\w+)"', response.text)) == schemas.keys()
+        assert re.search(r"Idempotency-Key.*202.*RFC 9457.*\.$", response.json()["info"]["description"])
+        listed = re.findall(r'id="(\w+)" class="operation"', (await house.public.get("/docs")).text)
+        assert set(listed[: len(CORE)]) == CORE
+        assert sorted(listed) == sorted(whole)
+        for name, replacement in REPLACEMENTS.items():
+            assert whole[name]["deprecated"] and replacement in whole[name]["description"]
+            assert name not in CORE and "deprecated" not in whole[replacement]
+
+
+async def test_an_event_that_was_read_is_accepted_as_a_patch_and_as_a_new_event():
+    """A misspelled field is still refused, and so is a read-only field on its own."""
+    async with a_house() as house:
+        codes = {"access_codes": [{"code": "MEMBER-1"}], "code_batches": [{"key": "press", "count": 2}]}
+        path = f"/v1/events/{await house.open_event(**CAMP, **codes)}"
+        await send_back(house.organizer, path, seats_per_registration=3)
+        event = (await house.organizer.get(path)).json()
+        changed = await house.organizer.patch(
+            path, json={"access_codes": [*event["access_codes"], {"code": "MEMBER-2"}]}
+        )
+        assert [code["code"] for code in changed.json()["access_codes"]] == ["MEMBER-1", "MEMBER-2"]
+        assert (await house.organizer.post("/v1/events", json=event | {"slug": "copy"})).status_code == 201
+        for body in (event | {"venu": "Hall"}, {"status": "closed"}):
+            assert (await house.organizer.patch(path, json=body)).status_code == 422
+
+
+async def test_a_registration_that_is_sent_back_keeps_files_guests_and_withdrawn_consents():
+    """That holds for the organizer and for the contact."""
+    async with a_house() as house:
+        questions = [*QUESTIONS, {"key": "photos", "label": "Photos", "kind": "permission"}]
+        event = await house.open_event(**CAMP | {"form": {"questions": questions}})
+        seats = child(consent=await upload(house, event)), child("Ben", "ben@example.org")
+        created = (await house.register(event, family(*seats, answers={"photos": True}))).json()
+        by_id, by_link = (
+            f"/v1/registrations/{ref}" for ref in (created["registration"]["id"], created["link"])
+        )
+        await house.public.patch(by_link, json={"answers": {"photos": False}})
+        read = unwrapped(await house.organizer.get(by_id))
+        assert read["consents"][0]["withdrawn_at"]
+        read["seats"][0]["answers"]["born"] = "2020-02-02"
+        await send_back(house.organizer, by_id, metadata={"crm": "7"}, seats=read["seats"])
+        await send_back(house.public, by_link, answers={"photos": False, "cakes": 2})
+        assert (await house.organizer.patch(by_id, json=read | {"id": "reg_other"})).status_code == 422
+
+
+async def test_the_common_shape_shows_nobody_more_than_before():
+    """A guest sees nothing of the contact, links show no note, and a transfer shows no new holder."""
+    async with a_house() as house:
+        event = await house.open_event(**CAMP)
+        body = family(child(), child("Ben", "ben@example.org"), metadata={"crm": "private"})
+        created = (await house.register(event, body)).json()
+        stored = await house.ledger.registration(created["registration"]["id"])
+        await house.organizer.patch(f"/v1/registrations/{stored.id}/note", json={"text": "internal"})
+        guest = house.signer.seat_link(stored.id, stored.seats[1].number, stored.seats[1].holder)
+        shown = await house.public.get(f"/v1/registrations/{guest}")
+        assert unwrapped(shown)["contact"]["name"] == "Ben"
+        assert not re.search("ada@|private|internal", shown.text)
+        path = f"/v1/registrations/{created['link']}"
+        assert "internal" not in (await house.organizer.get(path)).text
+        transferred = await house.public.post(f"{path}/transfer", json=scenarios.BO)
+        assert transferred.is_success and "@" not in transferred.text
+
+
+async def test_the_order_of_a_free_ticket_can_be_fetched():
+    """So can that of a free booking and that of a new holder, but not by another organization."""
+    async with a_house(partitions=2) as house:
+        first = await house.open_event(**scenarios.ROOMY, categories=[{"key": "std"}])
+        rule = {"event": first, "rule": "FREQ=WEEKLY;COUNT=2"}
+        series = (await house.organizer.post("/v1/series", json=rule)).json()["id"]
+        await settled(house, series)
+        events = [date["event"] for date in await dates(house, series)][:2]
+        assert (await house.organizer.post("/v1/bookings", json=booking(events))).is_success
+        for transfer_all in (True, False):
+            created = (await house.register(events[0], person("Di", 1 if transfer_all else 2))).json()
+            seat = None if transfer_all else created["registration"]["seats"][1]["number"]
+            path = f"/v1/registrations/{created['registration']['id']}/transfer"
+            assert (await house.organizer.post(path, json=scenarios.BO | {"seat": seat})).is_success
+        stranger = house.client(await house.new_key("read", organizer="other"))
+        for row in (await house.organizer.get(f"/v1/events/{events[0]}/registrations")).json()["items"]:
+            order = (await house.organizer.get(f"/v1/orders/{row['order']}")).json()
+            assert row["id"] in [registration["id"] for registration in order["registrations"]]
+            assert order["total_minor"] == 0
+            assert (await stranger.get(f"/v1/orders/{row['order']}")).status_code == 404
+
+
+@pytest.mark.parametrize("source", ["transfer", "by_hand", "at_door", "terminal"])
+async def test_a_recorded_payment_is_refunded_like_an_online_payment(source):
+    """Only the named payment is refunded, and never by more than is left of it."""
+    async with a_house() as house:
+        event = await house.open_event(payment={"at_door": True})
+        path = f"/v1/registrations/{unwrapped(await house.register(event))['id']}"
+        first, second = [
+            (
+                await house.organizer.post(
+                    f"{path}/payments", json={"amount_minor": amount, "source": source}
+                )
+            ).json()["payment"]
+            for amount in (1000, 1500)
+        ]
+        for amount, status in ((400, 200), (601, 422), (None, 200), (None, 422)):
+            body = {"payment": first, "amount_minor": amount, "accept_less": True}
+            assert (await house.organizer.post(f"{path}/refunds", json=body)).status_code == status
+        payment = (await house.organizer.get(f"{path}/payments/{first}")).json()
+        assert (payment["source"], payment["amount_minor"]) == (source, 1000)
+        assert [(refund["amount_minor"], refund["state"]) for refund in payment["refunds"]] == [
+            (400, "done"),
+            (600, "done"),
+        ]
+        assert (await house.organizer.get(f"{path}/payments/{second}")).json()["refunds"] == []
+        balance = unwrapped(await house.organizer.get(path))["payment"]
+        assert (balance["total_minor"], balance["due_minor"]) == (1500, 0)
+
+
+async def test_an_event_with_a_seating_plan_needs_no_pools():
+    """Without a plan, `pools` is still required."""
+    async with a_house() as house:
+        body = EVENT | {"categories": [{"key": "seat", "pools": ["front"]}]}
+        del body["pools"]
+        refused = await house.organizer.post("/v1/events", json=body)
+        assert [error["field"] for error in refused.json()["errors"]] == ["/pools"]
+        created = await house.organizer.post("/v1/events", json=body | {"hall": "[front]\nA-B: 1-8"})
+        assert created.json()["pools"] == [{"key": "front", "capacity": 16}]

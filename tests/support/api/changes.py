@@ -1,0 +1,71 @@
+"""Follows the list of changes, and writes to all of its sources at once."""
+
+import asyncio
+from dataclasses import dataclass, field
+
+from tests.support.house import POLL_S, person
+from veltrix.encoding.change_webhooks import ChangeData, ChangeKind, PublicDispute
+from veltrix.encoding.public_facts import is_public
+
+ROOMY = {"pools": [{"key": "main", "capacity": 5_000}]}
+
+
+@dataclass
+class ChangeReader:
+    """A client that stores its cursor. `changes` are all that it has received."""
+
+    limit: int = 3
+    cursor: str = ""
+    changes: list[dict] = field(default_factory=list)
+
+    async def read_page(self, client, **query):
+        """Returns whether more changes follow."""
+        response = await client.get(
+            "/v1/changes", params={"cursor": self.cursor, "limit": self.limit, **query}
+        )
+        assert response.is_success, response.text
+        page = response.json()
+        self.cursor = page["resume_cursor"]
+        self.changes += page["items"]
+        return page["next_cursor"] is not None
+
+    async def catch_up(self, client, **query):
+        while await self.read_page(client, consistency="strong", **query):
+            pass
+        return self.changes
+
+
+async def dispute(house, event, payment):
+    data = ChangeData("acme", event, dispute=PublicDispute(payment, "reg_1", True, 100, "EUR"))
+    await house.service.base.record_webhooks.queue(ChangeKind.DISPUTE_OPENED, payment, "", data)
+
+
+async def sell_while_reading(house, reader, events, numbers):
+    """Each number is a buyer, and a dispute that two workers report. All of them run concurrently."""
+
+    async def buy(number):
+        event = events[number % len(events)]
+        assert (await house.register(event, person(f"P{number}"))).status_code == 201
+        await asyncio.gather(*(dispute(house, event, f"pay_{number}") for _ in range(2)))
+
+    writers = asyncio.gather(*map(buy, numbers))
+    while not writers.done():
+        await reader.read_page(house.organizer)
+        await asyncio.sleep(POLL_S)
+    await writers
+
+
+async def assert_complete(house, reader, disputes):
+    """The reader has every fact of the ledger once and in order, and each of so many disputes once."""
+    changes = await reader.catch_up(house.organizer)
+    for partition in range(house.log.identity.partitions):
+        facts = await house.ledger.facts(partition, 0, 10_000)
+        expected = [
+            (f"{partition}-{numbered.seq}", getattr(numbered.fact.registration, "id", numbered.fact.event))
+            for numbered in facts
+            if is_public(numbered.fact)
+        ]
+        received = [(change["id"], change["subject"]) for change in changes]
+        assert [pair for pair in received if pair[0].startswith(f"{partition}-")] == expected
+    disputed = [change["subject"] for change in changes if "dispute" in change["data"]]
+    assert sorted(disputed) == sorted(f"pay_{number}" for number in range(disputes))
