@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Mapping
+from collections.abc import Mapping, Sized
 from contextlib import AbstractAsyncContextManager
 from typing import Protocol
 
@@ -52,3 +52,13 @@ class EventRecords(Protocol):
 
     def deleting(self, key: ApiKey, event: Event) -> AbstractAsyncContextManager[None]:
         """Surrounds the command that deletes an event. If it is accepted, the event's records are deleted."""
+
+
+class HelperLinks(Protocol):
+    """Implemented by `door.access.DoorAccess`."""
+
+    async def following_links(self, event: Event) -> Sized:
+        """The helpers' links whose expiry follows the event."""
+
+    async def keep_links(self, event: Event, ends_ms: int) -> None:
+        """Called before the event gets a new end, so that its links are stored until then."""

@@ -55,6 +55,24 @@ class CreateEvent:
 
 
 @dataclass(frozen=True, slots=True)
+class Rescheduling:
+    """Makes orders follow a new time. `revalidates`: used tickets are valid again. An ended event becomes
+    open if it `reopens`, and otherwise closed."""
+
+    revalidates: bool
+    reopens: bool
+
+
+@dataclass(frozen=True, slots=True)
+class FollowEvent:
+    """Apply the event's last `Rescheduling` to a registration. Does nothing the second time. `event_version`
+    only distinguishes the commands of several reschedulings."""
+
+    registration: str
+    event_version: int
+
+
+@dataclass(frozen=True, slots=True)
 class ChangeEvent:
     """Replace the specification, if the event still has version `if_version`.
 
@@ -65,6 +83,7 @@ class ChangeEvent:
     if_version: int
     note: str | UnsetType = UNSET
     silent: bool | UnsetType = UNSET
+    rescheduling: Rescheduling | UnsetType = UNSET
 
 
 @dataclass(frozen=True, slots=True)
@@ -576,7 +595,7 @@ Command = (
     | DeleteEvent | ReturnMoney | IssueInvoice | EndPractice | UseCard | ReturnVisit | CorrectCard | Withdraw
     | ReversePayment | RecordRefund | BeginRefund | EndRefund | SettleAccount | LeaveOccurrence
     | JoinOccurrence | MarkRestored | MoveDay | CancelDay | RefundDay | VerifyEntry | CloseDraw | GiveUpBeacon
-    | RevealDraw | RecordDispute | FixRound | ConfirmPublication | ChangeSpots
+    | RevealDraw | RecordDispute | FixRound | ConfirmPublication | ChangeSpots | FollowEvent
 )  # fmt: skip
 
 # Names in records, metrics and logs. Add new ones, but never change existing ones.
@@ -640,6 +659,7 @@ KINDS: dict[str, type[Command]] = {
     "fix_round": FixRound,
     "confirm_publication": ConfirmPublication,
     "change_spots": ChangeSpots,
+    "follow_event": FollowEvent,
 }
 KIND_OF: dict[type[Command], str] = {command: kind for kind, command in KINDS.items()}
 

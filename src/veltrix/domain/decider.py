@@ -157,7 +157,7 @@ def judge(state: PartitionState, envelope: Envelope, offset: int, append_ms: int
     most = rules.limits.PROMOTIONS_PER_DECISION
     due = _promote(rules, state, event, now_ms, most, offering=False)
     left = most - len(due)
-    if event is not None and event.event.spec.days:
+    if event is not None and (event.event.spec.days or event.event.moves.rescheduled_ms):
         due += _decide_preceding(rules, state, event, envelope, offset, now_ms)
     decided = _decide(step, state, event, envelope, offset, now_ms)
     offering = isinstance(envelope.body, ContinuePromotions)  # it continues an offer

@@ -51,7 +51,7 @@ class EventStatus(StrEnum):
     CLOSED = "closed"
     """Takes no registrations. It may open again."""
     ENDED = "ended"
-    """Its end has passed. It cannot change, but names and answers of registrations can."""
+    """Its end has passed. For two weeks it can be rescheduled or cancelled. Names and answers can change."""
     CANCELLED = "cancelled"
     """Was cancelled permanently."""
     DELETED = "deleted"
@@ -646,6 +646,28 @@ class Change:
 
 
 @dataclass(frozen=True, slots=True)
+class PreviousTime:
+    """When a day, or slot 1 of a row, was before the change that led to this `version` of the event."""
+
+    key: str
+    version: int
+    starts_ms: int
+    ends_ms: int
+
+
+@dataclass(frozen=True, slots=True)
+class Moves:
+    """When an event was last rescheduled, and since when check-ins count (log times). `previous` has the last
+    move of each day and row."""
+
+    rescheduled_ms: int = 0
+    revalidated_ms: int = 0
+    previous: tuple[PreviousTime, ...] = ()
+    extended_from_ms: int = 0
+    """The end that earlier rules had stored although slots were later. Old helpers' links refer to it."""
+
+
+@dataclass(frozen=True, slots=True)
 class Event:
     """An event as a draft or published; `version` counts its changes, from 1.
 
@@ -665,6 +687,7 @@ class Event:
     draw: DrawProgress | None = field(default=None, metadata=ADDED_LATER)
     changes: tuple[Change, ...] = field(default=(), metadata=ADDED_LATER)
     """The last announced change of the time, of the place and of each day, the oldest first."""
+    moves: Moves = field(default=Moves(), metadata=ADDED_LATER)
 
     def for_strangers(self) -> Event:
         """Without what only invited people and guests may see. Changes name the previous venue."""

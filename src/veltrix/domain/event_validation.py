@@ -667,6 +667,8 @@ def _check_slot_row(name: str, row: SlotRow, spec: EventSpec) -> Iterator[Fault]
     ):
         if not 1 <= given <= most:
             yield Fault(f"{name}.{field}", "outside_one_to", {"given": given, "most": most})
+    if sorted(row.numbering) != list(range(1, min(len(row.numbering), row.count) + 1)):
+        yield Fault(f"{name}.numbering", "slot_numbering")
     for key in row.categories:
         if spec.category(key) is None:
             yield Fault(f"{name}.categories", "not_a_category", {"given": key})

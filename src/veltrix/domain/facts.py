@@ -253,6 +253,9 @@ LAPSED: Final = "lapsed"
 MOVED_ROW: Final = "slots."
 """Among the changed fields of an event, it precedes the key of a row of slots with a new time or place."""
 
+RESCHEDULED: Final = "rescheduled"
+"""An order has followed its event to a new time."""
+
 TICKET_CLAIMED: Final = "ticket_claimed"
 """The reason of a change by which an attendee entered their own name and address, by their ticket's link."""
 

@@ -496,6 +496,8 @@ ANSWERS_LOOK_S: Final = 3_600.0  # how often to look for events whose answers ar
 ANSWERS_KEPT_DAYS_MAX: Final = 3_650
 RETURNING_UNTIL_MAX_H: Final = 8_760
 REFUND_STEPS_MAX: Final = 5
+RESCHEDULE_AFTER_END_MS: Final = 14 * 86_400_000
+"""How long after its planned end an event can be rescheduled or cancelled."""
 FULL_REFUND_DAYS: Final = 14  # after an event was moved
 KEYS_DESTROYED_POLL_S: Final = 0.1
 KEYS_DESTROYED_AT_ONCE: Final = 5_000

@@ -55,6 +55,7 @@ from veltrix.domain.facts import (
     REFUND_FAILED,
     REFUND_PROGRESS,
     REFUNDED_ELSEWHERE,
+    RESCHEDULED,
     SILENT_CHANGE,
     SPOTS_CHANGED,
     SUSPICIOUS,
@@ -163,6 +164,7 @@ _SILENT: Final = frozenset(
         ACCOUNT_SETTLED,
         CHARGEBACK,
         AFTER_RESTORE,
+        RESCHEDULED,
     }
 )
 _WHILE_BOOKING: Final = frozenset({FactKind.REGISTRATION_HELD, FactKind.REGISTRATION_RELEASED})

@@ -385,14 +385,26 @@ def if_cancelled(event: Event, registration: Registration, numbers: Set[int], no
 
 
 def if_decided(
-    event: Event, registration: Registration, *, percent: int = 0, keep: bool = False, from_day: str = ""
+    event: Event,
+    registration: Registration,
+    *,
+    percent: int = 0,
+    keep: bool = False,
+    from_day: str = "",
+    unused: bool = False,
 ) -> Registration:
     """The registration as it would be after this decision of the organizer; see `ReturnMoney`."""
     after = _draft(event, registration)
     apply_decision(
         event,
         after,
-        ReturnMoney(registration.id, percent or UNSET, keep or UNSET, from_day=from_day or UNSET),
+        ReturnMoney(
+            registration.id,
+            percent or UNSET,
+            keep or UNSET,
+            from_day=from_day or UNSET,
+            unused=unused or UNSET,
+        ),
     )
     return after
 
@@ -409,9 +421,10 @@ def granted_refund_minor(event: Event, registration: Registration, percent: int 
     return after.owed_minor if after.owed_minor > before.owed_minor else 0
 
 
-def remaining_days_minor(event: Event, registration: Registration, from_day: str) -> int:
-    """What refunding a cancelled event from this day on adds to the refund."""
-    after = statement_of(event, if_decided(event, registration, from_day=from_day))
+def remainder_refund_minor(event: Event, registration: Registration, from_day: str) -> int:
+    """What refunding a cancelled event from this day on adds to the refund; without a day, what refunding
+    its unused tickets adds."""
+    after = statement_of(event, if_decided(event, registration, from_day=from_day, unused=not from_day))
     return max(0, after.owed_minor - statement_of(event, registration).owed_minor)
 
 

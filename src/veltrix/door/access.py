@@ -12,17 +12,20 @@ from __future__ import annotations
 import base64
 import hashlib
 from collections.abc import Iterable
+from contextlib import suppress
 from typing import Annotated, Final
 
 import msgspec
 from msgspec import Meta
 
-from veltrix.commands.event_cache import CachedEvent
+from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
+from veltrix.domain.event import Event
 from veltrix.domain.events.local_times import instant_ms
 from veltrix.domain.identifiers import KEY
+from veltrix.domain.slots.spanning import spanning
 from veltrix.door.rights import DoorRights
 from veltrix.door.ticket_list import DoorTicketReader
 from veltrix.ports.access import ApiKey, Scope
@@ -60,6 +63,8 @@ class DoorLink(msgspec.Struct, omit_defaults=True):
     series: str = ""
     may_sell: bool = True
     may_refund: bool = True
+    follows_event: bool | None = None
+    """Whether the link expires after the event, wherever that moves. Older links did not record this."""
 
 
 class DoorDevice(msgspec.Struct, omit_defaults=True):
@@ -195,7 +200,9 @@ class DoorAccess:
         actors: ActorDirectory,
         tickets: DoorTicketReader,
         series: SeriesStore,
+        event_cache: EventCache,
     ) -> None:
+        self._event_cache = event_cache
         self._ports = ports
         self._settings = settings
         self._actors = actors
@@ -218,14 +225,15 @@ class DoorAccess:
     )
     async def list_doors(self, cached_event: CachedEvent) -> DoorsOut:
         organizer, event = cached_event.event.organizer, cached_event.event.id
-        now_ms = self._ports.clock.now_ms()
-        links = await self.links.page(organizer, limits.DOOR_LINKS_MAX, event=event)
+        links = await self._valid(await self.links.page(organizer, limits.PAGE_MAX_ROWS, event=event))
         devices = await self.devices.page(organizer, limits.DOOR_DEVICES_MAX, event=event)
+        for device in devices:
+            await self._follow_link(device)
         conflicts = await self.conflicts.page(organizer, limits.DOOR_CONFLICTS_SHOWN, event=event)
         device_names = {device.id: device.value.name for device in devices}
         attendee_names = await self._attendee_names({conflict.value.registration for conflict in conflicts})
         return DoorsOut(
-            [self._link_out(link) for link in links if link.value.until_ms > now_ms],
+            [self._link_out(link) for link in links],
             [_device_out(device, ended=await self._has_ended(device)) for device in devices],
             [_conflict_out(conflict.value, device_names, attendee_names) for conflict in conflicts],
         )
@@ -242,9 +250,8 @@ class DoorAccess:
         returns="The links that are valid",
     )
     async def list_all_links(self, key: ApiKey) -> DoorLinkList:
-        now_ms = self._ports.clock.now_ms()
         links = await self.links.page(key.organizer, limits.PAGE_MAX_ROWS)
-        valid = [link for link in links if link.value.until_ms > now_ms and key.sees(link.document.event)]
+        valid = await self._valid(link for link in links if key.sees(link.document.event))
         return DoorLinkList([self._link_out(link) for link in valid])
 
     @Operation(
@@ -270,16 +277,29 @@ class DoorAccess:
         if not all(key.sees(date.event) for date in dates):
             raise Problem("unknown_event")
         later_ms = instant_ms(dates[-1].starts, event.spec.time_zone) - event.spec.starts_ms() if dates else 0
-        until_ms = _validated_expiry_ms(body, cached_event, now_ms, event.spec.ends_ms() + max(later_ms, 0))
-        existing = await self.links.page(event.organizer, limits.DOOR_LINKS_MAX, event=event.id)
+        until_ms = _validated_expiry_ms(
+            body, cached_event, now_ms, spanning(event.spec).ends_ms() + max(later_ms, 0)
+        )
+        existing = await self._valid(
+            await self.links.page(event.organizer, limits.PAGE_MAX_ROWS, event=event.id)
+        )
         secret = base64.urlsafe_b64encode(request.derive("door link", _SECRET_BYTES)).decode()
         request.result = link_id = _hashed_id(DOOR_LINK_PREFIX, secret)
-        if sum(other.id != link_id for other in existing) == limits.DOOR_LINKS_MAX:
+        if sum(other.id != link_id for other in existing) >= limits.DOOR_LINKS_MAX:
             raise Problem("too_many_doors", params={"most": limits.DOOR_LINKS_MAX})
         creator = await self._actors.name(key.id)
-        link = DoorLink(body.label, body.lists, until_ms, secret, creator, series)
+        link = DoorLink(
+            body.label, body.lists, until_ms, secret, creator, series, follows_event=body.expires_at is None
+        )
         link.may_sell, link.may_refund = body.may_sell is not False, body.may_refund is not False
-        record = self.links.new(event.organizer, link_id, link, now_ms, event=event.id, expires_ms=until_ms)
+        record = self.links.new(
+            event.organizer,
+            link_id,
+            link,
+            now_ms,
+            event=event.id,
+            expires_ms=until_ms + _RETENTION_MS if link.follows_event else until_ms,
+        )
         await self.links.add(record)
         headers = [(b"location", f"/v1/events/{event.id}/doors/{record.id}".encode())]
         return json_response(self._link_out(record), 201, headers)
@@ -328,7 +348,56 @@ class DoorAccess:
         dates = await self.dates_of(link.document.organizer, link.value.series)
         if cached_event.event.id not in (link.document.event, *(date.event for date in dates)):
             return None
-        return link if link.value.until_ms > self._ports.clock.now_ms() else None
+        return link if await self._valid([link]) else None
+
+    async def _valid(self, links: Iterable[Record[DoorLink]]) -> list[Record[DoorLink]]:
+        """The links that have not expired. All get the expiry that their event's present time gives them."""
+        valid = []
+        for link in links:
+            with suppress(Problem):  # the event was deleted
+                event = (await self._event_cache.find(link.document.event)).event
+                if _follows(link.value, event):
+                    link.value.until_ms = await self._following_expiry_ms(link, event)
+                    if link.document.expires_ms < link.value.until_ms:
+                        await self.keep_links(event, link.value.until_ms)
+            if link.value.until_ms > self._ports.clock.now_ms():
+                valid.append(link)
+        return valid
+
+    async def _following_expiry_ms(self, link: Record[DoorLink], event: Event) -> int:
+        """A link for a series follows only the dates that it was created for."""
+        spec = spanning(event.spec)
+        ends_ms = [
+            instant_ms(date.starts, spec.time_zone) + spec.ends_ms() - spec.starts_ms()
+            for date in await self.dates_of(event.organizer, link.value.series)
+            if instant_ms(date.at, spec.time_zone) < link.value.until_ms
+        ]
+        return max(link.document.created_ms, spec.ends_ms(), *ends_ms) + _AFTER_EVENT_MS
+
+    async def _follow_link(self, device: Record[DoorDevice]) -> None:
+        """Give a device that was just read the present expiry of its link."""
+        if device.value.link and (link := await self.links.get(device.document.organizer, device.value.link)):
+            await self._valid([link])
+            device.value.until_ms = link.value.until_ms
+
+    async def following_links(self, event: Event) -> list[Record[DoorLink]]:
+        """The links whose expiry follows this event, including those for its series."""
+        series = event.spec.series.id if event.spec.series else None
+        links = await self.links.page(event.organizer, limits.PAGE_MAX_ROWS, event="" if series else event.id)
+        return [
+            link
+            for link in links
+            if (link.document.event == event.id or link.value.series == series)
+            and _follows(link.value, event)
+        ]
+
+    async def keep_links(self, event: Event, ends_ms: int) -> None:
+        """Store the following links long enough for a new end. Harmless if the event then does not move."""
+        for link in await self.following_links(event):
+            link.value.follows_event = True
+            await self.links.change(
+                link, link.value, expires_ms=max(link.document.expires_ms, ends_ms + _RETENTION_MS)
+            )
 
     async def join(self, cached_event: CachedEvent, link: Record[DoorLink], name: str, browser: str) -> str:
         """Register a helper's device through a link; returns the device's secret. Raises `Problem`."""
@@ -419,6 +488,7 @@ class DoorAccess:
         now_ms = self._ports.clock.now_ms()
         if device is None or device.document.event != cached_event.event.id:
             return None
+        await self._follow_link(device)
         if device.value.until_ms <= now_ms or await self._has_ended(device):
             return None
         if device.value.seen_ms + _SEEN_EVERY_MS <= now_ms:  # losing to a concurrent update is harmless
@@ -491,6 +561,13 @@ class DoorAccess:
 
     def _new_secret(self) -> str:
         return base64.urlsafe_b64encode(self._ports.entropy.token(_SECRET_BYTES)).decode()
+
+
+def _follows(link: DoorLink, event: Event) -> bool:
+    """An older link follows its event if it has the default expiry."""
+    if link.follows_event is None:
+        return link.until_ms - _AFTER_EVENT_MS in (event.spec.ends_ms(), event.moves.extended_from_ms)
+    return link.follows_event
 
 
 def _hashed_id(prefix: str, secret: str) -> str:

@@ -35,7 +35,7 @@ from veltrix.domain.commands import (
     RecordPayment,
     Register,
 )
-from veltrix.domain.event import Change, DrawProgress, Event, EventSpec
+from veltrix.domain.event import Change, DrawProgress, Event, EventSpec, Moves
 from veltrix.domain.facts import Fact, FactKind, NumberedFact, Skipped
 from veltrix.domain.identifiers import COMMAND
 from veltrix.domain.journal import Charge, Entry
@@ -111,6 +111,7 @@ class _FactData(msgspec.Struct, omit_defaults=True):
 class _EventState(msgspec.Struct):
     draw_progress: DrawProgress | None = None
     changes: tuple[Change, ...] = ()
+    moves: Moves = Moves()
 
 
 class _CloudEvent(msgspec.Struct, omit_defaults=True):
@@ -496,14 +497,16 @@ def encode_stored_spec(event: Event) -> bytes:
     row type that processes of earlier releases write to PostgreSQL cannot get more columns."""
     encoded = encode_spec(event.spec)
     state: dict[str, object] = {"changes": event.changes} if event.changes else {}
+    if event.moves != Moves():
+        state["moves"] = event.moves
     if event.spec.draw is not None:
         state |= {"draw_progress": event.draw, "draw_pending": event.has_pending_draw}
     return encoded[:-1] + b"," + _encoder.encode(state)[1:] if state else encoded
 
 
-def decode_stored_spec(value: bytes) -> tuple[EventSpec, DrawProgress | None, tuple[Change, ...]]:
+def decode_stored_spec(value: bytes) -> tuple[EventSpec, DrawProgress | None, tuple[Change, ...], Moves]:
     state = _event_state_decoder.decode(value)
-    return decode_spec(value), state.draw_progress, state.changes
+    return decode_spec(value), state.draw_progress, state.changes, state.moves
 
 
 @lru_cache(maxsize=1024)

@@ -16,7 +16,7 @@ import msgspec
 from msgspec import UNSET
 
 from veltrix.commands.event_cache import CachedEvent, EventCache
-from veltrix.commands.feature_interfaces import EventRecords, SeriesReader
+from veltrix.commands.feature_interfaces import EventRecords, HelperLinks, SeriesReader
 from veltrix.commands.settings import LiveSettings
 from veltrix.commands.submitter import CommandSubmitter, fingerprint_content
 from veltrix.domain import limits
@@ -41,15 +41,17 @@ from veltrix.domain.event_validation import (
 )
 from veltrix.domain.identifiers import EVENT, command_id, is_id, partition_of
 from veltrix.domain.outcomes import Refusal
+from veltrix.domain.rescheduling import with_following_slots
+from veltrix.domain.rules.changes import Fix
+from veltrix.domain.slots.spanning import spanning, with_kept_slots
 from veltrix.domain.spots.validation import check_taken_spots
 from veltrix.encoding.encryption import KeyedHashes
 from veltrix.formatting.name_matching import fold_name
 from veltrix.formatting.sanitizing import sanitize_line
 from veltrix.ports.access import ApiKey, Scope
-from veltrix.ports.log import Log
 from veltrix.ports.paging import all_events
-from veltrix.ports.queries import EventView, Filter, Queries
-from veltrix.ports.system import Clock
+from veltrix.ports.queries import EventView, Filter
+from veltrix.ports.registration import Ports
 from veltrix.schemas.event_parsing import faults_in_body, parse_event_spec
 from veltrix.schemas.events import (
     EventIn,
@@ -137,7 +139,7 @@ _EXAMPLE: Final = {
 _EXAMPLE_PATCH: Final = {"venue": "New Town Hall"}
 
 
-def _edited_occurrence(series: OfSeries, old_spec: EventSpec, new_spec: EventSpec) -> OfSeries:
+def edited_occurrence(series: OfSeries, old_spec: EventSpec, new_spec: EventSpec) -> OfSeries:
     """The series reference of an occurrence that was edited individually. It records the previous start if
     the occurrence was rescheduled."""
     moved = old_spec.starts_local != new_spec.starts_local
@@ -170,9 +172,7 @@ class OccurrenceListener(Protocol):
 class EventOperations:
     def __init__(
         self,
-        log: Log,
-        queries: Queries,
-        clock: Clock,
+        ports: Ports,
         settings: LiveSettings,
         links: Links,
         event_cache: EventCache,
@@ -180,10 +180,12 @@ class EventOperations:
         series_reader: SeriesReader,
         occurrences: OccurrenceListener,
         records: EventRecords,
+        helper_links: HelperLinks,
     ) -> None:
-        self._log = log
-        self._queries = queries
-        self._clock = clock
+        self._helper_links = helper_links
+        self._log = ports.log
+        self._queries = ports.queries
+        self._clock = ports.clock
         self._settings = settings
         self._links = links
         self._event_cache = event_cache
@@ -426,7 +428,7 @@ class EventOperations:
         spec = replace(
             spec,
             series=request.series
-            or (None if old_series is None else _edited_occurrence(old_series, event.spec, spec)),
+            or (None if old_series is None else edited_occurrence(old_series, event.spec, spec)),
         )
         published = event.status is not EventStatus.DRAFT
         if published and not faults and "full_refund_until" not in patch:
@@ -448,6 +450,7 @@ class EventOperations:
             faults = [pair for pair in unsupported_pairs(spec) if pair not in unsupported_pairs(event.spec)]
         if faults:
             raise invalid_body(*faults)
+        spec = await self._with_consequences(view, spec) if published else spec
         note = (
             sanitize_line(" ".join((merged_body.change_note or "").split()))
             if "change_note" in patch
@@ -581,6 +584,16 @@ class EventOperations:
         return event_out(
             view.event if full else view.event.for_strangers(), url, view.code_uses, full=full, hashes=hashes
         )
+
+    async def _with_consequences(self, view: EventView, spec: EventSpec) -> EventSpec:
+        """Keep the bookings of rows that grow, and leave no slot and no helper's link behind a new time."""
+        old = view.event.spec
+        if spec.slot_rows and await self._submitter.gateway.has_rules(view.partition, Fix.RESCHEDULING.since):
+            adjusted = with_following_slots(old, with_kept_slots(old, spec))
+            spec = spec if check_spec(adjusted) else adjusted
+        if (ends_ms := spanning(spec).ends_ms()) != old.ends_ms():
+            await self._helper_links.keep_links(view.event, ends_ms)
+        return spec
 
     async def _with_full_refund(self, event: Event, spec: EventSpec) -> EventSpec:
         """Add a period for full refunds if a paid event that has registrations changes its start or venue."""

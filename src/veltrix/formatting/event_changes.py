@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from typing import Final, NamedTuple
 
 from veltrix.domain.event import Change, EventSpec
 from veltrix.domain.events.change_aspects import ChangeAspect
-from veltrix.domain.mail.announcements import reveals_join_url
+from veltrix.domain.mail.announcements import OwnMove, reveals_join_url
+from veltrix.domain.slots.spanning import has_only_slots
+from veltrix.domain.slots.timetable import find_slot
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.mail_cards import event_card, event_time
+from veltrix.formatting.slot_labels import slot_label
 from veltrix.texts import texts
 
 
@@ -26,13 +29,20 @@ class ChangeText(NamedTuple):
 NO_CHANGE: Final = ChangeText()
 
 
-def change_text(changes: Iterable[Change], spec: EventSpec, locale: str, fmt: Formatter) -> ChangeText:
-    """The new values are those of `spec`. The headline is empty if this reader would see no difference."""
+def change_text(
+    changes: Iterable[Change], spec: EventSpec, locale: str, fmt: Formatter, own: Sequence[OwnMove] = ()
+) -> ChangeText:
+    """The new values are those of `spec`. The headline is empty if this reader would see no difference.
+
+    A reader whose `own` days or slots have moved sees the first of these instead of the event's time.
+    """
     words = texts(fmt.language, "pages")["announcement"]
     headlines, previous, notes, has_new_place = [], [], [], False
     for change in changes:
         is_place = change.aspect is ChangeAspect.PLACE
         old, new = _places(change, spec, locale, fmt) if is_place else _times(change, spec, fmt)
+        if not is_place and (move := _main_move(own, change, spec)):
+            old, new = (event_time(spec.on_day(period), fmt) for period in move)
         notes.append(change.note)
         if old != new:
             headlines.append(words[change.aspect.value].format(new=new) if new else words["no_place"])
@@ -40,6 +50,31 @@ def change_text(changes: Iterable[Change], spec: EventSpec, locale: str, fmt: Fo
             has_new_place |= is_place
     instead = words["instead"].format(old=_joined(previous)) if any(previous) else ""
     return ChangeText(_joined(headlines), instead, _joined(notes, " "), has_new_place)
+
+
+def _main_move(own: Sequence[OwnMove], change: Change, spec: EventSpec) -> OwnMove | None:
+    """The slot of an add-on is the main time only if tickets have no other."""
+    for move in own if change.time_zone == spec.time_zone else ():
+        slot = find_slot(spec, move.new.key)
+        is_minor = slot and spec.is_addon_row(slot.row) and not has_only_slots(spec)
+        if not is_minor and change.day in (None, slot.row.day if slot else move.new.key):
+            return move
+    return None
+
+
+def slot_move_lines(own: Sequence[OwnMove], spec: EventSpec, fmt: Formatter) -> list[str]:
+    """Such as "Maths (17:00 to 17:10) · Instead of Wed 20 Jan, 16:00"."""
+    instead = texts(fmt.language, "pages")["announcement"]["instead"]
+    return [
+        _joined(
+            (
+                slot_label(spec, slot, fmt),
+                instead.format(old=fmt.when(old.starts_local, spec.time_zone, short=True)),
+            )
+        )
+        for old, new in own
+        if (slot := find_slot(spec, new.key))
+    ]
 
 
 def _joined(parts: Iterable[str], separator: str = " · ") -> str:

@@ -6,7 +6,7 @@ from collections.abc import Sequence
 
 from veltrix.domain.event import EventSpec
 from veltrix.domain.events.terms import QuantityDiscount
-from veltrix.domain.money.refunds import may_return_moved, promised_to
+from veltrix.domain.money.refunds import full_refund_for, promised_to
 from veltrix.domain.registration import PromisedRefund, Registration
 from veltrix.domain.rules.bridge.accounts import account_of
 from veltrix.formatting.formats import format_percent
@@ -33,8 +33,8 @@ def refund_terms_for(spec: EventSpec, registration: Registration, now_ms: int, l
     """The refund terms of one registration. After its event was moved, the offer of a full refund comes
     first, then the steps that last longer."""
     promised, zone = promised_to(spec, registration) if registration.payment else (), spec.time_zone
-    offer = spec.full_refund
-    if offer is None or not may_return_moved(spec, registration, now_ms):
+    offer = full_refund_for(spec, registration, now_ms)
+    if offer is None:
         return refund_terms(promised, now_ms, zone, language)
     account = account_of(spec, registration)
     is_paid_by_others = any(payment.payer != account.order for payment in account.payments)

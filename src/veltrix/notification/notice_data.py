@@ -36,6 +36,7 @@ from veltrix.domain.registration import (
     RegistrationStatus,
     Seat,
 )
+from veltrix.domain.rescheduling import rescheduled_order
 from veltrix.domain.statement import holder_statement, statement_of
 from veltrix.encoding.encryption import DecryptionError, Person, decrypt_payload
 from veltrix.formatting.email_addresses import same_email
@@ -536,6 +537,8 @@ def _decrypted(notice: Notice, data: _Encrypted, keys: dict[str, bytes]) -> Noti
     made = NoticeData(
         notice, numbered.seq, numbered.fact, data.registration, data.payload, data.event, person
     )
+    if notice.kind == NoticeKind.EVENT_CHANGED:  # the mail may be faster than the job that updates orders
+        made.registration = rescheduled_order(data.event, data.registration)
     made.previous_holder, made.rebooked = data.previous_holder, data.rebooked
     if data.others:
         made.names = dict(_names(data, notice.event, keys))

@@ -16,7 +16,7 @@ from typing import Final
 
 from veltrix.domain import limits
 from veltrix.domain.commands import KIND_OF, AttributeKey
-from veltrix.domain.facts import FactKind, NumberedFact
+from veltrix.domain.facts import RESCHEDULED, FactKind, NumberedFact
 from veltrix.domain.identifiers import REGISTRATION, is_id, notice_id, received_id
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.money.orders import order_of
@@ -418,7 +418,11 @@ class Planner:
         order = fact.registration
         # A booking requests its payment itself, so its holds have no addressee.
         is_booked = fact.kind is FactKind.REGISTRATION_HELD and order is not None and order.booking
-        if order is not None and (people or is_booked) and has_days_to_pay(order):
+        if (
+            order is not None
+            and (people or is_booked or fact.reason == RESCHEDULED)
+            and has_days_to_pay(order)
+        ):
             await self._plan_payment_reminder(numbered, order, planned)
         if people:
             return

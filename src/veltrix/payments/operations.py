@@ -77,6 +77,7 @@ class ReturnBody(msgspec.Struct, forbid_unknown_fields=True):
     keep: bool = False
     from_day: Annotated[str, Meta(min_length=1, max_length=64)] | UnsetType = UNSET
     elsewhere: bool | UnsetType = UNSET
+    unused: bool | UnsetType = UNSET
 
 
 def validate_payment(body: PaymentBody) -> None:
@@ -276,8 +277,10 @@ class ManualPaymentOperations:
     async def decide_refund(
         self, request: HttpRequest, body: ReturnBody, subject: RegistrationAccess
     ) -> JsonResponse[Changed]:
-        chosen = [name for name in ("percent", "keep", "from_day", "elsewhere") if getattr(body, name)]
-        if len(chosen) > 1 and (body.from_day or body.elsewhere):
+        chosen = [
+            name for name in ("percent", "keep", "from_day", "elsewhere", "unused") if getattr(body, name)
+        ]
+        if len(chosen) > 1 and (body.from_day or body.elsewhere or body.unused):
             raise invalid_body(FieldFault(f"/{chosen[-1]}", "one_decision", {"other": chosen[0]}))
         version = rules_for_refund(subject.entry.event, body.percent)
         await self._submitter.gateway.require_rules(subject.entry.partition, version)
@@ -287,5 +290,6 @@ class ManualPaymentOperations:
             body.keep or UNSET,
             from_day=body.from_day,
             elsewhere=body.elsewhere or UNSET,
+            unused=body.unused or UNSET,
         )
         return await self._registrations.submit_action(request, "money-returns", subject, command, body)

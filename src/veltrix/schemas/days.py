@@ -102,6 +102,8 @@ class CancellationImpact(msgspec.Struct):
     paid_elsewhere: int
     elsewhere_minor: int
     written_off_minor: int
+    used_tickets: int = 0
+    unused_refund_minor: int = 0
 
 
 class AttendanceRow(msgspec.Struct):

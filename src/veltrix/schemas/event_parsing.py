@@ -304,7 +304,7 @@ def _parse_programme(body: EventIn, faults: list[FieldFault]) -> tuple[Programme
         title = _parse_text(f"{pointer}/title", item.title, faults)
         details = None if item.details is None else _parse_text(f"{pointer}/details", item.details, faults)
         slots = None if item.slots is None else _parse_slot_row(f"{pointer}/slots", item.slots, faults)
-        items.append(ProgrammeItem(item.time, title, details, item.day, slots))
+        items.append(ProgrammeItem(item.time, title, details, item.day, slots, item.next_date))
     return tuple(items)
 
 
@@ -322,6 +322,7 @@ def _parse_slot_row(pointer: str, row: SlotRowIn, faults: list[FieldFault]) -> S
         weekdays,
         closed,
         row.day,
+        tuple(number for number in row.numbering if number <= row.count),
     )
 
 

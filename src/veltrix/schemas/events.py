@@ -210,6 +210,7 @@ class SlotRowIn(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
     weekdays: Annotated[list[Annotated[int, Meta(ge=1, le=7)]], Meta(max_length=7)] = []
     closed: Annotated[list[Count], Meta(max_length=limits.SLOT_ROW_MINUTES_MAX)] = []
     day: Key | None = None
+    numbering: Annotated[list[Count], Meta(max_length=limits.SLOT_ROW_MINUTES_MAX)] = []
 
 
 class ProgrammeItemIn(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True):
@@ -221,6 +222,7 @@ class ProgrammeItemIn(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=
     details: TextOrString | None = None
     day: Annotated[int, Meta(ge=1, le=limits.PROGRAMME_DAYS_MAX)] = 1
     slots: SlotRowIn | None = None
+    next_date: bool | None = None
 
 
 ProgrammeIn = Annotated[list[ProgrammeItemIn], Meta(max_length=limits.PROGRAMME_MAX)]
@@ -418,7 +420,7 @@ class CheckInListOut(msgspec.Struct):
     closes_at: str | None
 
 
-class SlotRowOut(msgspec.Struct):
+class SlotRowOut(msgspec.Struct, omit_defaults=True):
     """The consecutive time slots of a programme item."""
 
     key: str
@@ -431,6 +433,7 @@ class SlotRowOut(msgspec.Struct):
     weekdays: list[int]
     closed: list[int]
     day: str | None
+    numbering: list[int] = []
 
 
 class ProgrammeItemOut(msgspec.Struct):
@@ -441,6 +444,7 @@ class ProgrammeItemOut(msgspec.Struct):
     details: TextOut | None
     day: int
     slots: SlotRowOut | UnsetType = UNSET
+    next_date: bool | UnsetType = UNSET
 
 
 class EventOut(msgspec.Struct, kw_only=True):
@@ -694,6 +698,7 @@ def _programme_out(spec: EventSpec) -> list[ProgrammeItemOut]:
             None if item.details is None else _text_out(item.details),
             item.day,
             UNSET if item.slots is None else msgspec.convert(msgspec.to_builtins(item.slots), SlotRowOut),
+            UNSET if item.next_date is None else item.next_date,
         )
         for item in spec.programme
     ]

@@ -9,9 +9,11 @@ from typing import NamedTuple
 
 from msgspec import UNSET
 
-from veltrix.domain.mail.announcements import changes_since
+from veltrix.domain.mail.announcements import OwnMove, changes_since, own_moves
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.money.orders import order_of
+from veltrix.domain.money.refunds import full_refund_for
+from veltrix.domain.slots.schedule import party_schedule, slots_span
 from veltrix.domain.statement import statement_of
 from veltrix.formatting.event_changes import NO_CHANGE, ChangeText, change_text
 from veltrix.formatting.formatter import Formatter
@@ -136,7 +138,16 @@ class SeriesUpdateMails:
 def _shared_change(occurrences: Sequence[AttendeeOccurrence], fmt: Formatter) -> ChangeText:
     """The change of the first occurrence. The mail lists the new times of the others."""
     event = occurrences[0].view.event
-    return change_text(changes_since(event, event.version), event.spec, fmt.language, fmt)
+    return change_text(
+        changes_since(event, event.version), event.spec, fmt.language, fmt, _own_moves(occurrences[0])
+    )
+
+
+def _own_moves(occurrence: AttendeeOccurrence) -> Sequence[OwnMove]:
+    """The moved slots of an order that is valid only for slots."""
+    event = occurrence.view.event
+    schedule = party_schedule(event.spec, occurrence.registration)
+    return own_moves(event, schedule, event.version) if slots_span(schedule) else ()
 
 
 def _cancelled(occurrence: AttendeeOccurrence, fmt: Formatter) -> CancelledOccurrence:
@@ -151,21 +162,26 @@ def _cancelled(occurrence: AttendeeOccurrence, fmt: Formatter) -> CancelledOccur
 
 def _changed(occurrence: AttendeeOccurrence, fmt: Formatter) -> ChangedOccurrence:
     spec, payment = occurrence.view.event.spec, occurrence.registration.payment
-    offer, full_refund_until, paid_by_other = spec.full_refund, "", False
+    offer, full_refund_until, paid_by_other = (
+        full_refund_for(spec, occurrence.registration, fmt.now_ms),
+        "",
+        False,
+    )
     statement = statement_of(occurrence.view.event, occurrence.registration)
-    if offer is not None and fmt.now_ms < offer.until_ms and payment is not UNSET and statement.total_minor:
+    if offer is not None and payment is not UNSET and statement.total_minor:
         full_refund_until = event_deadline(offer.until_ms, spec, fmt)
         paid_by_other = occurrence.guest or any(
             line.by_previous_holder and line.held_minor for line in statement.payments
         )
+    before = occurrence.before
+    if moves := _own_moves(occurrence):
+        spec, before = spec.on_day(moves[0].new), moves[0].old.starts_local
     card = event_card(spec, fmt.language, fmt)
     return ChangedOccurrence(
         url=occurrence.link,
         when=card.when,
         venue=card.venue,
-        moved_from=fmt.when(occurrence.before, spec.time_zone)
-        if spec.starts_local != occurrence.before
-        else "",
+        moved_from=fmt.when(before, spec.time_zone) if spec.starts_local != before else "",
         full_refund_until=full_refund_until,
         paid_by_other=paid_by_other,
         join_url=occurrence.calendar_entry.join_url if occurrence.calendar_entry else "",

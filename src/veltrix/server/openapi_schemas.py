@@ -44,6 +44,7 @@ _LOCAL_TIME_COMPONENTS: Final = frozenset(
         "MailboxRegistration",
         "MoveDayBody",
         "PublicDay",
+        "RescheduleBody",
         "EarlierEvent",
         "EventIn",
         "EventOut",

@@ -68,9 +68,11 @@ class GooglePasses:
     def objects(self, content: WalletPassContent) -> dict[str, dict[str, Any]]:
         """Google's ticket class (the event) and ticket object, with ids that stay the same when the content
         changes. They are updated, so they can end with the next day without expiring."""
+        # Google takes a ticket's time from its class, so each schedule has a class of its own.
+        schedule = content.schedule and f"-{hashlib.sha256(content.schedule.encode()).hexdigest()[:16]}"
         ticket_class = self._ticket_class(
             content._replace(ends_at=content.day_ends_at or content.ends_at)
-        ) | {"id": f"{self._issuer}.{content.event}-{content.language}"}
+        ) | {"id": f"{self._issuer}.{content.event}{schedule}-{content.language}"}
         if content.change:
             ticket_class["messages"] = [{"id": "change", "header": content.title, "body": content.change}]
             ticket_class["notifyPreference"] = "notifyOnUpdate"
@@ -105,7 +107,7 @@ class GooglePasses:
         return {"eventTicketClasses": [ticket_class], "eventTicketObjects": [ticket]}
 
     def _ticket_class(self, content: WalletPassContent) -> dict[str, Any]:
-        """The fields that all tickets of the event share."""
+        """The fields that all tickets with the same schedule share."""
         ticket_class: dict[str, Any] = {
             "issuerName": content.organizer,
             "reviewStatus": "UNDER_REVIEW",

@@ -32,6 +32,8 @@ class WalletPassContent(NamedTuple):
     """The end of the day that begins at `starts_at`, if the event has days."""
     change: str = ""
     """The message about a new time or place."""
+    schedule: str = ""
+    """The keys of the ticket's days and slots, if tickets of its event differ in them."""
 
     @property
     def serial(self) -> str:

@@ -368,6 +368,7 @@ UNSOUND += [
     (with_slots(closed=(3,)), "programme.0.slots.closed", "is 3"),
     (with_slots(categories=("x",)), "programme.0.slots.categories", "'x'"),
     (with_slots(categories=()), "programme.0.slots.categories", "slot_categories"),
+    (with_slots(numbering=(1, 1)), "programme.0.slots.numbering", "slot_numbering"),
     (with_slots(day="x"), "programme.0.slots.day", "not_a_day"),
     (with_slots() | {"draw": DRAW}, "draw", "draw_with_slots"),
     ({"programme": LONG_ROWS}, "programme", "many_slots"),

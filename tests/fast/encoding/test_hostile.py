@@ -150,6 +150,7 @@ NUMBERS = [
     ("check_in", "holder"),
     ("check_in", "scanned_at_ms"),
     ("change_event", "if_version"),
+    ("follow_event", "event_version"),
     ("adopt_rules", "version"),
     ("choose_addon", "seat"),
     ("record_payment", "amount_minor"),

@@ -109,6 +109,16 @@ async def day_refund(house):
     assert [row["payment"]["due_minor"] for row in await registrations(house, [event])] == [1500] * 2
 
 
+async def reschedule(house):
+    event = await house.open_event()
+    (seat,) = (await house.register(event)).json()["registration"]["seats"]
+    scan = {"ticket": seat["ticket"], "scan_id": "scan-on-the-first-date"}
+    (await house.organizer.post(f"/v1/events/{event}/check-ins", json=scan)).raise_for_status()
+    body = {"starts_at": "2031-05-02T10:00", "revalidate_tickets": True}
+    yield house.organizer.post(f"/v1/events/{event}/reschedule", json=body)
+    assert [row["seats"][0].get("checked_in_at") for row in await registrations(house, [event])] == [None]
+
+
 async def export(house):
     event = await house.open_event()
     await house.register(event)
@@ -196,6 +206,7 @@ async def rebooking(house):
 
 CASES = {
     "action": action,
+    "reschedule": reschedule,
     "day_refund": day_refund,
     "slot_cancellation": slot_cancellation,
     "address": address,

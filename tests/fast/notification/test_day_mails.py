@@ -496,7 +496,7 @@ async def test_the_mail_about_a_moved_slot_names_the_slot_and_a_new_overlap():
     await plan(art="18:25", maths="18:30")
     bodies = {name: body for name, _, body, _ in await new_mails(stage)}
     for body in bodies.values():
-        assert re.search(r"New time or place: Art \([^)]*18:25 to 18:35\)\. Your booking", body)
+        assert re.search(r"Art \([^)]*18:25 to 18:35\) · Instead of [^:]*18:00", body)
     assert "overlaps with Maths (" in bodies["Ada"]
     assert "overlaps" not in bodies["Bo"]
 

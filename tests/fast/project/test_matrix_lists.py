@@ -43,7 +43,7 @@ OTHER_COMMANDS = {
     "change a day": "MoveDay CancelDay",
     "prepare a draw": "CloseDraw FixRound ConfirmPublication GiveUpBeacon",
     "end an order": "Decline ReleaseHold ExpireHold Cancel LeaveOccurrence EndPractice Withdraw",
-    "keep an order's places": "ConfirmHold ExtendHold CorrectHold ChangeSpots CheckIn Remind",
+    "keep an order's places": "ConfirmHold ExtendHold CorrectHold ChangeSpots CheckIn Remind FollowEvent",
     "count a pass's visits": "ReturnVisit CorrectCard",
     "concern payments": "ReversePayment SettleAccount QuestionPayment OpenPayment ClosePayment IssueInvoice",
     "concern refunds": "RefundDay ReturnMoney BeginRefund EndRefund RecordDispute RecordRefund",

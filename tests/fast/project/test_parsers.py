@@ -22,7 +22,6 @@ SIGNS = {
 EXEMPT = {
     "console/people/answers_view.py": (1, "decides which amounts are plain enough to pass to the parser"),
     "console/setup/new_event.py": (1, "a hidden field"),
-    "console/tickets/slot_forms.py": (1, "the times of a row of slots"),
     "invoices/number_prefixes.py": (1, "the date in a slug"),
     "messaging/mail_forecast.py": (1, "a query parameter of the API"),
     "payments/bank/statements/columns.py": (1, "recognizes a column of dates without reading them"),

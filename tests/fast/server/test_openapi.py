@@ -221,7 +221,15 @@ def test_times_and_closed_sets_are_described():
         for field, each in schema.get("properties", {}).items():
             texts = [one for one in each.get("anyOf", [each]) if one.get("type") == "string"]
             of_dates = name in (
-                *("DayIn", "DayOut", "DayRuleIn", "DayRulePatch", "MoveDayBody", "PublicDay"),
+                *(
+                    "DayIn",
+                    "DayOut",
+                    "DayRuleIn",
+                    "DayRulePatch",
+                    "MoveDayBody",
+                    "PublicDay",
+                    "RescheduleBody",
+                ),
                 "EventIn",
                 "EventPatch",
                 "EventOut",

@@ -88,6 +88,8 @@ async def days(walk):
     await walk.house.register(walk.params["event"], visit("Ada", "entry/1", "roof/1"))
     await walk.read("listSlots", "listSlotBookings")
     await walk("cancelSlots", other={"slots": ["tour/2"]})
+    await walk.read("getRescheduleImpact")
+    await walk("rescheduleEvent", other={"starts_at": "2031-10-12T19:00"})
 
 
 async def reserved_seats(walk):

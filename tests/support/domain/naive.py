@@ -351,6 +351,8 @@ class Naive:
 
     def _call_off(self, event: Happening, *_: Any) -> Own:
         reasons = over(event) - {Refusal.EVENT_CANCELLED}
+        if self.now < event.ends_ms() + 14 * 86_400_000:
+            reasons.discard(Refusal.EVENT_ENDED)
         return reasons or self._turn(event, EventStatus.CANCELLED, FactKind.EVENT_CANCELLED)
 
     def _end(self, event: Happening, *_: Any) -> Own:

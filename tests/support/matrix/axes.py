@@ -175,6 +175,8 @@ class Interlude:
     until: datetime = BEFORE_EVENT
     cancels_day: bool = False
     cancels_slot: bool = False
+    postponed_by: timedelta = timedelta()
+    """The event is created so much earlier, and then rescheduled to the times that the model expects."""
     only_with: tuple[str, ...] = ()
     not_with: tuple[str, ...] = ()
 
@@ -194,6 +196,8 @@ INTERLUDES = {
         until=DAYS[FIRST_DAY] + SLOT_DELAY + timedelta(minutes=5), only_with=_SLOT_FEATURES
     ),
     "slot is cancelled": Interlude(cancels_slot=True, only_with=_SLOT_FEATURES),
+    "event is postponed": Interlude(postponed_by=timedelta(days=8, hours=2)),
+    "event is brought forward": Interlude(postponed_by=-timedelta(hours=1)),
     "price rises": Interlude(Sale(ticket_type={"price": {"amount_minor": 7200}})),
     "terms worsen": Interlude(Sale(event={"refund_steps": ({"hours": 24, "percent": 30},)})),
     "places run out": Interlude(Sale(quota=0)),

@@ -116,6 +116,21 @@ def without(body: Any, *names: str) -> Any:
     return [without(item, *names) for item in body] if isinstance(body, list) else body
 
 
+def shifted(body: Any, shift: timedelta) -> Any:
+    """The body of an event whose days and programme are so much later."""
+    if isinstance(body, list):
+        return [shifted(item, shift) for item in body]
+    if not isinstance(body, dict):
+        return body
+    times = {
+        name: local_time(datetime.fromisoformat(local) + shift)
+        for name, local in select(body, "starts_at", "ends_at").items()
+    }
+    if "time" in body:
+        times["time"] = local_time(datetime.fromisoformat(f"2031-01-01T{body['time']}") + shift)[11:]
+    return {name: shifted(value, shift) for name, value in body.items()} | times
+
+
 def extras_of(seat: Json) -> list[Json]:
     return [*({"category": key} for key in seat.get("addons", ())), *seat.get("timed_addons", ())]
 

@@ -8,6 +8,7 @@ import json
 import re
 from collections import Counter, defaultdict
 from dataclasses import dataclass
+from datetime import timedelta
 from functools import cached_property
 from itertools import count
 from typing import Any
@@ -16,7 +17,7 @@ from urllib.parse import urlencode
 from tests.support.matrix.axes import SERIES_WAYS, UPLOAD, Way
 from tests.support.matrix.cells import Cell
 from tests.support.matrix.exceptions import differences_of, lacking_fields
-from tests.support.matrix.sales import FIRST_DAY, Json, extras_of, select, without
+from tests.support.matrix.sales import DAYS, FIRST_DAY, Json, extras_of, local_time, select, shifted, without
 from tests.support.money_stories.transport import Response, Transport
 
 WORK_S = 3
@@ -101,6 +102,7 @@ class Shop:
         self.contact = self.new_contact()
         self.events: list[str] = []
         self.series = ""
+        self._pending_shift = cell.interlude.postponed_by
 
     @property
     def path(self) -> str:
@@ -141,7 +143,8 @@ class Shop:
     # The organizer
 
     async def open_event(self) -> str:
-        event = await self.post("/v1/events", self.sale.event_body() | {"slug": self.client.new_id()})
+        body = shifted(self.sale.event_body(), -self._pending_shift)
+        event = await self.post("/v1/events", body | {"slug": self.client.new_id()})
         await self.post(f"/v1/events/{event['id']}/open")
         return event["id"]
 
@@ -168,6 +171,11 @@ class Shop:
         }:
             for event in self.events if self.cell.way is Way.SEVERAL_DATES else self.events[:1]:
                 await self.client.request("PATCH", f"/v1/events/{event}", patch)
+        if self._pending_shift:
+            for event, start in zip(self.events, DAYS.values(), strict=False):
+                body = {"starts_at": local_time(start), "full_refund": False}
+                await self.post(f"/v1/events/{event}/reschedule", body)
+            self._pending_shift = timedelta()
         if self.cell.interlude.cancels_slot:
             parts = (self.sale.seat, *extras_of(self.sale.seat))
             await self.post(

@@ -177,6 +177,7 @@ BODIES: dict[str, Command] = {
     "leave_occurrence": ask.LeaveOccurrence(REGISTRATION, ANN, "reg_" + "0c" * 16, (7,)),
     "join_occurrence": ask.JoinOccurrence(REGISTRATION, ANN, (7,), HANDOVER, confirm=True),
     "mark_restored": ask.MarkRestored(MS, 10_000),
+    "follow_event": ask.FollowEvent(REGISTRATION, 3),
     "move_day": ask.MoveDay("day-2", "2027-05-09T10:00", "2027-05-09T12:00"),
     "cancel_day": ask.CancelDay("day-2", refund=True),
     "refund_day": ask.RefundDay(REGISTRATION, "day-2"),

@@ -75,7 +75,7 @@ def event_row(event: Event) -> tuple[Any, ...]:
 
 def event_of(row: Sequence[Any]) -> Event:
     """The event in a row of `EVENT_COLUMNS`."""
-    spec, draw, changes = decode_stored_spec(row[10])
+    spec, draw, changes, moves = decode_stored_spec(row[10])
     return Event(
         id=row[0],
         organizer=row[2],
@@ -88,6 +88,7 @@ def event_of(row: Sequence[Any]) -> Event:
         reminded_ms=row[13],
         draw=draw,
         changes=changes,
+        moves=moves,
     )
 
 

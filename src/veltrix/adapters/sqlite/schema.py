@@ -118,7 +118,7 @@ def event_row(partition: int, event: Event) -> tuple[Any, ...]:
 
 def event_of(row: tuple[Any, ...]) -> Event:
     """The event in a row of `EVENT_COLUMNS`."""
-    spec, draw, changes = decode_stored_spec(row[10])
+    spec, draw, changes, moves = decode_stored_spec(row[10])
     return Event(
         id=row[0],
         organizer=row[2],
@@ -131,6 +131,7 @@ def event_of(row: tuple[Any, ...]) -> Event:
         reminded_ms=row[13],
         draw=draw,
         changes=changes,
+        moves=moves,
     )
 
 

@@ -32,6 +32,7 @@ _HARMLESS: Final = (
     "catch_up",
     "move_draw",
     "move_event",
+    "move_slots",
 )
 
 
@@ -103,12 +104,20 @@ async def people_of(visitor: Visitor, event: EventOut, statuses: Sequence[str] =
     return sum(counts.get(status, 0) for status in statuses)
 
 
+async def unanswered_invitations(visitor: Visitor, event: EventOut) -> int:
+    """The invited people who hear of a new time or place although they have not registered."""
+    if event.status != "open":
+        return 0
+    invited = (await visitor.api.read(InvitationPage, f"/v1/events/{event.id}/invitations", limit=1)).counts
+    return invited.none - invited.unsent
+
+
 async def settings_question(
     visitor: Visitor, event: EventOut, changes: dict[str, Any], sure: str = ""
 ) -> tuple[str, int] | None:
     """The next question before these changes of an event, and the number of people it concerns. `sure` has
     those that were answered already."""
-    if event.status == "draft":
+    if event.status not in ("open", "closed"):  # a draft concerns nobody, and the API refuses the others
         return None
     people = await people_of(visitor, event)
     current, now_ms = event_json(event), visitor.console.clock.now_ms()
@@ -117,11 +126,8 @@ async def settings_question(
     known = {code.id for code in event.access_codes or ()}
     new = [each for each in changes.get("access_codes", ()) if each.get("id") not in known]
     moves = any(name in changes and changes[name] != current[name] for name in ANNOUNCED_FIELDS)
-    if moves and event.status == "open":
-        invited = (
-            await visitor.api.read(InvitationPage, f"/v1/events/{event.id}/invitations", limit=1)
-        ).counts
-        people += invited.none - invited.unsent
+    if moves:
+        people += await unanswered_invitations(visitor, event)
     questions = {
         "move_event": bool(people) and moves,
         "lock_event": any(each.get("locks", True) for each in new),

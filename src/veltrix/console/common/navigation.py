@@ -10,6 +10,7 @@ from veltrix.console.common.api import SCOPES
 from veltrix.console.common.event_days import schedule_of
 from veltrix.console.common.sale_status import sale_of
 from veltrix.console.common.whole_series import SERIES_WIDE_PAGES, WholeSeries
+from veltrix.domain import limits
 from veltrix.domain.event import Text
 from veltrix.formatting.formatter import Formatter
 from veltrix.kit.parts import Badge, Link, Notice, Tone
@@ -18,6 +19,7 @@ from veltrix.ports.members import Member, Role
 from veltrix.ports.notification.accounts import MailState
 from veltrix.schemas.events import EventOut
 from veltrix.schemas.payment_methods import TextOut
+from veltrix.schemas.registration_requests import parse_instant
 from veltrix.series.slugs import series_path
 from veltrix.texts import texts
 
@@ -297,16 +299,21 @@ class Navigation:
         if status in _FINISHED:
             action = "restore" if event.archived else "archive"
             yield Link(words[action], base, "document", action=action)
-            return
+            last_ms = (parse_instant(event.end_time) or 0) + limits.RESCHEDULE_AFTER_END_MS
+            if status == "cancelled" or last_ms <= self._fmt.now_ms:
+                return
         if status == "draft":
             yield Link(words["delete"], base, "trash", dialog=True, action="delete", danger=True)
             return
+        yield Link(
+            self._text["reschedule"]["link"], f"{base}/settings/time?from=overview", "calendar", dialog=True
+        )
         if status == "open":
             yield Link(words["close"], base, "minus", dialog=True, action="close")
         is_date = event.series and not event.categories[0].card
         label = self._text["later"]["cancel_one"] if is_date else words["cancel"]
         yield Link(label, base, "close", dialog=True, action="cancel", danger=True)
-        if is_date:
+        if is_date and status != "ended":
             later = f"/console/series/{event.series}/later?event={event.id}&what=cancel"
             yield Link(self._text["later"]["cancel"], later, "close", dialog=True, danger=True)
 

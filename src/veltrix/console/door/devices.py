@@ -11,6 +11,7 @@ from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.console.common.api import MemberApi
 from veltrix.console.common.cookies import cookies_of
 from veltrix.console.common.pages import ConsolePages
+from veltrix.domain import limits
 from veltrix.door.access import DoorAccess, DoorDevice
 from veltrix.formatting.formatter import Formatter
 from veltrix.ports.members import Member, Role
@@ -107,7 +108,7 @@ class Devices:
 
     def cookie(self, event: str, secret: str, until_ms: int) -> tuple[bytes, bytes]:
         """A header that makes the browser a door of an event."""
-        seconds = max(0, until_ms - self._console.clock.now_ms()) // 1000
+        seconds = max(0, until_ms + limits.RESCHEDULE_AFTER_END_MS - self._console.clock.now_ms()) // 1000
         secure = "; Secure" if self._console.settings.current.base_url.startswith("https://") else ""
         text = f"{_name(event)}={secret}; Path=/; Max-Age={seconds}; HttpOnly; SameSite=Lax{secure}"
         return b"set-cookie", text.encode()

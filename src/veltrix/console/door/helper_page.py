@@ -22,6 +22,7 @@ from veltrix.domain.currencies import MINOR_DIGITS
 from veltrix.domain.event import EventSpec, EventStatus
 from veltrix.domain.events.local_times import instant_ms
 from veltrix.domain.identifiers import REGISTRATION, is_id
+from veltrix.domain.slots.spanning import spanning
 from veltrix.formatting.formats import language_of
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.locales import browser_locale
@@ -330,7 +331,7 @@ class HelperPages:
                 "opens_at": None if each.window is None else _iso(each.window.opens_ms),
                 "closes_at": None if each.window is None else _iso(each.window.closes_ms),
             }
-            for each in spec.all_check_in_lists()
+            for each in spanning(spec).all_check_in_lists()
             if helper.may_use(each.key)
         ]
         return {

@@ -7,7 +7,7 @@ from typing import Any
 
 from veltrix.domain import limits
 from veltrix.domain.event import EventSpec
-from veltrix.domain.slots.timetable import item_slots
+from veltrix.domain.slots.timetable import Slot, item_slots
 from veltrix.formatting.formatter import Formatter
 
 
@@ -34,9 +34,9 @@ def slot_settings(spec: EventSpec, language: str) -> dict[str, Any]:
                 "categories": slot.row.categories,
                 "starts_ms": slot.starts_ms,
                 "length_ms": slot.ends_ms - slot.starts_ms,
+                "numbering": slot.row.numbering,
             }
-            for item in spec.programme
-            for slot in item_slots(spec, item, (1,))
+            for slot in _first_slots(spec)
         },
     }
 
@@ -46,6 +46,9 @@ def row_titles(spec: EventSpec, fmt: Formatter) -> dict[str, str]:
     when = partial(fmt.when, zone=spec.time_zone, short=True)
     return {
         slot.row.key: f"{slot.title.best(fmt.language)} · {when(slot.starts_ms)}"
-        for item in spec.programme
-        for slot in item_slots(spec, item, (1,))
+        for slot in _first_slots(spec)
     }
+
+
+def _first_slots(spec: EventSpec) -> list[Slot]:
+    return [item_slots(spec, item, item.slots.numbers()[:1])[0] for item in spec.programme if item.slots]

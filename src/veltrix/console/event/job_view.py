@@ -130,8 +130,10 @@ def _consequences(visitor: Visitor, event: EventOut, job: JobOut) -> Iterator[st
         yield words["seats"].format(count=job.seats)
     if job.total and order["action"] not in _SILENT:
         yield visitor.promise(words["mailed"])
-    keeps_rest = "from_day" in order or (
-        order["action"] == Action.RETURN_PART and event.status == "cancelled"
+    keeps_rest = (
+        "from_day" in order
+        or "unused" in order
+        or (order["action"] == Action.RETURN_PART and event.status == "cancelled")
     )
     if job.total and (hint := words["hints"].get("return_part_cancelled" if keeps_rest else order["action"])):
         yield hint

@@ -30,6 +30,7 @@ from veltrix.console.event.sales_chart import HOUR_MS, Chart, Curve, chart_of, c
 from veltrix.console.event.tasks import event_task_lines
 from veltrix.console.people.invitations import read_invited
 from veltrix.domain import limits
+from veltrix.domain.rescheduling import has_just_ended
 from veltrix.domain.rules.changes import Fix
 from veltrix.formatting.name_matching import fold_name
 from veltrix.invitations.schemas import InvitationPage
@@ -99,6 +100,8 @@ class OverviewPages:
             if action == "open" and shown.status == "draft" and (is_paid(shown) or shown.draw):
                 return visitor.go(f"/console/events/{event}/opening")
             if action == "cancel":
+                if shown.status == "ended" and not await self._can_cancel_ended(event):
+                    return await self._overview(visitor, Problem("event_ended"))
                 return await _ask_to_cancel(visitor, shown, fields, self.console.clock.now_ms())
             return ask(visitor, shown, fields, f"{action}_event", await people_of(visitor, shown))
         with on_problem(self._overview, visitor):
@@ -111,9 +114,17 @@ class OverviewPages:
             body, key = {"action": "return_money", "at_once": True}, f"{fields['key']}+"
             if refund == "remaining":
                 body["from_day"] = fields.get("from_day", "")
+            elif refund == "unused":
+                body["unused"] = True
             job = await visitor.api.call(JobOut, "POST", f"/v1/events/{event}/actions", body, key=key)
             return visitor.go(f"/console/events/{event}/jobs/{job.id}", done)
         return visitor.go(f"/console/events/{event}", done)
+
+    async def _can_cancel_ended(self, event_id: str) -> bool:
+        event = (await self._event_cache.latest(event_id)).event
+        return has_just_ended(event, self.console.clock.now_ms()) and await self.console.has_rules(
+            event_id, Fix.RESCHEDULING.since
+        )
 
     async def _archive(self, visitor: Visitor, fields: Fields, action: str) -> HttpResponse:
         """Put an event that is over into the archive, or take it out."""
@@ -246,7 +257,20 @@ async def _ask_to_cancel(visitor: Visitor, event: EventOut, fields: Fields, now_
         for minor in (sums.returnable_minor - unsent.unsent_minor, unsent.unsent_minor)
     )
     payers, choice = sums.payers - unsent.registrations, "return_money"
-    if _is_promised(event, now_ms):
+    options = []
+    if (
+        impact.used_tickets
+        and not impact.from_day
+        and await visitor.console.has_rules(event.id, Fix.RESCHEDULING.since)
+    ):
+        amount = visitor.fmt.money(impact.unused_refund_minor, sums.currency)
+        options = [
+            ("unused", words["return_unused"].format(money=amount)),
+            ("1", words["return_used_too"].format(money=money, count=impact.used_tickets)),
+        ]
+        if not _is_promised(event, now_ms):
+            options.append(("", words["return_later"]))
+    elif _is_promised(event, now_ms):
         fields, choice = fields | {"return_money": "1"}, "return_promised"
     elif impact.from_day and await visitor.console.has_rules(event.id, Fix.EXACT_PARTIAL_REFUND.since):
         amount = visitor.fmt.money(impact.refund_minor, sums.currency)
@@ -264,7 +288,9 @@ async def _ask_to_cancel(visitor: Visitor, event: EventOut, fields: Fields, now_
         note = f"{words['date_choice']} {note}".strip()
     if unsent.unsent_minor:
         note = f"{visitor.text['bulk']['unsent'].format(amount=rest)} {note}".strip()
-    return ask(visitor, event, fields, question, people, str(payers), money, choice, note=note)
+    return ask(
+        visitor, event, fields, question, people, str(payers), money, choice, note=note, options=options
+    )
 
 
 def _is_promised(event: EventOut, now_ms: int) -> bool:

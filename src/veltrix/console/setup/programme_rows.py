@@ -43,7 +43,16 @@ def items(fields: Fields, event: Mapping[str, Any]) -> tuple[dict[str, Any], dic
             "details": worded(before.get("details"), typed["details"], event),
             "day": whole_number(day) or 1,
         }
-    order = sorted(rows, key=lambda row: (rows[row]["day"], rows[row]["time"] < MORNING, rows[row]["time"]))
+        if typed["time"] != before.get("time"):
+            rows[row].pop("next_date", None)
+    order = sorted(
+        rows,
+        key=lambda row: (
+            rows[row]["day"],
+            rows[row].get("next_date", rows[row]["time"] < MORNING),
+            rows[row]["time"],
+        ),
+    )
     places = {
         f"/programme/{index}/{name}": f"r{row}.{name}"
         for index, row in enumerate(order)

@@ -17,6 +17,7 @@ from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_
 from veltrix.console.setup import question_rows
 from veltrix.console.setup.event_patches import Patch, fields_of, patch_of
 from veltrix.console.setup.occurrence_diff import changes_in
+from veltrix.console.setup.rescheduling import ask_to_reschedule, following_changes, read_impact, reschedule
 from veltrix.console.setup.settings_dialogs import (
     PARTS,
     REFUND_TERMS,
@@ -26,6 +27,7 @@ from veltrix.console.setup.settings_dialogs import (
     row_number,
 )
 from veltrix.console.setup.settings_summary import SettingsSummary
+from veltrix.domain.identifiers import SERIES
 from veltrix.ports.access import Scope
 from veltrix.schemas.events import EventOut
 from veltrix.series.update_operations import LaterDates
@@ -139,19 +141,11 @@ async def _save(visitor: Visitor, fields: Fields, part: str) -> HttpResponse:
         if not merged.is_conflict_free:
             return await _refuse(visitor, event, part, merged, CHANGED, faults_of(visitor, merged))
         patch = patch_of(_with_row_action(merged.fields, part), event_json(event), visitor.offered_languages)
-        if question := await _question(visitor, event, fields, patch):
-            return question
-        if "move_event" in fields.get("sure", ""):
-            patch.body.update(_announcement(event, fields))
-        key = f"{fields.get('key', '')}{'+' * attempt}"
         try:
-            if fields.get("later_dates") and event.series:
-                with_later = {"event": event.id, "patch": patch.body}
-                await visitor.api.post(f"/v1/series/{event.series}/changes", with_later, key=key)
-                return visitor.go(f"/console/series/{event.series}", "later_change")
-            if patch.body:
-                path = f"/v1/events/{event.id}"
-                await visitor.api.patch(path, patch.body, key=key, version=event.version)
+            if response := await _send(
+                visitor, event, fields, patch, f"{fields.get('key', '')}{'+' * attempt}"
+            ):
+                return response
         except Problem as problem:
             if problem.code in OUTDATED:
                 continue  # somebody was faster
@@ -164,6 +158,30 @@ async def _save(visitor: Visitor, fields: Fields, part: str) -> HttpResponse:
         is_current = fields.get(VERSION) in (None, str(event.version))
         return visitor.go(_back(event, part, fields), "saved" if is_current else "merged")
     raise Problem("event_busy")
+
+
+async def _send(
+    visitor: Visitor, event: EventOut, fields: Fields, patch: Patch, key: str
+) -> HttpResponse | None:
+    """Save a patch. The result is a question that comes first, or the page of a series. Raises `Problem`."""
+    has_later_dates = bool(fields.get("later_dates") and event.series)
+    if impact := await read_impact(visitor, event, patch.body):
+        if not (has_later_dates or event.id.startswith(SERIES)):
+            if not (question := await ask_to_reschedule(visitor, event, fields, impact)):
+                await reschedule(visitor, event, fields, patch.body, key)
+            return question
+        patch.body.update(following_changes(event, impact))
+    if question := await _question(visitor, event, fields, patch):
+        return question
+    if "move_event" in fields.get("sure", ""):
+        patch.body.update(_announcement(event, fields))
+    if has_later_dates:
+        body = {"event": event.id, "patch": patch.body}
+        await visitor.api.post(f"/v1/series/{event.series}/changes", body, key=key)
+        return visitor.go(f"/console/series/{event.series}", "later_change")
+    if patch.body:
+        await visitor.api.patch(f"/v1/events/{event.id}", patch.body, key=key, version=event.version)
+    return None
 
 
 def _announcement(event: EventOut, fields: Fields) -> dict[str, object]:

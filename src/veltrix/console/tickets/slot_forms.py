@@ -6,38 +6,38 @@ slots, so that only the slots limit the sale.
 
 from __future__ import annotations
 
-import re
 from collections.abc import Collection
 from datetime import date
-from typing import Any, Final
+from typing import Any
 
 import msgspec
 
 from veltrix.console.common.forms import short_name, unique
 from veltrix.console.common.pages import Fields
+from veltrix.console.common.slot_rows import SlotRowView
 from veltrix.console.common.ticket_types import currency_of, house_pool, ticket_types, vat_rate
 from veltrix.console.tickets.form_values import Row, plain, worded
 from veltrix.console.tickets.patches import default_payment
+from veltrix.console.tickets.slot_times import RowTimes, row_times, valid_number
 from veltrix.domain import limits
 from veltrix.domain.slots.timetable import MORNING
-from veltrix.formatting.number_parsing import ParseFailure
-from veltrix.schemas.events import EventOut, ProgrammeItemOut, SlotRowOut
+from veltrix.schemas.events import EventOut, SlotRowOut
 from veltrix.web.problems import FieldFault, invalid_body
 
 ENTRY, EXTRA, ONLY = "entry", "extra", "only"
 """What is booked: an entry time for each ticket, something in addition to it, or nothing but the slots."""
-_DAY_MINUTES: Final = 1_440
 _Body = dict[str, Any]
 
 
-def row_fields(item: ProgrammeItemOut, row: SlotRowOut) -> Fields:
-    ends = (_minute_of(item.time, "time") + row.count * row.minutes) % _DAY_MINUTES
+def row_fields(event: EventOut, view: SlotRowView) -> Fields:
+    item, row, slots = view
+    later = date.fromisoformat(slots[0].start_time[:10]) - date.fromisoformat(event.starts_at[:10])
     return {
         "title": plain(item.title),
         "place": plain(row.place),
-        "day": row.day or str(item.day),
+        "day": row.day or str(item.day if row.weekdays else later.days + 1),
         "time": item.time,
-        "until": f"{ends // 60:02}:{ends % 60:02}",
+        "until": slots[-1].end_time[11:16],
         "minutes": str(row.minutes) if row.count > 1 else "",
         "capacity": str(row.capacity),
         "once": "1" if row.once else "",
@@ -72,14 +72,14 @@ def added_rows(event: EventOut, form: Row, category_title: str) -> _Body:
     categories = _categories(event, body, form, category_title)
     for key, title, place in rows:
         item = {"title": None, "slots": {"key": key, "categories": categories, "place": None}}
-        body["programme"].append(_filled_in(item, event, form, title, place))
+        body["programme"].append(_filled_in(item, row_times(event, form), form, title, place))
     return _patch(event, body)
 
 
-def changed_row(event: EventOut, form: Row, row: SlotRowOut) -> _Body:
+def changed_row(event: EventOut, form: Row, row: SlotRowOut, times: RowTimes) -> _Body:
     """Raises `Problem`."""
     body = _editable(event)
-    item = _filled_in(_item(body, row), event, form, form.text("title"), form.text("place"))
+    item = _filled_in(_item(body, row), times, form, form.text("title"), form.text("place"))
     if item["slots"]["count"] < row.count and event.status != "draft":
         raise invalid_body(FieldFault("/until", "slots_missing", {"given": form.text("title")}))
     return _patch(event, body)
@@ -128,7 +128,7 @@ def _categories(event: EventOut, body: _Body, form: Row, title: str) -> list[str
         if form.text("kind") == ONLY:
             ticket.setdefault("days", [])
     currency = currency_of(event)
-    price = {"amount_minor": _valid(form.amount("price", currency), "price"), "currency": currency}
+    price = {"amount_minor": valid_number(form.amount("price", currency), "price"), "currency": currency}
     timed = {key for row in _rows(body) for key in row["categories"]}
     for category in body["categories"]:
         if category["key"] in timed and category["addon_to"] == [] and category["price"] == price:
@@ -150,55 +150,25 @@ def _categories(event: EventOut, body: _Body, form: Row, title: str) -> list[str
     return [key]
 
 
-def _filled_in(item: _Body, event: EventOut, form: Row, title: str, place: str) -> _Body:
-    starts, ends = (_minute_of(form.text(name), name) for name in ("time", "until"))
-    span = (ends - starts) % _DAY_MINUTES or _DAY_MINUTES
-    minutes = _valid(form.whole("minutes") or span, "minutes")
-    if minutes > span:
-        raise invalid_body(FieldFault("/minutes", "outside_one_to", {"given": minutes, "most": span}))
+def _filled_in(item: _Body, times: RowTimes, form: Row, title: str, place: str) -> _Body:
     if not title:
         raise invalid_body(FieldFault("/title", "missing"))
-    day = next((day for day in event.days if day.key == form.text("day")), None)
-    if day is None:
-        number = _valid(form.whole("day") or 1, "day")
-    else:
-        offset = date.fromisoformat(day.starts_at[:10]) - date.fromisoformat(event.starts_at[:10])
-        number = min(max(1, offset.days + 1), limits.PROGRAMME_DAYS_MAX)
-    item |= {
-        "time": f"{starts // 60:02}:{starts % 60:02}",
-        "day": number,
-        "title": worded(item["title"], title, form.language),
-    }
-    item["slots"] |= {
-        "minutes": minutes,
-        "count": span // minutes,
-        "capacity": _valid(form.whole("capacity"), "capacity"),
+    item.pop("next_date", None)
+    item |= times.item | {"title": worded(item["title"], title, form.language)}
+    item["slots"] |= times.slots | {
+        "capacity": valid_number(form.whole("capacity"), "capacity"),
         "place": worded(item["slots"]["place"], place, form.language),
         "once": bool(form.text("once")),
         "weekdays": [number for number in range(1, 8) if form.text(f"weekday.{number}")],
-        "day": day and day.key,
     }
     return item
 
 
-def _minute_of(clock: str, name: str) -> int:
-    match = re.fullmatch(r"([01]?[0-9]|2[0-3])[:.]([0-5][0-9])", clock)
-    if match is None:
-        raise invalid_body(FieldFault(f"/{name}", "no_clock", {"given": clock}))
-    return int(match[1]) * 60 + int(match[2])
-
-
-def _valid(number: int | ParseFailure | None, name: str) -> int:
-    if isinstance(number, ParseFailure):
-        raise invalid_body(FieldFault(f"/{name}", number.code, number.params))
-    if number is None:
-        raise invalid_body(FieldFault(f"/{name}", "missing"))
-    return number
-
-
 def _patch(event: EventOut, body: _Body) -> _Body:
     """Only what has changed, with the programme in order and the pools as large as their slots."""
-    body["programme"].sort(key=lambda item: (item["day"], item["time"] < MORNING, item["time"]))
+    body["programme"].sort(
+        key=lambda item: (item["day"], item.get("next_date", item["time"] < MORNING), item["time"])
+    )
     before = _editable(event)
     house = next((pool.capacity for pool in event.pools if pool.key == house_pool(event)), 0)
     for pool in body["pools"]:

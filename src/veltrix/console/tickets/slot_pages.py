@@ -4,8 +4,10 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterable, Mapping, Sequence
+from contextlib import suppress
 from typing import Any, Final
 
+from veltrix.console.common.confirmation import ask, confirmed, people_of
 from veltrix.console.common.events import read_event
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page, on_problem
 from veltrix.console.common.slot_rows import SlotRowView, read_slot_rows, slot_names
@@ -21,6 +23,7 @@ from veltrix.console.tickets.slot_forms import (
     row_fields,
     without_slots,
 )
+from veltrix.console.tickets.slot_times import RowTimes, row_times
 from veltrix.domain import limits
 from veltrix.domain.identifiers import SERIES
 from veltrix.ports.access import Scope
@@ -50,7 +53,7 @@ class SlotPages:
         fields = {"time": first.starts_at[11:16], "until": first.ends_at[11:16], "once": "1"}
         if rows := await read_slot_rows(visitor, event):  # another host usually has the same times
             *_, last = rows.values()
-            fields = row_fields(last.item, last.settings) | {"kind": _kind_of(event, last)}
+            fields = row_fields(event, last) | {"kind": _kind_of(event, last)}
         return await _form(
             visitor, event, None, fields | {f"for.{ticket.key}": "1" for ticket in ticket_types(event)}
         )
@@ -58,6 +61,8 @@ class SlotPages:
     @console_form("/events/{event}/slots/new", "addSlots", Scope.WRITE)
     async def add(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         event = await read_event(visitor)
+        if "preview" in fields:
+            return await _form(visitor, event, None, fields)
         with on_problem(_form, visitor, event, None, fields):
             patch = added_rows(event, Row(fields, {}), visitor.text["slots"]["category"])
             await _save(visitor, event, patch, fields)
@@ -77,13 +82,19 @@ class SlotPages:
     @console_page("GET", f"{_ROW}/edit", "editSlots", Scope.WRITE)
     async def edit(self, visitor: Visitor) -> HttpResponse:
         event, row = await _event_and_row(visitor)
-        return await _form(visitor, event, row, row_fields(row.item, row.settings))
+        return await _form(visitor, event, row, row_fields(event, row))
 
     @console_form(f"{_ROW}/edit", "changeSlots", Scope.WRITE)
     async def change(self, visitor: Visitor, fields: Fields) -> HttpResponse:
         event, row = await _event_and_row(visitor)
+        if "preview" in fields:
+            return await _form(visitor, event, row, fields)
         with on_problem(_form, visitor, event, row, fields):
-            await _save(visitor, event, changed_row(event, Row(fields, {}), row.settings), fields)
+            times = _typed_times(event, row, fields)
+            patch = changed_row(event, Row(fields, {}), row.settings, times)
+            if not confirmed(fields) and (people := await _moved_people(visitor, event, row, times, fields)):
+                return ask(visitor, event, fields, "move_slots", people, _in_words(visitor, event, times))
+            await _save(visitor, event, patch, fields)
         return visitor.go(_path(event, row), "saved")
 
     @console_page("GET", f"{_ROW}/cancel", "cancelSlotsForm", Scope.WRITE)
@@ -100,7 +111,7 @@ class SlotPages:
                 body = {"slots": [slot.key for slot in slots]}
                 await visitor.api.post(f"/v1/events/{event.id}/slots/cancel", body, key=fields.get("key", ""))
             else:
-                numbers = [number for number, slot in enumerate(row.slots, 1) if slot in slots]
+                numbers = [int(slot.key.rpartition("/")[2]) for slot in slots]
                 await _save(visitor, event, without_slots(event, row.settings, numbers), fields)
         return visitor.go(_path(event, row if only and event.status != "draft" else None), "saved")
 
@@ -161,6 +172,34 @@ async def _bookings(visitor: Visitor, event: EventOut, slots: Sequence[SlotOut])
     return bookings
 
 
+def _typed_times(event: EventOut, row: SlotRowView | None, fields: Fields) -> RowTimes:
+    stays_on_day = row is not None and row.settings.day == fields.get("day")
+    return row_times(event, Row(fields, {}), row.slots[0].start_time if row and stays_on_day else "")
+
+
+def _in_words(visitor: Visitor, event: EventOut, times: RowTimes) -> str:
+    starts_ms, fmt = times.starts_ms, visitor.fmt
+    if event.id.startswith(SERIES):
+        when = fmt.hours(starts_ms.start, starts_ms.stop, event.time_zone)
+    else:
+        when = fmt.when(starts_ms.start, event.time_zone, starts_ms.stop)
+    return f"{when} · {visitor.text['slots']['slot_count'].format(count=len(starts_ms))}"
+
+
+async def _moved_people(
+    visitor: Visitor, event: EventOut, row: SlotRowView, times: RowTimes, fields: Fields
+) -> int:
+    """How many orders get another time or place. For a series, the result is an upper bound."""
+    keeps_times = times.slots["minutes"] == row.settings.minutes and all(
+        parse_instant(slot.start_time) in times.starts_ms for slot in row.slots
+    )
+    if keeps_times and fields.get("place", "").strip() == row_fields(event, row)["place"]:
+        return 0
+    if event.id.startswith(SERIES):
+        return await people_of(visitor, event)
+    return len({booking.registration for booking in await _bookings(visitor, event, row.slots)})
+
+
 def _mailed(visitor: Visitor, bookings: Iterable[SlotBooking]) -> str:
     people = len({booking.registration for booking in bookings})
     return visitor.promise(visitor.text["questions"]["mails"].format(count=people)) if people else ""
@@ -178,6 +217,9 @@ async def _form(
     for pointer, text in visitor.faults(problem).items():
         name = _FIELD_OF.get(last := pointer.rpartition("/")[2], last)
         faults[name if name in fields and name != "key" else fallback] = text
+    resolved = ""
+    with suppress(Problem):  # saving explains the fault
+        resolved = _in_words(visitor, event, _typed_times(event, row, fields))
     return visitor.page(
         "slot_form.html",
         problem,
@@ -189,7 +231,7 @@ async def _form(
         days=days or programme_days(visitor, event),
         currency=currency_of(event),
         tickets=[ticket.last for ticket in ticket_types(event) if not ticket.is_extra],
-        mailed=_mailed(visitor, await _bookings(visitor, event, row.slots if row else ())),
+        resolved=resolved,
     )
 
 

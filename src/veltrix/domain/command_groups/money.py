@@ -185,7 +185,7 @@ class ReturnMoney:
     they stay valid and cost less, unless the event is cancelled. With `keep`, nothing more goes back of
     places that it no longer has. `told`: one mail about several dates says it (since rules version 10).
     With `from_day`, a cancelled event is refunded from that day on. `elsewhere` only notes that the organizer
-    has refunded what was paid elsewhere."""
+    has refunded what was paid elsewhere. `unused` refunds a cancelled event except for used tickets."""
 
     registration: str
     percent: int | UnsetType = UNSET
@@ -193,6 +193,7 @@ class ReturnMoney:
     told: bool | UnsetType = UNSET
     from_day: str | UnsetType = UNSET
     elsewhere: bool | UnsetType = UNSET
+    unused: bool | UnsetType = UNSET
 
 
 @dataclass(frozen=True, slots=True)

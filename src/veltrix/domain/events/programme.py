@@ -29,6 +29,17 @@ class SlotRow:
     weekdays: tuple[int, ...] = ()
     closed: tuple[int, ...] = ()
     day: str | None = None
+    numbering: tuple[int, ...] = field(default=(), metadata=ADDED_LATER)
+    """The numbers of the first slots, in order of time. Slots that were added earlier in the day have higher
+    numbers, so that bookings keep their keys."""
+
+    def numbers(self) -> tuple[int, ...]:
+        """The numbers of all slots, in order of time."""
+        return (*self.numbering, *range(len(self.numbering) + 1, self.count + 1))
+
+    def position(self, number: int) -> int:
+        """How many slots precede the one with this number."""
+        return self.numbering.index(number) if number <= len(self.numbering) else number - 1
 
 
 @dataclass(frozen=True, slots=True)
@@ -41,6 +52,8 @@ class ProgrammeItem:
     details: Text | None = None
     day: int = 1
     slots: SlotRow | None = field(default=None, metadata=ADDED_LATER)
+    next_date: bool | None = field(default=None, metadata=ADDED_LATER)
+    """Whether `time` is after the midnight that ends the day. None leaves that to `is_night`."""
 
 
 def is_slot_key(pool: str) -> bool:

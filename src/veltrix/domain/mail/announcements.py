@@ -2,12 +2,17 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from dataclasses import replace
+from typing import NamedTuple
 
 from msgspec import UNSET, UnsetType
 
-from veltrix.domain.event import Change, Day, Event, EventSpec, EventStatus
+from veltrix.domain.event import Change, Day, Event, EventSpec, EventStatus, PreviousTime
 from veltrix.domain.events.change_aspects import ChangeAspect
+from veltrix.domain.events.local_times import local_time
+from veltrix.domain.slots.schedule import ScheduleEntry
+from veltrix.domain.slots.timetable import reference_slots
 
 
 def announced_changes(
@@ -43,6 +48,46 @@ def announced_changes(
         if (change.aspect, change.day) not in new and (change.day is None or spec.day(change.day))
     ]
     return (*kept, *new.values())
+
+
+def previous_times(event: Event, spec: EventSpec) -> tuple[PreviousTime, ...]:
+    """`Moves.previous` with the new specification."""
+    if event.status is EventStatus.DRAFT or not spec.has_own_schedules:
+        return ()
+    old, new = _periods(event.spec), _periods(spec)
+    moved = {
+        key: PreviousTime(key, event.version + 1, *old[key])
+        for key in new
+        if old.get(key, new[key]) != new[key]
+    }
+    return tuple(({time.key: time for time in event.moves.previous if time.key in new} | moved).values())
+
+
+def _periods(spec: EventSpec) -> dict[str, tuple[int, int]]:
+    days = {day.key: (day.starts_ms(spec.time_zone), day.ends_ms(spec.time_zone)) for day in spec.days}
+    return days | {key: (slot.starts_ms, slot.ends_ms) for key, slot in reference_slots(spec).items()}
+
+
+class OwnMove(NamedTuple):
+    """The previous and the present time of a day or slot for which somebody has a ticket."""
+
+    old: Day
+    new: Day
+
+
+def own_moves(event: Event, schedule: Sequence[ScheduleEntry], version: int) -> tuple[OwnMove, ...]:
+    """The entries of a schedule that have moved with this version of the event, or later."""
+    previous = {time.key: time for time in event.moves.previous if time.version >= version}
+    moves = []
+    for period, _, slot in schedule:
+        if not period.cancelled and (time := previous.get(slot.row.key if slot else period.key)):
+            later_slots = slot.row.position(slot.number) - slot.row.position(1) if slot else 0
+            later_ms = later_slots * (time.ends_ms - time.starts_ms)
+            starts, ends = (
+                local_time(at_ms + later_ms, event.spec.time_zone) for at_ms in (time.starts_ms, time.ends_ms)
+            )
+            moves.append(OwnMove(Day(period.key, starts, ends), period))
+    return tuple(moves)
 
 
 def changes_since(event: Event, version: int) -> list[Change]:

@@ -19,7 +19,13 @@ from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.money.allocation import bookkeeper_of, is_charged, is_undecided, retainable_minor, settle
 from veltrix.domain.money.bookkeeper import position_of
 from veltrix.domain.money.day_refunds import bought_days, price_without
-from veltrix.domain.money.refunds import may_return, percent_back, refund_minor, seat_refund_minor
+from veltrix.domain.money.refunds import (
+    may_return,
+    percent_back,
+    refund_minor,
+    seat_refund_minor,
+    used_tickets,
+)
 from veltrix.domain.money.repricing import reprice_after_return
 from veltrix.domain.registration import SEATED, Registration, RegistrationStatus, Seat
 from veltrix.domain.slots.cancelled_days import seats_on_refunded_days
@@ -185,6 +191,17 @@ def refund_days_from(event: Event, after: Registration, key: str) -> None:
             fees[seat.number] = (
                 min(used_minor, seat.price_minor - seat_refund_minor(seat, percent)) if is_used else 0
             )
+    set_fees(after, fees)
+
+
+def refund_unused(after: Registration) -> None:
+    """For a cancelled event, retain only the price of the used tickets and of their add-ons."""
+    used = used_tickets(after)
+    fees = {
+        seat.number: seat.price_minor if (seat.addon.ticket if seat.addon else seat.number) in used else 0
+        for seat in after.seats
+        if seat.price_minor and is_charged(after, seat)
+    }
     set_fees(after, fees)
 
 

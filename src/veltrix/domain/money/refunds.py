@@ -12,7 +12,7 @@ from msgspec import UNSET
 
 from veltrix.domain import limits
 from veltrix.domain.currencies import MINOR_DIGITS
-from veltrix.domain.event import EventSpec
+from veltrix.domain.event import EventSpec, FullRefund
 from veltrix.domain.registration import (
     PromisedRefund,
     Registration,
@@ -112,6 +112,18 @@ def may_return_moved(spec: EventSpec, registration: Registration, now_ms: int) -
     """Whether the purchase preceded a move of the event, and the offer of a full refund still stands."""
     offer = spec.full_refund
     return offer is not None and now_ms < offer.until_ms and bought_ms(registration) <= offer.before_ms
+
+
+def used_tickets(registration: Registration) -> set[int]:
+    """The numbers of the checked-in tickets. One person uses a whole group ticket."""
+    checked_in = (ticket for ticket in registration.tickets() if ticket.checked_in_ms is not None)
+    return {seat.number for ticket in checked_in for seat in registration.group_of(ticket)}
+
+
+def full_refund_for(spec: EventSpec, registration: Registration, now_ms: int) -> FullRefund | None:
+    """The offer after a move, if the holder has a ticket to take it with. Used tickets cannot be returned."""
+    has_unused = len(used_tickets(registration)) < len(registration.tickets())
+    return spec.full_refund if has_unused and may_return_moved(spec, registration, now_ms) else None
 
 
 def bought_ms(registration: Registration) -> int:

@@ -25,6 +25,7 @@ from veltrix.domain.commands import (
     CreateEvent,
     ErasePerson,
     FixRound,
+    FollowEvent,
     JoinOccurrence,
     Move,
     RecordDispute,
@@ -36,11 +37,12 @@ from veltrix.domain.commands import (
 )
 from veltrix.domain.draws.model import Draw
 from veltrix.domain.event import SETTINGS, Category, EventSpec, Question, QuestionKind
-from veltrix.domain.events.programme import ProgrammeItem
+from veltrix.domain.events.programme import ProgrammeItem, SlotRow
 from veltrix.domain.limits import BASE_RULES, DISPUTE_RULES, DOOR_RETURN_RULES, MAILBOX_COUNT_RULES
 
 NEW_COMMANDS: Final[dict[type[Command], int]] = {
     FixRound: 12,
+    FollowEvent: 13,
     ChangeSpots: 12,
     ConfirmPublication: 12,
     RecordDispute: DISPUTE_RULES,
@@ -56,7 +58,7 @@ NEW_FIELDS: Final[dict[type, dict[str, int]]] = {
     ReversePayment: {"device": 12},
     RecordRefund: {"device": 12, "only_seats": 12},
     BeginRefund: {"external": 12},
-    ReturnMoney: {"from_day": 12, "elsewhere": 12},
+    ReturnMoney: {"from_day": 12, "elsewhere": 12, "unused": 13},
     Register: {
         "covered_minor": 12,
         "slots": 12,
@@ -69,8 +71,9 @@ NEW_FIELDS: Final[dict[type, dict[str, int]]] = {
     JoinOccurrence: {"discounts": 13, "terms": 13},
     ChooseAddOn: {"slot": 12},
     Move: {"slot": 12, "together": 12},
-    ProgrammeItem: {"slots": 12},
-    ChangeEvent: {"note": 12, "silent": 12},
+    ProgrammeItem: {"slots": 12, "next_date": 13},
+    SlotRow: {"numbering": 13},
+    ChangeEvent: {"note": 12, "silent": 12, "rescheduling": 13},
     Draw: {"proves_winners": 12, "publishes_removals": 13},
     EventSpec: {name: setting.since for name, setting in SETTINGS.items() if setting.since > BASE_RULES}
     | {"quantity_discounts": 12, "hall": 12},
@@ -100,6 +103,7 @@ class Fix(Enum):
     COUNT_MAILBOX_REFUSALS = MAILBOX_COUNT_RULES, "counting all orders refused for unpaid seats"
     ONE_ADMISSION = 13, "the same checks and prices for every way to a ticket"
     WITHDRAWN_CATEGORIES = 13, "taking a ticket type off sale at the box office too"
+    RESCHEDULING = 13, "rescheduling, cancelling after the end, and events that span their slots"
     DOOR_KEEPS_FEES = DOOR_RETURN_RULES, "refund terms at the box office"
     REVERSAL_ONLY_CREDITS = 13, "undone sales without an invoice for nothing"
     BOOKING_BY_TRANSFER = 13, "one bank transfer for several dates"

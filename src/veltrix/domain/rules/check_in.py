@@ -13,6 +13,7 @@ from veltrix.domain.outcomes import Decided, Refusal
 from veltrix.domain.registration import Registration, RegistrationStatus, Seat, Visits
 from veltrix.domain.rules.changes import Fix
 from veltrix.domain.rules.context import Context, accepted, refused
+from veltrix.domain.rules.events import spanned
 from veltrix.domain.rules.lookup import next_version, seats_with
 from veltrix.domain.slots.schedule import admissions, ticket_schedule
 
@@ -27,15 +28,23 @@ def check_in(context: Context, body: CheckIn) -> Decided:
         return scanned
     registration, ticket = scanned
     at_ms = context.now_ms if body.scanned_at_ms is None else min(body.scanned_at_ms, context.now_ms)
-    day = context.event.event.spec.current_day(at_ms) if body.list_key is UNSET else None
+    kind = FactKind.SEAT_CHECK_IN_UNDONE if body.undo else FactKind.SEAT_CHECKED_IN
+    revalidated_ms = context.event.event.moves.revalidated_ms
+    if at_ms == context.now_ms:  # a scan after a rescheduling counts, even in the same millisecond
+        at_ms = max(at_ms, revalidated_ms)
+    if 0 <= at_ms < revalidated_ms:  # an offline door reports the previous date
+        return _recorded(context, kind, registration, ticket, body)
+    spec = context.event.event.spec
+    spec = spanned(context, spec) if spec.days else spec
+    day = spec.current_day(at_ms) if body.list_key is UNSET else None
     if day is not None:
         body = replace(body, list_key=day.key)
     allowed_times, key = 1, body.list_key or ""
     if body.list_key is not UNSET:
-        check_in_list = context.event.event.spec.check_in_list(key)
+        check_in_list = spec.check_in_list(key)
         if check_in_list is None:
             return refused(Refusal.NOT_ON_LIST, f"there is no check-in list {key!r}")
-        times = admissions(context.event.event.spec, check_in_list, registration, ticket)
+        times = admissions(spec, check_in_list, registration, ticket)
         if times is None:
             return refused(Refusal.NOT_ON_LIST, _why_not_on_list(context, registration, ticket, key))
         window = None if body.undo else check_in_list.window
@@ -48,14 +57,20 @@ def check_in(context: Context, body: CheckIn) -> Decided:
     if body.undo:
         if earlier is None:
             return refused(Refusal.NOT_CHECKED_IN, "the ticket is not checked in here")
-        kind, changed = FactKind.SEAT_CHECK_IN_UNDONE, _undone(ticket, earlier, body)
+        changed = _undone(ticket, earlier, body)
     elif earlier is not None and allowed_times and earlier.times >= allowed_times:
         by_device = f"by {earlier.device} " if earlier.device else ""
         return refused(Refusal.ALREADY_CHECKED_IN, f"checked in {by_device}at {earlier.at_ms}")
     else:
         visits = Visits(key, 1 if earlier is None else earlier.times + 1, at_ms, body.device or "")
-        kind, changed = FactKind.SEAT_CHECKED_IN, _checked_in(ticket, visits, body)
-    after = next_version(context, registration, seats=seats_with(registration, changed))
+        changed = _checked_in(ticket, visits, body)
+    return _recorded(context, kind, registration, changed, body)
+
+
+def _recorded(
+    context: Context, kind: FactKind, registration: Registration, ticket: Seat, body: CheckIn
+) -> Decided:
+    after = next_version(context, registration, seats=seats_with(registration, ticket))
     fact = context.fact(kind, after, seat=ticket.number)
     fact.scan_id = body.scan_id
     return accepted(fact)

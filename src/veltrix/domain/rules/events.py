@@ -21,6 +21,7 @@ from veltrix.domain.commands import (
     MoveDay,
     OpenEvent,
     Remind,
+    Rescheduling,
 )
 from veltrix.domain.draws.model import Draw, DrawPhase
 from veltrix.domain.event import Category, Day, DayRefund, Event, EventSpec, EventStatus, FullRefund
@@ -35,12 +36,14 @@ from veltrix.domain.event_validation import (
 )
 from veltrix.domain.facts import DRAW_TIME, MOVED_ROW, OPEN_APPLICATIONS, SILENT_CHANGE, FactKind
 from veltrix.domain.identifiers import EVENT, entity_id
-from veltrix.domain.mail.announcements import announced_changes
+from veltrix.domain.mail.announcements import announced_changes, previous_times
 from veltrix.domain.outcomes import Decided, Refusal
 from veltrix.domain.recorded_faults import recorded
+from veltrix.domain.rescheduling import has_just_ended, with_following_slots
 from veltrix.domain.rules.changes import Fix
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.slots.cancelled_days import with_lifted_day_limits
+from veltrix.domain.slots.spanning import spanning, with_earlier_start
 from veltrix.domain.slots.timetable import moved_rows
 from veltrix.domain.spots.validation import check_taken_spots
 
@@ -57,7 +60,7 @@ def create_event(context: Context, body: CreateEvent) -> Decided:
     event = Event(
         id=entity_id(EVENT, context.now_ms, context.state.partition, context.envelope.id),
         organizer=context.envelope.organizer,
-        spec=_with_draw_protocol(context, body.spec, None),
+        spec=_with_draw_protocol(context, spanned(context, body.spec), None),
         hash_key=body.hash_key,
         created_ms=context.now_ms,
         changed_ms=context.now_ms,
@@ -66,7 +69,7 @@ def create_event(context: Context, body: CreateEvent) -> Decided:
 
 
 def change_event(context: Context, body: ChangeEvent) -> Decided:
-    """Replace the specification. An ended or cancelled event can only be archived or unarchived.
+    """Replace the specification. A finished event can only be archived, or rescheduled soon after its end.
 
     A new offer of full refunds applies to everybody who has registered by now.
     """
@@ -85,7 +88,8 @@ def change_event(context: Context, body: ChangeEvent) -> Decided:
             ),
         )
     changed = _changed_fields(event.spec, spec)
-    if refusal := finished_refusal(event):
+    resumes = body.rescheduling and has_just_ended(event, context.now_ms)
+    if not resumes and (refusal := finished_refusal(event)):
         if changed != "archived":
             return refusal
         after = replace(
@@ -95,12 +99,31 @@ def change_event(context: Context, body: ChangeEvent) -> Decided:
         return refused(Refusal.INVALID_CHANGE, recorded(faults[0]))
     else:
         after = _announced(context, spec, body.note, silent=bool(body.silent))
+        if context.has(Fix.RESCHEDULING) and after.spec == event.spec != spec:
+            changed = ""  # only the end was to change, which the slots prevent
         if not changed and after.changes == event.changes:
             return accepted()
+        if body.rescheduling:
+            after = _rescheduled(after, body.rescheduling, context.now_ms)
         changed += "".join(f",{MOVED_ROW}{key}" for key in moved_rows(event.spec, spec))
         if changed and body.silent:
             changed += f",{SILENT_CHANGE}"
     return accepted(context.event_fact(FactKind.EVENT_CHANGED, after, reason=changed))
+
+
+def _rescheduled(event: Event, choices: Rescheduling, now_ms: int) -> Event:
+    """The announcement of the new time replaces the reminders that would be due at once."""
+    revalidated_ms = now_ms + 1 if choices.revalidates else event.moves.revalidated_ms
+    moves = replace(event.moves, rescheduled_ms=now_ms, revalidated_ms=revalidated_ms)
+    if event.status is EventStatus.ENDED:
+        event = replace(event, status=EventStatus.OPEN if choices.reopens else EventStatus.CLOSED)
+    if event.changes and event.changes[-1].version == event.version:
+        event = replace(event, reminded_ms=now_ms)
+    return replace(event, moves=moves)
+
+
+def spanned(context: Context, spec: EventSpec) -> EventSpec:
+    return spanning(spec) if context.has(Fix.RESCHEDULING) else spec
 
 
 def _is_withdrawn(context: Context, changed: Category) -> bool:
@@ -149,7 +172,13 @@ def _announced(
         silent=silent,
         has_registrations=has_registrations(context),
     )
-    return next_event_version(context, spec=spec, changes=changes)
+    event = context.event.event
+    moves = event.moves
+    if context.has(Fix.RESCHEDULING):  # hours that only grow with the slots are news to nobody
+        moves = replace(moves, previous=previous_times(event, spec))
+        spec = spanning(with_earlier_start(event.spec, spec))
+        changes = event.changes if spec == event.spec and note is UNSET else changes
+    return next_event_version(context, spec=spec, changes=changes, moves=moves)
 
 
 def change_faults(context: Context, spec: EventSpec) -> list[Fault]:
@@ -186,11 +215,15 @@ def cancel_event(context: Context, body: CancelEvent) -> Decided:
     """Cancel the event with a single fact. The notices to all attendees follow from it."""
     if context.event.event.status is EventStatus.CANCELLED:
         return accepted()
+    if context.has(Fix.RESCHEDULING) and has_just_ended(context.event.event, context.now_ms):
+        after = next_event_version(context, status=EventStatus.CANCELLED)
+        return accepted(context.event_fact(FactKind.EVENT_CANCELLED, after))
     return _change_status(context, EventStatus.CANCELLED, FactKind.EVENT_CANCELLED)
 
 
 def end_event(context: Context, body: EndEvent) -> Decided:
-    """Mark the event as ended, once log time has passed its end."""
+    """Mark the event as ended, once log time has passed its end. An event that earlier rules stored with
+    later slots is extended instead."""
     event = context.event.event
     if event.status is EventStatus.ENDED:
         return accepted()
@@ -201,6 +234,11 @@ def end_event(context: Context, body: EndEvent) -> Decided:
     if context.now_ms < event.spec.ends_ms():
         detail = f"the event ends at {event.spec.ends_local} {event.spec.time_zone}"
         return refused(Refusal.NOT_ENDED_YET, detail)
+    if context.now_ms < (spec := spanned(context, event.spec)).ends_ms():
+        changed = f"{_changed_fields(event.spec, spec)},{SILENT_CHANGE}"
+        moves = replace(event.moves, extended_from_ms=event.spec.ends_ms())
+        after = next_event_version(context, spec=spec, moves=moves)
+        return accepted(context.event_fact(FactKind.EVENT_CHANGED, after, reason=changed))
     after = next_event_version(context, status=EventStatus.ENDED)
     reason = OPEN_APPLICATIONS if context.event.counters.open_applications else None
     return accepted(context.event_fact(FactKind.EVENT_ENDED, after, reason=reason))
@@ -261,7 +299,9 @@ def _change_day(context: Context, body: MoveDay | CancelDay, kind: FactKind) -> 
     if isinstance(spec, Fault):
         return refused(Refusal.INVALID_CHANGE, recorded(spec))
     if spec.payment is not None and spec.starts_ms() != event.spec.starts_ms() and has_registrations(context):
-        spec = _with_full_refund(spec, context.now_ms)
+        spec = with_full_refund(spec, context.now_ms)
+    if context.has(Fix.RESCHEDULING) and not check_spec(followed := with_following_slots(event.spec, spec)):
+        spec = followed
     spec = _with_day_limits(context, spec)
     after = _announced(context, spec, silent=isinstance(body, CancelDay))  # cancelling a day moves nothing
     return accepted(context.event_fact(kind, after, reason=body.day))
@@ -310,7 +350,7 @@ def _cancelled(day: Day, body: CancelDay, refund: DayRefund) -> Day | Fault:
     return replace(day, cancelled=True, refund=refund if body.refund else None)
 
 
-def _with_full_refund(spec: EventSpec, now_ms: int) -> EventSpec:
+def with_full_refund(spec: EventSpec, now_ms: int) -> EventSpec:
     """As after any change of the start, buyers can cancel for a full refund. An open offer is not cut."""
     until_ms = min(now_ms + limits.FULL_REFUND_DAYS * limits.DAY_MS, spec.starts_ms())
     if until_ms <= now_ms:

@@ -48,6 +48,7 @@ from veltrix.domain.money.fees import (
     discount,
     refund_days_from,
     refund_part,
+    refund_unused,
     retain_undecided,
     set_fees,
     waive_undecided,
@@ -82,6 +83,8 @@ def decide_refund(context: Context, body: ReturnMoney) -> Decided:
     is_cancelled = event.status is EventStatus.CANCELLED
     if body.from_day is not UNSET and not (is_cancelled and event.spec.day(body.from_day)):
         return refused(Refusal.PAYMENT_REFUSED, f"{body.from_day!r} is no day of a cancelled event")
+    if body.unused and not is_cancelled:
+        return refused(Refusal.PAYMENT_REFUSED, "the event is not cancelled")
     if is_cancelled and not context.has(Fix.EXACT_PARTIAL_REFUND):
         body = replace(body, percent=UNSET)
     seats, paid = after.seats, _paid_prices(after)
@@ -99,6 +102,8 @@ def apply_decision(event: Event, after: Registration, decision: ReturnMoney) -> 
         mark_refunded_elsewhere(event, after)
     elif decision.from_day:
         refund_days_from(event, after, decision.from_day)
+    elif decision.unused:
+        refund_unused(after)
     elif decision.keep:
         retain_undecided(after)
     elif decision.percent is UNSET:

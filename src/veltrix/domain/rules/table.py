@@ -27,6 +27,7 @@ from veltrix.domain.rules import (
     rebooking,
     refunds,
     registering,
+    rescheduling,
     restores,
     transfers,
 )
@@ -57,6 +58,7 @@ _STEPS: Final[Steps] = {
     commands.Remind: events.remind,
     commands.MoveDay: events.move_day,
     commands.CancelDay: events.cancel_day,
+    commands.FollowEvent: rescheduling.follow_event,
     commands.RefundDay: refunds.refund_day,
     commands.ContinuePromotions: drawing.continue_draw,
     commands.MarkRestored: restores.mark_restored,
@@ -115,7 +117,7 @@ def rules_of(version: int) -> RuleSet:
         granting.promotions if ends_lapsed else seating.promotions,
         partial(posting.complete_fact, version),
         limits,
-        preceding=refunds.pending_day_refunds,
+        preceding=rescheduling.pending_commands,
         ends_lapsed=ends_lapsed,
     )
 

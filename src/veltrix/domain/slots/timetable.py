@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Sequence
-from datetime import date, timedelta
+from datetime import date, datetime, timedelta
 from typing import Final, NamedTuple
 
 from msgspec import UnsetType
 
 from veltrix.domain import limits
-from veltrix.domain.event import EventSpec, Text
+from veltrix.domain.event import Day, EventSpec, Text
 from veltrix.domain.events.local_times import instant_ms
 from veltrix.domain.events.programme import ProgrammeItem, SlotRow
 
@@ -67,21 +67,40 @@ def item_slots(spec: EventSpec, item: ProgrammeItem, numbers: Sequence[int] = ()
         return []
     day, on = spec.day(row.day), item_date(spec, item)
     is_off = bool(day and day.cancelled) or bool(row.weekdays and on.isoweekday() not in row.weekdays)
-    if item.time < min(MORNING, (day or spec).starts_local[11:16]):
-        on += timedelta(days=1)
-    first_ms, length_ms = instant_ms(f"{on}T{item.time}", spec.time_zone), row.minutes * _MINUTE_MS
+    first_ms = instant_ms(item_start(spec, item).isoformat(), spec.time_zone)
+    length_ms = row.minutes * _MINUTE_MS
+    positions = [(row.position(number), number) for number in numbers] or enumerate(row.numbers())
     return [
         Slot(
             f"{row.key}/{number}",
             item.title,
             row,
             number,
-            first_ms + (number - 1) * length_ms,
-            first_ms + number * length_ms,
+            first_ms + position * length_ms,
+            first_ms + (position + 1) * length_ms,
             is_off or number in row.closed,
         )
-        for number in numbers or range(1, row.count + 1)
+        for position, number in positions
     ]
+
+
+def item_period(spec: EventSpec, item: ProgrammeItem) -> Day:
+    """The day of an item's slots, or else the whole event, whose key is empty."""
+    day = spec.day(item.slots.day) if item.slots else None
+    return day or Day("", spec.starts_local, spec.ends_local)
+
+
+def is_night(clock: str, starts_local: str) -> bool:
+    """Whether a time of day usually means the night after a day with this start."""
+    return clock < min(MORNING, starts_local[11:16])
+
+
+def item_start(spec: EventSpec, item: ProgrammeItem) -> datetime:
+    """The local time at which a programme item begins."""
+    next_date = item.next_date
+    if next_date is None:
+        next_date = is_night(item.time, item_period(spec, item).starts_local)
+    return datetime.fromisoformat(f"{item_date(spec, item) + timedelta(days=next_date)}T{item.time}")
 
 
 def item_date(spec: EventSpec, item: ProgrammeItem) -> date:
@@ -98,14 +117,18 @@ def pool_capacities(spec: EventSpec) -> dict[str, int]:
     }
 
 
+def reference_slots(spec: EventSpec) -> dict[str, Slot]:
+    """Slot 1 of each row, by the row's key. The times of the other slots follow from it."""
+    return {slot.row.key: slot for item in spec.programme for slot in item_slots(spec, item, (1,))}
+
+
 def moved_rows(before: EventSpec, after: EventSpec) -> list[str]:
     """The keys of the rows that have another time or place."""
-    earlier = {slot.key: slot for slot in event_slots(before)}
+    earlier = reference_slots(before)
     return [
-        new.row.key
-        for new in event_slots(after)
-        if new.number == 1
-        and (old := earlier.get(new.key))
+        key
+        for key, new in reference_slots(after).items()
+        if (old := earlier.get(key))
         and (old.starts_ms, old.ends_ms, old.row.place) != (new.starts_ms, new.ends_ms, new.row.place)
     ]
 

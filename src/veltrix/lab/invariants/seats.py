@@ -221,6 +221,7 @@ class SeatModel:
         if (
             model.event.status in (EventStatus.ENDED, EventStatus.CANCELLED)
             and event.status is EventStatus.OPEN
+            and event.moves.rescheduled_ms == model.event.moves.rescheduled_ms
         ):
             yield f"{where}: {event.id} opens again after it was {model.event.status}"
         model.change_event(event)

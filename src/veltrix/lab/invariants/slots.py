@@ -45,7 +45,7 @@ def _minutes(spec: EventSpec, seat: Seat) -> set[tuple[object, int]]:
     key, _, number = (seat.slot or "").partition("/")
     for item in spec.programme:
         if (row := item.slots) and row.key == key and int(number) not in row.closed:
-            first = int(item.time[:2]) * 60 + int(item.time[3:]) + (int(number) - 1) * row.minutes
+            first = int(item.time[:2]) * 60 + int(item.time[3:]) + row.position(int(number)) * row.minutes
             return {(row.day or item.day, minute) for minute in range(first, first + row.minutes)}
     return set()
 

@@ -14,13 +14,13 @@ from veltrix.domain import limits
 from veltrix.domain.draw_protocol import short_entry
 from veltrix.domain.event import Change, Day, Event, EventStatus
 from veltrix.domain.languages import best_tag
-from veltrix.domain.mail.announcements import changes_since
+from veltrix.domain.mail.announcements import OwnMove, changes_since
 from veltrix.domain.mail.kinds import NoticeKind, choice_in
 from veltrix.domain.mail.spec import CANCEL, REQUEST, Layout
-from veltrix.domain.money.refunds import may_return_moved
+from veltrix.domain.money.refunds import full_refund_for
 from veltrix.domain.registration import ACTIVE, Registration, RegistrationStatus
 from veltrix.domain.slots.schedule import ScheduleEntry
-from veltrix.formatting.event_changes import change_text
+from veltrix.formatting.event_changes import change_text, slot_move_lines
 from veltrix.formatting.formats import (
     NO_BREAK,
     format_instant,
@@ -149,6 +149,7 @@ class Variant(NamedTuple):
     beacon_given_up: bool = False
     sender: str = ""
     """The address of the organizer's mail account, if the mail goes through it."""
+    own_moves: tuple[OwnMove, ...] = ()
     changed_version: int = 0
     """The version of the event whose change the mail announces."""
 
@@ -333,8 +334,9 @@ class PreparedTemplate:
 
     def _change_values(self, variant: Variant) -> dict[str, object]:
         changes = variant.changes(self._event)
-        text = change_text(changes, self._event.spec, self._locale, self._fmt)
+        text = change_text(changes, self._event.spec, self._locale, self._fmt, variant.own_moves)
         return {
+            "slot_moves": tuple(map(clean, slot_move_lines(variant.own_moves, self._event.spec, self._fmt))),
             "change": clean(text.headline),
             "change_instead": clean(text.instead),
             "change_note": clean(text.note),
@@ -378,7 +380,7 @@ class PreparedTemplate:
         spec = self._event.spec
         if not self._is_custom and not self._kind.spec.offers_refund:
             return ""
-        offer = spec.full_refund if may_return_moved(spec, registration, now_ms) else None
+        offer = full_refund_for(spec, registration, now_ms)
         if self._event.status is EventStatus.CANCELLED or (offer is None and now_ms >= spec.ends_ms()):
             return ""
         if self._is_custom:
@@ -386,7 +388,8 @@ class PreparedTemplate:
         if offer is None:
             return ""
         deadline = event_deadline(offer.until_ms, spec, self._fmt)
-        terms = mail_wording(self.language, "shared/full_refund", {"deadline": deadline})
+        key = "shared/full_refund_unused" if registration.checked_in() else "shared/full_refund"
+        terms = mail_wording(self.language, key, {"deadline": deadline})
         names_payer = balance.statement.others_minor and not balance.refunds_others
         return f"{terms} {mail_wording(self.language, 'shared/refund_to_payer')}" if names_payer else terms
 

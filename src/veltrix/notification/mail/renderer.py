@@ -29,6 +29,7 @@ from veltrix.domain.facts import (
     Fact,
     FactKind,
 )
+from veltrix.domain.mail.announcements import own_moves
 from veltrix.domain.mail.kinds import NoticeKind, choice_in, spec_of
 from veltrix.domain.money.invoicing import other_lines
 from veltrix.domain.money.orders import buyer_link
@@ -85,6 +86,7 @@ from veltrix.ports.notification.notices import Notice
 
 _log = get_logger("notification")
 
+_MOVE_NOTICES = (NoticeKind.EVENT_CHANGED, NoticeKind.DAY_MOVED, NoticeKind.SLOT_MOVED)
 _TEMPLATES_MAX = 256
 _LOCALES_MAX = 1_024
 _LOCALE_MAX_CHARS = 35  # RFC 5646, 4.4.1
@@ -388,12 +390,14 @@ def _schedule(data: NoticeData, day: str, tickets: Sequence[int]) -> list[Schedu
 
 def _with_schedule(variant: Variant, data: NoticeData, schedule: Sequence[ScheduleEntry]) -> Variant:
     spec, span = as_scheduled(data.event.spec, schedule), slots_span(schedule)
+    moved = data.fact.event_after if variant.kind in _MOVE_NOTICES else None
     if not variant.day and has_only_cancelled_days(spec):
         span = Day("", spec.starts_local, spec.ends_local)
     return variant._replace(
         days=tuple(day.key for day in spec.coming_days(data.notice.created_ms)),
         ticket_days=spec.days if spec.days != data.event.spec.days else (),
         span=span,
+        own_moves=own_moves(data.event, schedule, moved.version) if moved else (),
         slot_cancelled=data.fact.reason == SLOT_CANCELLED,
         needs_slot=data.fact.reason == SLOT_CANCELLED and _has_lost_last_slot(data),
         days_cancelled=data.fact.reason == DAYS_CANCELLED,

@@ -28,7 +28,7 @@ from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import ACTIVE, UNDECIDED, Registration, RegistrationStatus
 from veltrix.domain.rules.bridge.commands import JOURNAL_RULES
 from veltrix.domain.rules.bridge.versions import rules_for_refund
-from veltrix.domain.statement import granted_refund_minor, remaining_days_minor, statement_of
+from veltrix.domain.statement import granted_refund_minor, remainder_refund_minor, statement_of
 from veltrix.jobs.api_requests import JobApiClient
 from veltrix.jobs.runner import PREVIEWED, JobContext, JobKind, JobRunner
 from veltrix.messaging.message_schemas import Texts, validate_message_texts
@@ -138,6 +138,7 @@ class ActionBody(msgspec.Struct, forbid_unknown_fields=True):
     at_once: bool = False
     note: DeclineNote | UnsetType = UNSET
     from_day: Annotated[str, Meta(max_length=64)] | UnsetType = UNSET
+    unused: bool | UnsetType = UNSET
 
 
 class _RegistrationPlan(msgspec.Struct, array_like=True):
@@ -261,6 +262,10 @@ class BulkActionOperations:
             body.action is Action.RETURN_MONEY and entry.event.spec.day(body.from_day)
         ):
             raise invalid_body(FieldFault("/from_day", "refund_from_day"))
+        if body.unused and (body.from_day or body.action is not Action.RETURN_MONEY):
+            raise invalid_body(
+                FieldFault("/unused", "one_decision", {"other": "from_day" if body.from_day else body.action})
+            )
         await self._require_rules(entry, body)
         started = await self._jobs.start(
             key, self._job_kind, ActionParams(**msgspec.structs.asdict(body)),
@@ -270,8 +275,10 @@ class BulkActionOperations:
         return job_created(job, request.language)
 
     async def _require_rules(self, entry: CachedEvent, body: ActionBody) -> None:
-        if body.from_day or body.action in TASK_ACTIONS or "pending" in body.people:
-            await self._gateway.require_rules_for(entry.partition, ReturnMoney("", elsewhere=True))
+        if body.from_day or body.unused or body.action in TASK_ACTIONS or "pending" in body.people:
+            await self._gateway.require_rules_for(
+                entry.partition, ReturnMoney("", elsewhere=True, unused=body.unused)
+            )
         if "slot" in body.people:
             await self._gateway.require_rules(entry.partition, SLOT_FILTER_RULES)
         is_about_unpaid = body.action in (Action.RELEASE_UNPAID, Action.ASK_TO_CONFIRM)
@@ -427,7 +434,7 @@ class BulkActions:
         self, params: ActionParams, event: Event, registration: Registration
     ) -> Mapping[str, int]:
         """Only after a preview, whose version fixes the amounts, and only if nothing is left to decide."""
-        if params.action is not Action.RETURN_MONEY or params.at_once or params.from_day:
+        if params.action is not Action.RETURN_MONEY or params.at_once or params.from_day or params.unused:
             return {}
         amounts = await self._refund_problems.repeatable_refunds(event, registration)
         return amounts if amounts and not granted_refund_minor(event, registration) else {}
@@ -473,9 +480,8 @@ class BulkActions:
         if action in DISCONTINUATIONS:
             plan.requests = discontinuation_requests(registration, params.category, params.to)
         elif action is Action.RETURN_MONEY:
-            plan.requests = [
-                (f"{path}/money-returns", {"from_day": params.from_day} if params.from_day else {})
-            ]
+            decision = {name: value for name in ("from_day", "unused") if (value := getattr(params, name))}
+            plan.requests = [(f"{path}/money-returns", decision)]
             for payment, amount_minor in (await self._refunds_to_repeat(params, event, registration)).items():
                 plan.requests.append((f"{path}/refunds", {"payment": payment, "amount_minor": amount_minor}))
         elif action is Action.RETURN_PART:
@@ -540,10 +546,10 @@ def _preview(
     day: Day | None,
 ) -> bool:
     """Whether the action concerns this registration. If so, its amounts are added to `progress`."""
-    if params.from_day:  # an order without a refund is decided too
+    if params.from_day or params.unused:  # an order without a refund is decided too
         if event.status is not EventStatus.CANCELLED or not granted_refund_minor(event, registration):
             return False
-        refund_minor = remaining_days_minor(event, registration, params.from_day)
+        refund_minor = remainder_refund_minor(event, registration, params.from_day or "")
         progress.add_refund(refund_minor, min(refund_minor, unsent.minor(registration, cancelled=True)))
     elif params.action in _REFUND_ACTIONS:
         percent = params.percent or 0 if params.action is Action.RETURN_PART else 0

@@ -13,6 +13,7 @@ from typing import Any, Final
 import msgspec
 
 from veltrix.commands.event_cache import CachedEvent, EventCache
+from veltrix.commands.feature_interfaces import HelperLinks
 from veltrix.commands.submitter import CommandSubmitter, fingerprint_content
 from veltrix.domain import limits
 from veltrix.domain.commands import CancelDay, MoveDay, RefundDay
@@ -28,7 +29,7 @@ from veltrix.domain.rules.events import with_changed_day
 from veltrix.domain.slots.cancelled_days import seats_on_refunded_days
 from veltrix.domain.slots.schedule import attends_day, seats_in_slots
 from veltrix.domain.slots.timetable import find_slot
-from veltrix.domain.statement import if_changed, remaining_days_minor, statement_of
+from veltrix.domain.statement import if_changed, remainder_refund_minor, statement_of
 from veltrix.events.operations import load_own_event
 from veltrix.jobs.runner import JobContext, JobKind, JobRunner
 from veltrix.jobs.system_commands import SystemCommands
@@ -86,7 +87,9 @@ class DayOperations:
         jobs: JobRunner,
         slots: SlotOperations,
         refund_problems: OnlineRefundProblems,
+        helper_links: HelperLinks,
     ) -> None:
+        self._helper_links = helper_links
         self._refund_problems = refund_problems
         self._queries = queries
         self._clock = clock
@@ -134,7 +137,8 @@ class DayOperations:
         if earlier := await self._submitter.gateway.first_decision(envelope.id, envelope.fingerprint):
             return await self._submitter.decided(request, earlier)
         if entry.event.status not in (EventStatus.CANCELLED, EventStatus.ENDED):  # the decider refuses these
-            self._validate(entry.event, command)
+            spec = self._validated(entry.event, command)
+            await self._helper_links.keep_links(entry.event, spec.ends_ms())
             if isinstance(command, CancelDay) and _has_own_seats(entry.event.spec, command.day):
                 await self._slots.start(request, entry.event, SlotCancellationParams([], command))
             if isinstance(command, CancelDay) and command.refund:
@@ -144,13 +148,14 @@ class DayOperations:
                 )  # fmt: skip
         return await self._submitter.submit(request, identity, envelope, entry.partition)
 
-    def _validate(self, event: Event, command: MoveDay | CancelDay) -> None:
-        fault = with_changed_day(event.spec, command, self._clock.now_ms())
-        if isinstance(fault, Fault):
-            raise invalid_body(FieldFault(_POINTERS.get(fault.field, ""), fault.code, fault.params))
+    def _validated(self, event: Event, command: MoveDay | CancelDay) -> EventSpec:
+        result = with_changed_day(event.spec, command, self._clock.now_ms())
+        if isinstance(result, Fault):
+            raise invalid_body(FieldFault(_POINTERS.get(result.field, ""), result.code, result.params))
         for name in ("starts_local", "ends_local") if isinstance(command, MoveDay) else ():
             if is_skipped_time(getattr(command, name), event.spec.time_zone):
                 raise invalid_body(FieldFault(_POINTERS[name], "skipped_time"))
+        return result
 
     @Operation(
         "GET",
@@ -179,8 +184,8 @@ class DayOperations:
         "getCancellationImpact",
         "Read the impact of cancelling an event",
         EVENTS,
-        "A read-only preview for the action `return_money` with `from_day`. For a cancelled event, the days "
-        "count from its last change. The summary has the amount of a full refund.",
+        "A read-only preview for the action `return_money` with `from_day` or `unused`. For a cancelled "
+        "event, the days count from its last change. The summary has the amount of a full refund.",
         scope=Scope.READ,
         returns="The amounts",
         problems=("unknown_event",),
@@ -195,12 +200,14 @@ class DayOperations:
         unsent = await self._refund_problems.unsent(event.organizer)
         async for registration in rows_of(registration_pages(self._queries, Filter(event.id, ACTIVE), _PAGE)):
             if impact.from_day and (
-                refund_minor := remaining_days_minor(event, registration, impact.from_day)
+                refund_minor := remainder_refund_minor(event, registration, impact.from_day)
             ):
                 unsent_minor = min(refund_minor, unsent.minor(registration, cancelled=True))
                 impact.unsent_minor += unsent_minor
                 impact.refund_minor += refund_minor - unsent_minor
                 impact.refunded_registrations += refund_minor > unsent_minor
+            impact.used_tickets += sum(ticket.is_checked_in(None) for ticket in registration.tickets())
+            impact.unused_refund_minor += remainder_refund_minor(event, registration, "")
             if registration.account and registration.account.disputes and is_cancelled_midway(event):
                 statement = statement_of(before, registration)
                 impact.written_off_minor += min(statement.due_minor, statement.charged_back_minor)

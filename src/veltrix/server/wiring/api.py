@@ -132,9 +132,7 @@ def all_handlers(
 
 def _event_settings(base: Foundation, features: Features) -> list[object]:
     events = EventOperations(
-        base.ports.log,
-        base.ports.queries,
-        base.ports.clock,
+        base.ports,
         base.settings,
         base.links,
         base.event_cache,
@@ -142,6 +140,7 @@ def _event_settings(base: Foundation, features: Features) -> list[object]:
         base.stores.series,
         features.series.generator,
         features.invitations.removal,
+        features.door_access,
     )
     return [events, EventPartOperations(events, base.stores.turns)]
 
@@ -501,6 +500,7 @@ def _jobs(base: Foundation, features: Features) -> list[object]:
             bulk.actions.job_kind,
         ),
         bulk.days,
+        features.rescheduling,
         bulk.slots,
         AttendanceOperations(base.ports.queries, base.ports.vault),
         bulk.exports,

@@ -34,6 +34,7 @@ from veltrix.organizers.bulk.actions import BulkActions
 from veltrix.organizers.bulk.day_operations import DayOperations
 from veltrix.organizers.bulk.exports import ExportJobs
 from veltrix.organizers.bulk.job_reports import JobReports
+from veltrix.organizers.bulk.rescheduling import RescheduleOperations
 from veltrix.organizers.bulk.slot_operations import SlotOperations
 from veltrix.organizers.bulk.tags import TagChanges
 from veltrix.organizers.bulk.ticket_discontinuation import TicketDiscontinuation
@@ -388,6 +389,7 @@ class BulkParts:
         exports: RegistrationExports,
         payments: OnlinePayments,
         register: RegisterHandler,
+        doors: DoorAccess,
     ) -> None:
         notification, runner = base.notification, jobs.runner
         send_tickets = partial(queue_ticket_resend, base.ports.clock, notification.notification_settings)
@@ -416,15 +418,10 @@ class BulkParts:
             jobs.runner,
             self.slots,
             payments.problems,
+            doors,
         )
         self.exports = ExportJobs(
-            base.ports.queries,
-            base.signer,
-            base.event_cache,
-            runner,
-            jobs.files,
-            exports,
-            base.people,
+            base.ports.queries, base.signer, base.event_cache, runner, jobs.files, exports, base.people
         )
         self.imports = ImportJobs(
             base.ports,
@@ -497,9 +494,7 @@ class Features:
         self.door_tickets = DoorTicketReader(
             base.ports.vault, base.signer, base.event_cache, base.stores.series, base.booked_occurrences
         )
-        self.door_access = DoorAccess(
-            base.ports, base.settings, base.signer, base.actors, self.door_tickets, base.stores.series
-        )
+        self.door_access = _door_access(base, self.door_tickets)
         self.console = _console(base, self.door_access, self.mails, self.jobs.runner)
         alerts = None if self.console is None else self.console.low_booking_alerts
         self.bank_refunds = BankRefundParts(base, self.mails, self.invoices)
@@ -539,15 +534,28 @@ class Features:
         self.websites = WebsiteOperations(
             base.ports.documents, base.ports.clock, base.ports.entropy, base.signer
         )
-        self.bulk = BulkParts(
-            base, self.jobs, self.exports, self.online_payments, self.registrations.register_without_invoice
-        )
+        register = self.registrations.register_without_invoice
+        self.bulk = BulkParts(base, self.jobs, self.exports, self.online_payments, register, self.door_access)
         self.invitations = InvitationParts(base, self.jobs.runner, self.mails.mailer, self.bulk.messages)
         self.answer_deletion = _answer_retention(base, self.jobs, self.invitations)
         self.invoice_handlers = InvoiceHandlers(
             base, self.jobs, self.registrations, self.invoices, self.images, payments.statements
         )
+        self.rescheduling = self._build_rescheduling(base)
         self.tasks = self._build_tasks(base)
+
+    def _build_rescheduling(self, base: Foundation) -> RescheduleOperations:
+        return RescheduleOperations(
+            base.ports,
+            base.links,
+            base.event_cache,
+            base.submitter,
+            base.system_commands,
+            self.jobs.runner,
+            self.series.generator,
+            self.door_access,
+            self.wallet_updates.count,
+        )
 
     def _build_tasks(self, base: Foundation) -> TaskParts:
         return TaskParts(
@@ -574,6 +582,7 @@ class Features:
             series.pass_sync.job_kind,
             bulk.actions.job_kind,
             bulk.days.job_kind,
+            self.rescheduling.job_kind,
             bulk.slots.job_kind,
             bulk.exports.job_kind,
             bulk.imports.job_kind,
@@ -688,6 +697,12 @@ def _draw_worker(base: Foundation) -> DrawWorker:
     ports, gateway = base.ports, base.submitter.gateway
     return DrawWorker(
         ports.queries, ports.clock, base.event_cache, gateway, base.beacon, base.meters, base.stores.restores
+    )
+
+
+def _door_access(base: Foundation, tickets: DoorTicketReader) -> DoorAccess:
+    return DoorAccess(
+        base.ports, base.settings, base.signer, base.actors, tickets, base.stores.series, base.event_cache
     )
 
 

@@ -10,8 +10,10 @@ from markupsafe import Markup
 from veltrix.domain import limits
 from veltrix.domain.event import Change, Event
 from veltrix.domain.languages import best_tag
+from veltrix.domain.mail.announcements import OwnMove, own_moves
 from veltrix.domain.registration import ACTIVE
 from veltrix.domain.rules.events import has_passed
+from veltrix.domain.slots.schedule import party_schedule
 from veltrix.formatting.event_changes import change_text
 from veltrix.formatting.formatter import Formatter
 from veltrix.messaging.message_schemas import message_drafts
@@ -50,10 +52,12 @@ def public_announcements(event: Event, fmt: Formatter) -> list[Announcement]:
     ]
 
 
-def _of_changes(changes: Sequence[Change], event: Event, fmt: Formatter) -> list[Announcement]:
+def _of_changes(
+    changes: Sequence[Change], event: Event, fmt: Formatter, own: Sequence[OwnMove] = ()
+) -> list[Announcement]:
     if not changes or has_passed(event, fmt.now_ms):
         return []
-    text = change_text(changes, event.spec, fmt.language, fmt)
+    text = change_text(changes, event.spec, fmt.language, fmt, own)
     map_url = event_venue(event.spec, fmt.language).map if text.has_new_place else ""
     return [Announcement(text.headline, text.note, text.instead, map_url)] if text.headline else []
 
@@ -68,7 +72,10 @@ class HolderAnnouncements:
         """The changes since the reader registered, and the messages pinned for the reader."""
         event, registration = subject.entry.event, subject.registration
         changes = [change for change in event.changes if change.at_ms >= registration.decided_ms]
-        announcements = _of_changes(changes, event, fmt) if registration.status in ACTIVE else []
+        announcements = []
+        if changes and registration.status in ACTIVE:
+            schedule = party_schedule(event.spec, registration, [subject.seat] if subject.seat else ())
+            announcements = _of_changes(changes, event, fmt, own_moves(event, schedule, changes[0].version))
         try:
             messages = await self._pins.find(event, registration, subject.seat)
         except PortError as error:  # tickets must still open

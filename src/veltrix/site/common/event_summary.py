@@ -8,7 +8,7 @@ from urllib.parse import quote_plus
 
 from veltrix.domain.event import EventSpec
 from veltrix.domain.events.local_times import instant_ms
-from veltrix.domain.slots.timetable import item_date, item_slots
+from veltrix.domain.slots.timetable import item_date, item_slots, item_start
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.venues import Attendance, attendance_of, may_attend_remotely, place_or_online
 
@@ -73,7 +73,7 @@ def programme(spec: EventSpec, fmt: Formatter) -> list[ProgrammeDay]:
         parts = (item.details, item.slots.place if item.slots else None)
         details = " · ".join(part.best(language) for part in parts if part)
         day = item_date(spec, item)
-        starts_ms = instant_ms(f"{day}T{item.time}", spec.time_zone)
+        starts_ms = instant_ms(item_start(spec, item).isoformat(), spec.time_zone)
         days.setdefault(day, []).append((item.time, item.title.best(language), details, starts_ms))
     return [
         ProgrammeDay(fmt.day(day, weekday=True) if len(days) > 1 else "", items)

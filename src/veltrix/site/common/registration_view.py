@@ -33,6 +33,7 @@ from veltrix.domain.registration import (
 )
 from veltrix.domain.rules.transfers import may_transfer
 from veltrix.domain.slots.schedule import has_begun_slot, in_order_of_time
+from veltrix.domain.slots.spanning import spanning
 from veltrix.domain.statement import holder_statement, refunds_previous_holder
 from veltrix.encoding.encryption import Person
 from veltrix.formatting.formatter import Formatter
@@ -355,6 +356,11 @@ class RegistrationViewBuilder:
             return ""
         return self._signer.invitation(order.event, order.invitation, order.person)
 
+    def _has_late_slots(self) -> bool:
+        """Whether slots are still to come although the event is over, as earlier rules allowed."""
+        spec, is_cancelled = self._event.spec, self._event.status is EventStatus.CANCELLED
+        return not is_cancelled and spec.ends_ms() <= self._now_ms < spanning(spec).ends_ms()
+
     def _hold_ends_ms(self) -> int:
         return min(self._registration.pay_by_ms or 0, self._event.spec.ends_ms())
 
@@ -505,7 +511,8 @@ class RegistrationViewBuilder:
         if registration.is_application:
             return self._application_status(heading)
         is_past = status is RegistrationStatus.CONFIRMED and event.spec.ends_ms() <= self._now_ms
-        if is_past or (event.status is EventStatus.ENDED and status in ACTIVE):
+        has_ended = is_past or (event.status is EventStatus.ENDED and status in ACTIVE)
+        if has_ended and not self._has_late_slots():
             return status, text["status_over"], ""
         if status is RegistrationStatus.HELD:
             lead = "lead_held" if self._may_confirm() else "lead_held_organizer"
@@ -587,7 +594,8 @@ class RegistrationViewBuilder:
         )
         active = self._can_change and seat.active and not self._is_locked
         hidden = self._only_seat is None and seat.is_transferred
-        is_valid = active and registration.status is RegistrationStatus.CONFIRMED and not hidden
+        is_usable = active or (seat.active and not self._is_locked and self._has_late_slots())
+        is_valid = is_usable and registration.status is RegistrationStatus.CONFIRMED and not hidden
         name, email, ticket, qr, spot = self.seat_identity(index, seat, is_valid=is_valid and seat.admits)
         group = registration.group_of(seat)
         is_returned_alone = (

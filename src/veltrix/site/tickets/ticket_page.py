@@ -10,6 +10,7 @@ from veltrix.domain.event import Day, Event, EventStatus
 from veltrix.domain.passes import cards_of
 from veltrix.domain.registration import RegistrationStatus
 from veltrix.domain.slots.schedule import as_scheduled
+from veltrix.domain.slots.spanning import spanning
 from veltrix.formatting.formats import format_iso_local
 from veltrix.formatting.venues import is_joined_by_link, join_url_for
 from veltrix.ports.system import Clock
@@ -83,7 +84,7 @@ class TicketPage:
             link=tickets.subject.link,
             single=tickets.subject.seat,
             zone=spec.time_zone,
-            ends_ms=spec.ends_ms(),
+            ends_ms=spanning(spec).ends_ms(),
             is_live=awaits_check_in or tickets.view.is_pending,
             version=registration.version,
             wallets=wallets_for_device(request.headers, self._settings.current.wallets),

@@ -2,10 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
+
 from veltrix.domain.event import Event
-from veltrix.domain.mail.announcements import changes_since
+from veltrix.domain.mail.announcements import changes_since, own_moves
 from veltrix.domain.registration import Registration
-from veltrix.domain.slots.schedule import as_scheduled, party_schedule
+from veltrix.domain.slots.schedule import ScheduleEntry, as_scheduled, party_schedule
+from veltrix.domain.slots.spanning import spanning
 from veltrix.formatting.event_changes import change_text
 from veltrix.formatting.formats import format_iso_local
 from veltrix.formatting.formatter import Formatter
@@ -28,7 +31,8 @@ def pass_content(
 ) -> WalletPassContent:
     """The content for one ticket. `event` has its texts in the reader's language. Of several days, it
     starts with the one that is on or next."""
-    spec = as_scheduled(event.spec, party_schedule(event.spec, registration, [seat.number]))
+    schedule = party_schedule(event.spec, registration, [seat.number])
+    spec = as_scheduled(spanning(event.spec), schedule)
     day = spec.current_day(now_ms)
     starts_ms = spec.starts_ms() if day is None else day.starts_ms(spec.time_zone)
     return WalletPassContent(
@@ -48,14 +52,21 @@ def pass_content(
         colour=branding.colour,
         language=language,
         day_ends_at="" if day is None else format_iso_local(day.ends_ms(spec.time_zone), spec.time_zone),
-        change=_last_change(event, language),
+        change=_last_change(event, schedule, language),
+        schedule=" ".join(entry.period.key for entry in schedule) if event.spec.has_own_schedules else "",
     )
 
 
-def _last_change(event: Event, language: str) -> str:
+def _last_change(event: Event, schedule: Sequence[ScheduleEntry], language: str) -> str:
     """Worded as at the time of the change, because phones announce every new wording."""
     if not event.changes or not (last := event.changes[-1]).had_registrations:
         return ""
     fmt = Formatter(language, last.at_ms, read_later=True)
-    text = change_text(changes_since(event, last.version), event.spec, language, fmt)
+    text = change_text(
+        changes_since(event, last.version),
+        event.spec,
+        language,
+        fmt,
+        own_moves(event, schedule, last.version),
+    )
     return "\n".join(filter(None, (text.headline, text.instead, text.note)))

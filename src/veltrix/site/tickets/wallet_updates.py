@@ -195,6 +195,10 @@ class WalletUpdates:
             if await self.phones.change(phone, phone.value) is not None:
                 break
 
+    async def count(self, event: str) -> int:
+        """How many wallet passes of an event get updates."""
+        return sum([len(page) async for page in self.passes.pages(_NO_ORGANIZER, event=event)])
+
     async def phones_of(self, registration: str) -> dict[WalletPassSerial, dict[str, str]]:
         """The push tokens by device id, for each Apple wallet pass of a registration."""
         records = await self.passes.page(_NO_ORGANIZER, limits.PAGE_MAX_ROWS, about=registration)
@@ -328,9 +332,9 @@ class WalletUpdates:
                     del self._uploaded_hashes[next(iter(self._uploaded_hashes))]
 
     async def _expires_ms(self, event: str) -> int:
-        """When the records of an event's wallet passes expire."""
+        """When the records of an event's wallet passes expire: once it cannot be rescheduled."""
         spec = (await self._event_cache.latest(event)).event.spec
-        return max(spec.ends_ms(), self._ports.clock.now_ms()) + limits.DAY_MS
+        return max(spec.ends_ms(), self._ports.clock.now_ms()) + limits.RESCHEDULE_AFTER_END_MS
 
     async def _upsert_pass(
         self,
@@ -367,5 +371,5 @@ class WalletUpdates:
 
 def _content_hash(content: WalletPassContent) -> str:
     """Unused newer fields are left out, so that an update sends nothing to phones."""
-    fields = (*content[:-2], *filter(None, (content.day_ends_at, content.change)))
+    fields = (*content[:-3], *filter(None, content[-3:]))
     return hashlib.sha256(msgspec.json.encode(fields)).hexdigest()

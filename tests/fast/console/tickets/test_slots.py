@@ -43,7 +43,8 @@ async def test_a_parents_evening():
     async with a_console() as (house, _, browser):
         ada, event = await browser(), await house.open_event(**EVENING)
         base = f"/console/events/{event}/slots"
-        assert "Room 12 · 18 slots" in await submit(ada, f"{base}/new", TALKS)
+        page = await submit(ada, f"{base}/new", TALKS)
+        assert "Room 12" in page and "0 of 18" in page
         placed = await order(house, event, "n.std=1", "Bo", {"s0.t.maths": "maths/1", "s0.t.art": "art/2"})
         assert "19:00 to 19:10 · Room 12" in words(placed.text)
         for fields, expected in (

@@ -15,6 +15,7 @@ from tests.support.house import a_house, person, quick
 from tests.support.payments.shop import eventually
 from tests.support.site.wallet_makers import apple, google
 from tests.support.site.wallet_settings import configured, wallet_files
+from tests.support.slots import MUSEUM, visit
 from veltrix.app import service_settings
 from veltrix.domain.limits import GOOGLE_TOKEN_MAX_CHARS
 from veltrix.wallets.google import SAVE_URL
@@ -176,3 +177,26 @@ def test_the_longest_ticket_fits_into_a_link(files):
     assert len(token) <= GOOGLE_TOKEN_MAX_CHARS
     payload = json.loads(base64.urlsafe_b64decode(token.split(".")[1] + "=="))["payload"]
     assert payload["eventTicketObjects"][0]["ticketHolderName"].startswith("ÜÜÜ")
+
+
+async def test_each_google_pass_has_the_time_of_its_own_ticket(files, updating):
+    """Google takes the time from the pass's class, also after the event has moved."""
+    key = json.loads((files / "account.json").read_text())["private_key"].encode()
+    async with google(key) as (url, there), a_house(updating("http://127.0.0.1:9", url)) as house:
+        event = await house.open_event(**MUSEUM)
+        for seat, name in enumerate(("Ada", "Bob"), 1):
+            link = (await house.register(event, visit(name, f"entry/{seat}"))).json()["link"]
+            await house.public.get(f"/r/{link}/google-wallet/{seat}")
+
+        def starts():
+            classes = (there.kept[ticket["classId"]] for ticket in there.kept.values() if "classId" in ticket)
+            return [ticket_class["dateTime"]["start"][11:16] for ticket_class in classes]
+
+        async def have_moved():
+            return starts() == ["20:00", "20:30"]
+
+        assert starts() == ["19:00", "19:30"]
+        path, later = f"/v1/events/{event}/reschedule", {"starts_at": "2031-10-04T20:00"}
+        assert (await house.organizer.get(f"{path}-impact", params=later)).json()["wallet_passes"] == 2
+        await house.organizer.post(path, json=later)
+        await eventually(have_moved)

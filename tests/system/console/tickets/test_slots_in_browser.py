@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from tests.support.console.door_page import scan, seen
 from tests.support.console.in_browser import a_site, look
-from tests.support.slots import EVENING, MUSEUM, visit
+from tests.support.slots import EVENING, MUSEUM, item, visit
 from veltrix.texts import texts
 
 
@@ -64,6 +64,8 @@ async def test_a_door_knows_the_slots_without_a_network(tab):
     async with a_site() as (house, url, _):
         event = await house.open_event(**MUSEUM)
         made = (await house.register(event, visit("Ada", "entry/2", "tour/3"))).json()["registration"]
+        earlier = [item("entry", "18:00", "std", count=5), *MUSEUM["programme"][1:]]  # keys keep their times
+        (await house.organizer.patch(f"/v1/events/{event}", json={"programme": earlier})).raise_for_status()
         door = (await house.organizer.post(f"/v1/events/{event}/doors")).json()["url"]
         await tab.look(width=320, dark=False, language="en")
         await tab.open(url + door[door.index("/door/") :])

@@ -158,7 +158,8 @@ const slotsOf = (keys) =>
   keys.flatMap((key) => {
     const [name, number] = key.split("/");
     const row = door.rows?.[name];
-    const starts = row?.starts_ms + (number - 1) * row?.length_ms;
+    const position = number <= row?.numbering?.length ? row.numbering.indexOf(Number(number)) : number - 1;
+    const starts = row?.starts_ms + position * row?.length_ms;
     return row ? [{ ...row, starts, ends: starts + row.length_ms }] : [];
   });
 

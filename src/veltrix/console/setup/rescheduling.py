@@ -1,0 +1,74 @@
+"""Saves a new time from the settings dialog, after showing what follows it."""
+
+from __future__ import annotations
+
+from typing import Any, Final
+
+from veltrix.console.common.confirmation import unanswered_invitations
+from veltrix.console.common.events import event_json
+from veltrix.console.common.mail_forecast import mail_forecast
+from veltrix.console.common.pages import Fields, Visitor
+from veltrix.domain import limits
+from veltrix.schemas.events import EventOut
+from veltrix.schemas.rescheduling import RescheduleImpact
+from veltrix.web.problems import Problem
+from veltrix.web.requests import HttpResponse
+
+_FOLLOWING_FIELDS: Final = ("programme", "windows", "categories", "check_in_lists")
+
+
+def _times(event: EventOut, patch: dict[str, Any]) -> dict[str, Any]:
+    """The end of an event with days follows from its start."""
+    ends_at = None if event.days else patch.get("ends_at", event.ends_at)
+    return {"starts_at": patch.get("starts_at", event.starts_at), "ends_at": ends_at}
+
+
+async def read_impact(visitor: Visitor, event: EventOut, patch: dict[str, Any]) -> RescheduleImpact | None:
+    """None unless the patch has only a new time, and the rules can reschedule. Raises `Problem`."""
+    if not patch or patch.keys() - {"starts_at", "ends_at"} or not all(patch.values()):
+        return None
+    try:
+        return await visitor.api.read(
+            RescheduleImpact, f"/v1/events/{event.id}/reschedule-impact", **_times(event, patch)
+        )
+    except Problem as problem:
+        if problem.code == "upgrade_in_progress":
+            return None
+        raise
+
+
+def following_changes(event: EventOut, impact: RescheduleImpact) -> dict[str, Any]:
+    """What a patch for several dates of a series must contain beside the new time."""
+    before, after = event_json(event), event_json(impact.event)
+    return {name: after[name] for name in _FOLLOWING_FIELDS if after[name] != before[name]}
+
+
+async def ask_to_reschedule(
+    visitor: Visitor, event: EventOut, fields: Fields, impact: RescheduleImpact
+) -> HttpResponse | None:
+    """The confirmation, unless it was answered or the new time concerns nobody and nothing."""
+    if event.status == "draft" or "sure" in fields:
+        return None
+    people = impact.people + await unanswered_invitations(visitor, event)
+    if not (people or event.days or event.programme or impact.sale_deadlines or event.status == "ended"):
+        return None
+    return visitor.page(
+        "reschedule.html",
+        event=event,
+        impact=impact,
+        fields=fields,
+        people=people,
+        told=visitor.promise(visitor.text["questions"]["mails"].format(count=people)),
+        forecast=await mail_forecast(visitor, event.time_zone, people, bulk=False),
+        note_max_chars=limits.CHANGE_NOTE_MAX_CHARS,
+    )
+
+
+async def reschedule(
+    visitor: Visitor, event: EventOut, fields: Fields, patch: dict[str, Any], key: str
+) -> None:
+    body = _times(event, patch) | {
+        name: name in fields for name in ("revalidate_tickets", "full_refund", "reopen")
+    }
+    body |= {"notify": fields.get("notify") != "no", "change_note": fields.get("change_note", "")}
+    await visitor.api.post(f"/v1/events/{event.id}/reschedule", body, key=key)

@@ -1,0 +1,45 @@
+"""The rule by which an order follows its rescheduled event.
+
+A job sends the command for every order. Until then, it precedes any other command about the order.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from veltrix.domain.commands import CheckIn, Command, FollowEvent
+from veltrix.domain.facts import RESCHEDULED, FactKind
+from veltrix.domain.outcomes import Decided
+from veltrix.domain.registration import SEATED
+from veltrix.domain.rescheduling import rescheduled_order
+from veltrix.domain.rules.context import Context, accepted
+from veltrix.domain.rules.deadlines import set_next_deadline
+from veltrix.domain.rules.lookup import next_version
+from veltrix.domain.rules.refunds import pending_day_refunds
+from veltrix.domain.state import EventState
+
+
+def follow_event(context: Context, body: FollowEvent) -> Decided:
+    event, order = context.event.event, context.event.registrations.get(body.registration)
+    if order is None or order.event != event.id or order.status not in SEATED:
+        return accepted()
+    if (followed := rescheduled_order(event, order)) == order:
+        return accepted()
+    kind, after = FactKind.REGISTRATION_CHANGED, next_version(context, order, seats=followed.seats)
+    if followed.hold_deadline_ms and followed.hold_deadline_ms != order.hold_deadline_ms:
+        kind = FactKind.REGISTRATION_HOLD_EXTENDED
+        set_next_deadline(after, followed.hold_deadline_ms)
+    return accepted(context.fact(kind, after, reason=RESCHEDULED))
+
+
+def pending_commands(event: EventState, command: Command) -> Sequence[Command]:
+    """What jobs may have yet to send for the order that this command is about."""
+    refunds = pending_day_refunds(event, command)
+    order = (
+        event.seat_owners.get(command.seat)
+        if isinstance(command, CheckIn)
+        else getattr(command, "registration", "")
+    )
+    if not order or not event.event.moves.rescheduled_ms or isinstance(command, FollowEvent):
+        return refunds
+    return [FollowEvent(order, event.event.version), *refunds]

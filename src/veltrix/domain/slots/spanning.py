@@ -1,0 +1,93 @@
+"""An event spans its slots, and a row of slots grows without moving its bookings."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from itertools import pairwise
+
+from veltrix.domain.event import Day, EventSpec
+from veltrix.domain.events.local_times import end_ms, local_time
+from veltrix.domain.events.programme import ProgrammeItem
+from veltrix.domain.slots.timetable import Slot, item_slots, reference_slots
+
+_MINUTE_MS = 60_000
+
+
+def outer_slots(spec: EventSpec, day: str | None) -> list[Slot]:
+    """The first and the last open slot of each row on this day, or of an event without days."""
+    slots = []
+    for item in spec.programme:
+        if (row := item.slots) and row.day == day:
+            closed = set(row.closed)
+            numbers = [number for number in row.numbers() if number not in closed]
+            slots += item_slots(spec, item, numbers[:1] + numbers[-1:])
+    return [slot for slot in slots if not slot.is_closed]
+
+
+def spanning(spec: EventSpec) -> EventSpec:
+    """The event, lasting until its last slot ends. A day lasts at most until the next one starts."""
+    if not spec.slot_rows:
+        return spec
+    if not spec.days:
+        return replace(spec, ends_local=_last_end(spec, spec, None))
+    ends = {day.key: _last_end(spec, day, day.key) for day in spec.days}
+    for day, following in pairwise(spec.scheduled_days()):
+        ends[day.key] = min(ends[day.key], following.starts_local)
+    return spec.with_days(replace(day, ends_local=ends[day.key]) for day in spec.days)
+
+
+def _last_end(spec: EventSpec, period: Day | EventSpec, day: str | None) -> str:
+    last_ms = at_ms = max((slot.ends_ms for slot in outer_slots(spec, day)), default=0)
+    ends_local = period.ends_local
+    # A local time cannot name the hour that repeats when clocks go back, so that hour is skipped.
+    while end_ms(period.starts_local, ends_local, spec.time_zone) < last_ms:
+        ends_local = local_time(at_ms, spec.time_zone)
+        at_ms += _MINUTE_MS
+    return ends_local
+
+
+def has_only_slots(spec: EventSpec) -> bool:
+    """Whether every ticket is valid only for its slots, so that the event's own times concern no ticket."""
+    timed = spec.timed_categories
+    return all(
+        category.key in timed
+        or category.valid_days == ()
+        or category.addon_to is not None
+        or not category.admits
+        for category in spec.categories
+    )
+
+
+def with_earlier_start(before: EventSpec, spec: EventSpec) -> EventSpec:
+    """An event that consists of slots starts with an earlier slot that is added. Other events keep their
+    start, which a shift for setting up must not change. A series sets the starts of its dates."""
+    old_ms, new_ms = (
+        min([spec.starts_ms(), *(slot.starts_ms for slot in outer_slots(version, None))])
+        for version in (before, spec)
+    )
+    if (
+        new_ms >= old_ms
+        or spec.series
+        or spec.starts_local != before.starts_local
+        or not has_only_slots(spec)
+    ):
+        return spec
+    return replace(spec, starts_local=local_time(new_ms, spec.time_zone))
+
+
+def with_kept_slots(before: EventSpec, spec: EventSpec) -> EventSpec:
+    """Each slot keeps its number if its row still has all earlier times. Otherwise the row moves."""
+    references = reference_slots(before)
+
+    def renumbered(item: ProgrammeItem) -> ProgrammeItem:
+        if (row := item.slots) is None or (old := references.get(row.key)) is None:
+            return item
+        row = replace(row, numbering=old.row.numbering)
+        (new,) = item_slots(spec, replace(item, slots=row), (1,))
+        added, rest_ms = divmod(old.starts_ms - new.starts_ms, new.ends_ms - new.starts_ms)
+        if 0 < added <= row.count - old.row.count and not rest_ms and row.minutes == old.row.minutes:
+            first = old.row.count + 1
+            row = replace(row, numbering=(*range(first, first + added), *old.row.numbers()))
+        return replace(item, slots=row)
+
+    return replace(spec, programme=tuple(map(renumbered, spec.programme)))

@@ -1,0 +1,293 @@
+"""Reschedules an event, previews what follows, and lets its orders follow in a background job.
+
+The job is stored before the event changes and waits for that change, so no crash leaves an order behind.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable, Iterable
+from dataclasses import replace
+from typing import Final
+
+import msgspec
+from msgspec import UNSET
+
+from veltrix.commands.event_cache import CachedEvent, EventCache
+from veltrix.commands.feature_interfaces import HelperLinks
+from veltrix.commands.submitter import CommandSubmitter, fingerprint_content
+from veltrix.domain.commands import ChangeEvent, FollowEvent, Rescheduling
+from veltrix.domain.event import Day, Event, EventSpec, EventStatus, Moves
+from veltrix.domain.event_validation import Fault, check_entered_draw, check_period, check_spec
+from veltrix.domain.events.programme import row_key_of
+from veltrix.domain.mail.kinds import NoticeKind
+from veltrix.domain.notices import everyone
+from veltrix.domain.outcomes import Refusal
+from veltrix.domain.registration import ACTIVE, SEATED, RegistrationStatus
+from veltrix.domain.rescheduling import (
+    has_just_ended,
+    rescheduled,
+    rescheduled_order,
+    shifted_times,
+    time_between,
+)
+from veltrix.domain.rules.changes import Fix
+from veltrix.domain.rules.events import with_full_refund
+from veltrix.domain.slots.spanning import has_only_slots
+from veltrix.domain.slots.timetable import moved_rows
+from veltrix.domain.statement import granted_refund_minor
+from veltrix.events.operations import OccurrenceListener, edited_occurrence
+from veltrix.formatting.sanitizing import sanitize_line
+from veltrix.jobs.runner import JobContext, JobKind, JobRunner
+from veltrix.jobs.system_commands import SystemCommands
+from veltrix.ports.access import Scope
+from veltrix.ports.paging import registration_pages, rows_of
+from veltrix.ports.queries import Filter
+from veltrix.ports.registration import Ports
+from veltrix.schemas.events import EventOut, event_out
+from veltrix.schemas.plausibility import is_skipped_time
+from veltrix.schemas.rescheduling import RescheduleBody, RescheduleImpact
+from veltrix.web.links import Links
+from veltrix.web.operations import EVENTS, Idempotency, Operation, QueryParam
+from veltrix.web.problems import FieldFault, Problem, invalid_body
+from veltrix.web.requests import HttpRequest, JsonResponse
+from veltrix.web.signatures import Query
+
+_PATH: Final = "/v1/events/{event}/reschedule"
+_PAGE: Final = 100  # small, because other requests wait meanwhile
+_FIRST_WAIT_MS: Final = 200
+_WAITS_MAX: Final = 19
+"""Each wait for the event's change is twice as long as the last, so the job waits for more than a day."""
+_PROBLEMS: Final = ("unknown_event", Refusal.EVENT_CANCELLED, Refusal.EVENT_ENDED, "upgrade_in_progress")
+
+
+class RescheduleParams(msgspec.Struct):
+    version: int
+
+
+class RescheduleProgress(msgspec.Struct, omit_defaults=True):
+    """`after` is the arrival number of the last registration that is done."""
+
+    waits: int = 0
+    after: int = -1
+
+
+class RescheduleOperations:
+    def __init__(
+        self,
+        ports: Ports,
+        links: Links,
+        event_cache: EventCache,
+        submitter: CommandSubmitter,
+        system_commands: SystemCommands,
+        jobs: JobRunner,
+        occurrences: OccurrenceListener,
+        helper_links: HelperLinks,
+        count_wallet_passes: Callable[[str], Awaitable[int]],
+    ) -> None:
+        self._queries = ports.queries
+        self._clock = ports.clock
+        self._links = links
+        self._event_cache = event_cache
+        self._submitter = submitter
+        self._system_commands = system_commands
+        self._jobs = jobs
+        self._occurrences = occurrences
+        self._helper_links = helper_links
+        self._count_wallet_passes = count_wallet_passes
+        self.job_kind = JobKind(
+            "reschedule", RescheduleParams, RescheduleProgress, self.step, indivisible=True
+        )
+
+    @Operation(
+        "POST",
+        _PATH,
+        "rescheduleEvent",
+        "Give an event a new time",
+        EVENTS,
+        "Days, slots, deadlines, reminders and helpers' links follow. Works until two weeks after the end.",
+        scope=Scope.WRITE,
+        idempotency=Idempotency.COMMAND,
+        waits=True,
+        etag=True,
+        if_match=True,
+        example={"starts_at": "2031-10-11T19:00", "revalidate_tickets": True},
+        returns="The event after the change",
+        problems=(*_PROBLEMS, Refusal.INVALID_CHANGE),
+    )
+    async def reschedule(
+        self, request: HttpRequest, body: RescheduleBody, cached_event: CachedEvent
+    ) -> JsonResponse[EventOut]:
+        route, event = f"POST {_PATH}", cached_event.event
+        identity, content = self._submitter.request(request, route), fingerprint_content((route,), body)
+        if earlier := await self._submitter.gateway.first_decision(
+            self._submitter.command_id(identity, cached_event), cached_event.hashes.request(content)
+        ):
+            return await self._submitter.decided(request, earlier)
+        if (versions := request.if_match()) is not None and event.version not in versions:
+            raise Problem("precondition_failed")
+        await self._submitter.gateway.require_rules(cached_event.partition, Fix.RESCHEDULING.since)
+        spec = await self._new_spec(event, body)
+        command = ChangeEvent(
+            spec,
+            event.version,
+            sanitize_line(" ".join(body.change_note.split())) or UNSET,
+            silent=not (body.notify and _concerns_tickets(event.spec, spec)) or UNSET,
+            rescheduling=Rescheduling(body.revalidate_tickets, body.reopen),
+        )
+        await self._helper_links.keep_links(event, spec.ends_ms())
+        if spec != event.spec and event.status is not EventStatus.DRAFT:
+            await self._jobs.start(
+                request.organizer_key, self.job_kind, RescheduleParams(event.version),
+                event=event.id, once=f"{identity.key} {event.version}", language=request.language,
+            )  # fmt: skip
+        envelope = self._submitter.envelope(identity, cached_event, command, content)
+        response = await self._submitter.submit(request, identity, envelope, cached_event.partition)
+        await self._occurrences.date_changed(replace(event, spec=spec))
+        return response
+
+    async def _new_spec(self, event: Event, body: RescheduleBody) -> EventSpec:
+        """Raises `Problem`, for the preview as for the change."""
+        old, now_ms = event.spec, self._clock.now_ms()
+        if event.status is EventStatus.CANCELLED:
+            raise Problem(Refusal.EVENT_CANCELLED)
+        if event.status is EventStatus.ENDED and not has_just_ended(event, now_ms):
+            raise Problem(Refusal.EVENT_ENDED)
+        spec = _validated(old, body, now_ms)
+        if (
+            spec.draw != old.draw
+            and (view := await self._queries.event(event.id))
+            and view.counters.has_entries
+        ):
+            _refuse_first(check_entered_draw(event, spec, now_ms))
+        if old.series:
+            spec = replace(spec, series=edited_occurrence(old.series, old, spec))
+        is_refundable = (
+            spec.payment and spec.starts_local != old.starts_local and _concerns_tickets(old, spec)
+        )
+        if body.full_refund and is_refundable and await self._queries.registrations(Filter(event.id), -1, 1):
+            offer = with_full_refund(spec, now_ms).full_refund
+            if offer and offer != old.full_refund:
+                spec = replace(spec, full_refund=replace(offer, before_ms=0))  # the decider sets log time
+        return spec
+
+    @Operation(
+        "GET",
+        f"{_PATH}-impact",
+        "getRescheduleImpact",
+        "Read the impact of rescheduling an event",
+        EVENTS,
+        "A read-only preview for `rescheduleEvent`, with the same refusals.",
+        scope=Scope.READ,
+        query=(
+            QueryParam(
+                "starts_at", "The new start, as local time. Default: the present one.", {"type": "string"}
+            ),
+            QueryParam(
+                "ends_at", "The new end, as local time. Default: the length stays.", {"type": "string"}
+            ),
+        ),
+        returns="What would follow",
+        problems=(*_PROBLEMS, "invalid_body"),
+    )
+    async def impact(self, cached_event: CachedEvent, query: Query) -> RescheduleImpact:
+        if not await self._submitter.gateway.has_rules(cached_event.partition, Fix.RESCHEDULING.since):
+            raise Problem("upgrade_in_progress")
+        event, old, now_ms = cached_event.event, cached_event.event.spec, self._clock.now_ms()
+        spec = await self._new_spec(
+            event, RescheduleBody(query.get("starts_at", old.starts_local), query.get("ends_at"))
+        )
+        after, rows = replace(event, spec=spec, moves=Moves(now_ms)), set(moved_rows(old, spec))
+        impact = RescheduleImpact(
+            event_out(after, self._links.event_page(event.id), full=True),
+            days=len(spec.scheduled_days()) if spec.starts_local != old.starts_local else 0,
+            slots=sum(row.count - len(row.closed) for row in spec.slot_rows if row.key in rows),
+            sale_deadlines=len(_sale_deadlines(spec) - _sale_deadlines(old)),
+        )
+        if spec.starts_local != old.starts_local:
+            hours = {step.hours for step in spec.refund_steps} | {spec.returning_until}
+            impact.cancellation_deadlines = len(hours - {None}) if spec.returning else 0
+            impact.reminders = sum(due_ms > now_ms for due_ms in spec.reminders_ms())
+        if spec.ends_local != old.ends_local:
+            impact.helper_links = len(await self._helper_links.following_links(event))
+        if _concerns_tickets(old, spec):
+            impact.wallet_passes = await self._count_wallet_passes(event.id)
+            await self._count_orders(impact, after, rows, offers_refund=spec.full_refund != old.full_refund)
+        return impact
+
+    async def _count_orders(
+        self, impact: RescheduleImpact, event: Event, rows: set[str], *, offers_refund: bool
+    ) -> None:
+        cancelled = replace(event, status=EventStatus.CANCELLED)
+        async for order in rows_of(registration_pages(self._queries, Filter(event.id, ACTIVE), _PAGE)):
+            people = len(everyone(order, NoticeKind.EVENT_CHANGED))
+            impact.people += people
+            impact.calendars += people if order.status is RegistrationStatus.CONFIRMED else 0
+            impact.bookings += sum(
+                row_key_of(seat.slot) in rows for seat in order.active_seats() if seat.slot
+            )
+            impact.used_tickets += sum(ticket.is_checked_in(None) for ticket in order.tickets())
+            impact.payment_deadlines += rescheduled_order(event, order) != order
+            impact.refund_minor += granted_refund_minor(cancelled, order) if offers_refund else 0
+
+    async def step(self, context: JobContext[RescheduleParams, RescheduleProgress]) -> int | None:
+        progress = context.progress
+        await context.give_way()
+        await self._queries.barrier()  # a stale read would miss the last check-ins
+        entry = await self._event_cache.latest(context.event)
+        if entry.event.version == context.params.version:
+            progress.waits += 1
+            return (
+                self._clock.now_ms() + (_FIRST_WAIT_MS << progress.waits - 1)
+                if progress.waits <= _WAITS_MAX
+                else None
+            )
+        page = await self._queries.registrations(Filter(context.event, SEATED), progress.after, _PAGE)
+        if not page:
+            return None
+        commands = [
+            FollowEvent(order.id, entry.event.version)
+            for order in page
+            if rescheduled_order(entry.event, order) != order
+        ]
+        await self._system_commands.submit_all(entry, commands)
+        context.count("done", len(commands))
+        progress.after = page[-1].arrival
+        return 0
+
+
+def _validated(old: EventSpec, body: RescheduleBody, now_ms: int) -> EventSpec:
+    """The event at the body's time. Raises `Problem`."""
+    typed = Day("", body.starts_at, body.ends_at or body.starts_at)
+    faults = check_period("", typed, old.time_zone)
+    _refuse_first(fault for fault in faults if body.ends_at or fault.field == "starts_local")
+    try:
+        _, usual_end = shifted_times(old, time_between(old.starts_local, body.starts_at), old.time_zone)
+        spec = rescheduled(old, body.starts_at, body.ends_at or usual_end, now_ms)
+    except (OverflowError, ValueError):
+        raise invalid_body(FieldFault("/starts_at", "time_out_of_range", {"given": body.starts_at})) from None
+    _refuse_first(check_spec(spec))
+    if old.days and body.ends_at not in (None, usual_end):
+        raise invalid_body(FieldFault("/ends_at", "follows_days"))
+    if spec.ends_ms() <= now_ms:
+        raise invalid_body(FieldFault("/ends_at" if body.ends_at else "/starts_at", "past"))
+    for pointer, local in ("/starts_at", typed.starts_local), ("/ends_at", typed.ends_local):
+        if is_skipped_time(local, old.time_zone):
+            raise invalid_body(FieldFault(pointer, "skipped_time"))
+    return spec
+
+
+def _refuse_first(faults: Iterable[Fault]) -> None:
+    for fault in faults:
+        pointer = "/ends_at" if fault.field == "ends_local" else "/starts_at"
+        raise invalid_body(FieldFault(pointer, fault.code, fault.params))
+
+
+def _concerns_tickets(old: EventSpec, new: EventSpec) -> bool:
+    """Longer hours are no news to people who come only for their slots."""
+    has_new_time = (old.starts_local, old.ends_local) != (new.starts_local, new.ends_local)
+    return bool(moved_rows(old, new)) if has_only_slots(new) else has_new_time
+
+
+def _sale_deadlines(spec: EventSpec) -> set[int | None]:
+    windows = (*spec.windows, *(category.window for category in spec.categories))
+    return {at_ms for window in windows if window for at_ms in (window.opens_ms, window.closes_ms)}

@@ -1,0 +1,145 @@
+"""New times in the console: for an event, for a whole series, and for a row of slots."""
+
+import pytest
+
+from tests.support.clock import wall_clock
+from tests.support.console.browsing import a_console
+from tests.support.rescheduling import VISITS, Show, a_show, settle
+from tests.support.slots import DAY_TICKETS, EVENING
+
+LATER = {"begins": "2031-10-04T20:00", "ends": "2031-10-04T23:00"}
+FESTIVAL = {"starts_at": "2031-06-06T12:00", "ends_at": "2031-06-08T18:00"}
+NIGHT = {"starts_at": "2031-10-25T20:00", "ends_at": "2031-10-26T08:00"}
+
+
+async def first_response(browser, path, **fields):
+    """The page that follows a form, without answering its question."""
+    await browser.open(path)
+    return (await browser.client.post(path, data=browser.hidden() | fields)).text
+
+
+async def test_the_confirmation_counts_what_follows():
+    """Nothing changes before it is answered, and a refusal comes instead of it."""
+    async with a_console() as (house, _, sign_in):
+        show, browser = await a_show(house, VISITS), await sign_in()
+        await show.order(seats=[{"category": "std", "slot": "visit/2"}])
+        await show.call("POST", "/doors")
+        path = f"{show.console}/settings/time"
+        page = await first_response(browser, path, begins="2020-10-04T20:00", ends="2020-10-04T23:00")
+        assert 'name="sure"' not in page and "aria-invalid" in page
+        page = await first_response(browser, path, **LATER)
+        for line in "6 time slots move", "1 booking gets", "1 helper link", "1 reminder", "1 calendar":
+            assert line in page
+        assert (await show.slot_starts())["visit/2"] == "2031-10-04T19:30"
+        await browser.send(LATER)
+        assert (await show.slot_starts())["visit/2"] == "2031-10-04T20:30"
+
+
+async def test_all_days_move_with_the_start():
+    """The dialog of an event with days asks for no end."""
+    async with a_console() as (house, _, sign_in):
+        show, browser = await a_show(house, DAY_TICKETS), await sign_in()
+        await browser.open(f"{show.console}/settings/time")
+        await browser.send({"begins": "2031-04-11T11:00"})
+        assert [day["ends_at"] for day in (await show.call("GET"))["days"]] == [
+            "2031-04-11T23:00",
+            "2031-04-12T23:00",
+        ]
+
+
+async def test_pinned_rules_still_change_the_time():
+    """The dialog falls back to a plain change."""
+    async with a_console(rules_version=12) as (house, _, sign_in):
+        show, browser = await a_show(house), await sign_in()
+        await show.buy()
+        await browser.open(f"{show.console}/settings/time")
+        await browser.send(LATER)
+        assert (await show.call("GET"))["starts_at"] == LATER["begins"]
+
+
+async def test_slots_follow_on_all_dates_of_a_series():
+    """A later start moves them, and earlier slots then move nobody."""
+    async with a_console() as (house, _, sign_in):
+        show, browser = await a_show(house, VISITS), await sign_in()
+        body = {"event": show.id, "rule": "FREQ=WEEKLY;COUNT=2", "open": True}
+        series = (await house.organizer.post("/v1/series", json=body)).json()["id"]
+        row = {"title": "Visit", "time": "19:00", "until": "23:30", "minutes": "30", "capacity": "4"}
+        await settle()
+        for page, fields, count in ("settings/time", LATER, 6), ("slots/rows/visit/edit", row, 9):
+            await browser.open(f"/console/events/{series}/{page}")
+            await browser.send(fields)
+            await settle()
+            for date in (await house.organizer.get(f"/v1/series/{series}/dates")).json()["items"]:
+                starts = await Show(house, date["event"]).slot_starts()
+                assert (starts["visit/2"][11:], len(starts), date["by_hand"]) == ("20:30", count, False)
+
+
+@pytest.mark.parametrize(("choice", "refund_minor"), [("unused", 2000), ("1", 4000)])
+async def test_cancelling_after_the_end_refunds_used_tickets_only_by_choice(choice, refund_minor):
+    """The question has both amounts."""
+    async with a_console() as (house, _, sign_in):
+        show = await a_show(house)
+        order = await show.buy(tickets=2)
+        await show.scan(order)
+        wall_clock.move_to("2031-10-17T10:00")
+        await settle()
+        browser = await sign_in()
+        page = await first_response(browser, show.console, action="cancel")
+        assert "Refund unused tickets: €20" in page and "1 checked-in ticket: €40" in page
+        await browser.send({"action": "cancel", "return_money": choice})
+        await settle()
+        assert (await show.call("GET"))["status"] == "cancelled"
+        assert (await show.read(order))["payment"]["refund_minor"] == refund_minor
+
+
+async def test_an_event_that_ended_long_ago_is_refused_before_any_question():
+    """Neither moving nor cancelling gets as far as its confirmation."""
+    async with a_console() as (house, _, sign_in):
+        show = await a_show(house)
+        await show.buy()
+        wall_clock.move_to("2031-10-19T10:00")
+        await settle()
+        browser, times = await sign_in(), {"begins": "2031-11-01T19:00", "ends": "2031-11-01T22:00"}
+        assert "Reschedule" not in await browser.open(show.console)
+        for path, fields in ("", {"action": "cancel"}), ("/settings/time", times):
+            page = await first_response(browser, show.console + path, **fields)
+            assert 'name="sure"' not in page and 'role="alert"' in page
+
+
+@pytest.mark.parametrize(
+    ("times", "day", "first", "last", "count"),
+    [
+        (FESTIVAL, "2", "2031-06-07T00:00", "2031-06-07T08:00", 8),
+        (DAY_TICKETS, "day-2", "2031-04-05T00:00", "2031-04-05T08:00", 8),
+        (NIGHT, "1", "2031-10-25T22:00", "2031-10-26T06:00", 9),
+        (NIGHT, "1", "2031-10-26T06:00", "2031-10-26T08:00", 2),
+        (EVENING, "1", "2031-10-05T00:00", "2031-10-05T02:00", 2),
+    ],
+)
+async def test_shifts_are_created_at_the_times_that_the_dialog_shows(times, day, first, last, count):
+    """The chosen date counts, the night when clocks go back has an extra shift, and the event lasts."""
+    async with a_console() as (house, _, sign_in):
+        show, browser = await a_show(house, EVENING | times), await sign_in()
+        fields = {"kind": "extra", "titles": "Bar", "capacity": "3", "minutes": "60"}
+        fields |= {"day": day, "time": first[11:], "until": last[11:]}
+        preview = await first_response(browser, f"{show.console}/slots/new", **fields, preview="1")
+        assert f"{last[11:]} · {count} " in preview and not await show.slot_starts()
+        await browser.send(fields)
+        slots = (await show.call("GET", "/slots"))["items"]
+        assert (slots[0]["start_time"][:16], slots[-1]["end_time"][:16], len(slots)) == (first, last, count)
+        assert (await show.call("GET"))["ends_at"] >= last
+        assert f"{last[11:]} · {count} " in await browser.open(f"{show.console}/slots/rows/bar/edit")
+
+
+async def test_only_moving_a_row_asks_and_moves_its_bookings():
+    """Earlier slots are saved at once."""
+    async with a_console() as (house, _, sign_in):
+        show, browser = await a_show(house, VISITS), await sign_in()
+        await show.order(seats=[{"category": "std", "slot": "visit/2"}])
+        for time, until, booked in ("18:00", "22:00", "19:30"), ("17:00", "21:00", "18:30"):
+            await browser.open(f"{show.console}/slots/rows/visit/edit")
+            await browser.send(
+                {"title": "Visit", "time": time, "until": until, "minutes": "30", "capacity": "4"}
+            )
+            assert (await show.slot_starts())["visit/2"][11:] == booked
+            assert ("1 person" in browser.asked) == (booked != "19:30")

@@ -1,0 +1,83 @@
+"""An event whose time changes, with the requests of its organizer, its guests and its door."""
+
+import asyncio
+from contextlib import asynccontextmanager
+from email import message_from_bytes, policy
+
+from tests.support.house import QUICK, a_house, person, strong_key
+from tests.support.invitations import Host
+from tests.support.slots import EVENING, item
+
+FILM = EVENING | {
+    "categories": [{"key": "std", "price": {"amount_minor": 2000}}],
+    "payment": {"at_door": True},
+    "returning": False,
+}
+VISITS = EVENING | {"programme": [item("visit", "19:00", "std", count=6, capacity=4)]}
+TRANSFER = {"account_holder": "Example Society", "iban": "DE89370400440532013000", "days": 30}
+
+
+async def settle():
+    """Lets the ticker, jobs and mails catch up, in virtual time."""
+    await asyncio.sleep(20)
+
+
+def mail_text(mail):
+    body = message_from_bytes(mail.content, policy=policy.default).get_body(("plain",))
+    return " ".join(body.get_content().split())
+
+
+class Show:
+    def __init__(self, house, event):
+        self.house, self.id, self.path = house, event, f"/v1/events/{event}"
+        self.console = f"/console/events/{event}"
+
+    async def call(self, method, path="", **body):
+        response = await self.house.organizer.request(method, self.path + path, json=body or None)
+        assert response.is_success, response.text
+        return response.json() if response.content else None
+
+    async def order(self, name="Ada", seats=({"category": "std"},), **fields):
+        """The registration, with its `link`."""
+        response = await self.house.register(self.id, person(name, **fields) | {"seats": list(seats)})
+        assert response.is_success, response.text
+        return response.json()["registration"] | {"link": response.json()["link"]}
+
+    async def buy(self, name="Ada", tickets=1):
+        order = await self.order(name, [{"category": "std"}] * tickets)
+        payment = {"amount_minor": order["payment"]["due_minor"]}
+        (
+            await self.house.organizer.post(f"/v1/registrations/{order['id']}/payments", json=payment)
+        ).raise_for_status()
+        return order
+
+    async def read(self, order):
+        response = await self.house.organizer.get(f"/v1/registrations/{order['id']}?consistency=strong")
+        return response.json()["registration"]
+
+    async def scan(self, order, **fields):
+        body = {"ticket": order["seats"][0]["ticket"], "scan_id": strong_key()} | fields
+        return await self.house.organizer.post(f"{self.path}/check-ins", json=body)
+
+    async def give_back(self, order, **body):
+        path = f"/v1/registrations/{order['link']}/cancel"
+        return await self.house.public.post(path, json=body, headers={"idempotency-key": strong_key()})
+
+    async def slot_starts(self):
+        return {slot["key"]: slot["start_time"][:16] for slot in (await self.call("GET", "/slots"))["items"]}
+
+
+async def a_show(house, settings=FILM, **changes):
+    return Show(house, await house.open_event(**settings | changes))
+
+
+@asynccontextmanager
+async def a_mailing_host(settings=QUICK, **event):
+    """An open event whose mails are sent, on the clock that `wall_clock` moves."""
+    async with a_house(settings) as house:
+        host = Host(house, await house.open_event(**event))
+        await host.notification.start()
+        try:
+            yield host
+        finally:
+            await host.notification.stop()
