@@ -152,6 +152,7 @@ FORMS_HELD_MAX: Final = 2_000
 FORM_HELD_MAX_BYTES: Final = 3 * BODY_MAX_BYTES  # percent-encoded; a larger body stays in its socket
 FORM_FIELDS_MAX: Final = 5_000
 OUTAGE_RETRY_AFTER_MAX_S: Final = 5  # a form is not held for a problem that asks for a longer pause
+PAYER_TAKES_OVER_S: Final = 3.0  # from a worker that has claimed the payment and not opened it
 OUTAGE_MIN_MS: Final = 2_000  # a shorter outage extends no hold
 OUTAGE_AFTERMATH_MS: Final = 10_000  # for waiting pages to continue
 OUTAGE_HOLD_S: Final = 120  # the new time of a hold that ran out during an outage

@@ -34,7 +34,7 @@ class Patience:
             try:
                 result = await attempt()
             except Exception as error:
-                if not (is_outage(error) and await self.pause()):
+                if not (is_brief_outage(error) and await self.pause()):
                     raise
             else:
                 if not (is_pending(result) and await self.pause()):
@@ -44,7 +44,7 @@ class Patience:
 NO_PATIENCE: Final = Patience()
 
 
-def is_outage(error: Exception) -> bool:
+def is_brief_outage(error: Exception) -> bool:
     """Whether the error is expected to pass within seconds."""
     if isinstance(error, Problem):
         return error.code in OUTAGE_CODES and 0 < error.retry_after_s <= limits.OUTAGE_RETRY_AFTER_MAX_S

@@ -6,6 +6,7 @@ and adds it to responses, so no other code needs to know it.
 
 from __future__ import annotations
 
+import re
 from dataclasses import replace
 from typing import Final
 from urllib.parse import urlsplit
@@ -22,6 +23,7 @@ URL_ATTRIBUTES: Final = (
 )  # fmt: skip
 """The attributes of our pages that hold URLs."""
 _URL_ATTRIBUTE_STARTS: Final = [f' {name}="/'.encode() for name in URL_ATTRIBUTES]
+_REFRESH_START: Final = re.compile(rb' content="\d+;url=(?=/)')
 _HTML: Final = b"text/html"
 
 
@@ -67,4 +69,4 @@ class PublicPath:
         attribute."""
         for start in _URL_ATTRIBUTE_STARTS:
             body = body.replace(start, start[:-1] + self._bytes + b"/")
-        return body
+        return _REFRESH_START.sub(lambda start: start[0] + self._bytes, body)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import asyncio
 import html
 import re
+from unittest.mock import AsyncMock
 from urllib.parse import urlencode
 
 import pytest
@@ -13,13 +14,15 @@ from tests.support.clock import wall_clock
 from tests.support.console.browsing import a_console
 from tests.support.failing_database import FAULTS, FailingDatabase
 from tests.support.house import a_house, strong_key
-from tests.support.payments.shop import a_shop, bought, status
+from tests.support.payments.shop import a_shop, begun, bought, status
 from tests.support.site.outline import Outline
 from tests.support.site.ticket_form import blank_form, registrations
 from veltrix.domain import limits
 from veltrix.ports.errors import OutcomeUnknown, Unavailable
 from veltrix.server.service import RegistrationService
 from veltrix.web.meters import NoMeters
+from veltrix.web.public_path import PublicPath
+from veltrix.web.requests import HttpResponse
 
 FAILOVER_S = 21
 ADA = {"name": "Ada", "email": "ada@example.org", "s0.category": "std"}
@@ -263,3 +266,27 @@ async def test_a_scan_fails_at_once_so_that_check_in_continues_offline(database)
             f"/door/{event}/scans", json={}, headers={"accept": "application/json"}
         )
         assert (scan.status_code, "x-door" in scan.headers) == (503, False)
+
+
+async def test_a_waiting_payer_does_not_wait_for_the_lease_of_a_dead_worker(monkeypatch):
+    """The worker had claimed the payment to open it at the provider."""
+    async with a_shop() as (house, provider, event):
+        _, link = await bought(house, event)
+        with monkeypatch.context() as patch:
+            patch.setattr(provider, "open", AsyncMock(side_effect=Unavailable("no route")))
+            payment = await begun(house, link)
+        records = house.service.base.stores.payments
+        record = await records.get("acme", payment["id"])
+        await records.change(
+            record, record.value, due_ms=house.clock.now_ms() + int(limits.WORK_LEASE_S * 1000)
+        )
+        assert 'id="waiting"' in (await house.public.get(f"/r/{link}/pay")).text
+        await asyncio.sleep(4)
+        assert 'id="provider"' in (await house.public.get(f"/r/{link}/pay")).text
+
+
+def test_a_page_that_reloads_itself_stays_below_the_public_path():
+    """The page that waits for the provider names its own address."""
+    page = HttpResponse(200, b'<meta content="12;url=/r/x/pay"> 1;url=/', content_type=b"text/html")
+    prefixed = PublicPath("https://example.org/tickets").add_prefix(page)
+    assert prefixed.body == b'<meta content="12;url=/tickets/r/x/pay"> 1;url=/'

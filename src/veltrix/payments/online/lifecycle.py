@@ -228,6 +228,13 @@ class OnlinePayments:
         provider was asked."""
         return await self._requested_polls.poll(record)
 
+    async def resume(self, record: Record[PaymentRecord]) -> Record[PaymentRecord]:
+        """Open the checkout of a waiting payer whose payment is not in the queue, but behind a backoff or
+        behind the lease of a worker that may have died."""
+        due_in_s = (record.document.due_ms - self._ports.clock.now_ms()) / 1000
+        is_stuck = _SOON_MS / 1000 < due_in_s < limits.WORK_LEASE_S - limits.PAYER_TAKES_OVER_S
+        return await self.check(record) if is_stuck and record.value.stage is Stage.WAITING else record
+
     async def check_on_return(self, record: Record[PaymentRecord]) -> Record[PaymentRecord]:
         """`check` for a payer who is back. No webhook may come, so a first poll that cannot be made now goes
         to the front of the queue."""

@@ -13,7 +13,7 @@ from veltrix.site.registration.pay_page import PayPages
 from veltrix.site.registration.spot_warnings import spot_warnings
 from veltrix.web.authorization import Audience
 from veltrix.web.operations import html_page
-from veltrix.web.patience import is_outage
+from veltrix.web.patience import is_brief_outage
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpRequest, HttpResponse
 from veltrix.web.url_repair import lenient_query
@@ -62,7 +62,7 @@ class CheckoutRedirect:
         try:
             record = await self._pay_pages.begin(request, subject, identity)
         except Problem as problem:
-            if is_outage(problem):
+            if is_brief_outage(problem):
                 raise
             # The order's page has a button to try again.
             return self._pages.redirect(request, order_path, "&done=register")

@@ -88,7 +88,10 @@ class PayPages:
         """Redirect to the provider once it has opened the payment; until then, show a waiting page."""
         subject = await self._registrations.resolve_for_page(request)
         await self._pages.load_branding(request, subject.entry.event.organizer, subject.entry.event.id)
-        return self.forward_to_provider(request, await self._open_payment(subject), f"/r/{subject.link}")
+        record = await self._open_payment(subject)
+        if record is not None:
+            record = await self._payments.resume(record)
+        return self.forward_to_provider(request, record, f"/r/{subject.link}")
 
     @html_page("GET", "/r/{link}/paid", "paidPage", Audience.CONTACT)
     async def return_from_provider(self, request: HttpRequest) -> HttpResponse:
