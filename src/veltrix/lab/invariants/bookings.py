@@ -10,16 +10,17 @@ from msgspec import UNSET
 
 from veltrix.domain.event import EventStatus
 from veltrix.domain.facts import FactKind, NumberedFact
-from veltrix.domain.registration import RegistrationStatus
+from veltrix.domain.registration import PaymentMethod, RegistrationStatus
 
 _GIVEN_UP: Final = frozenset({FactKind.REGISTRATION_CANCELLED, FactKind.REGISTRATION_TRANSFERRED})
 
 
 def check_bookings(facts: Iterable[NumberedFact]) -> Iterator[str]:
     """Compare the dates of each booking, once nothing is on its way. What somebody gave up, and what the
-    organizer cancelled, does not count."""
+    organizer cancelled, does not count. A bank transfer that pays only a part confirms only some dates."""
     dates: dict[str, dict[str, str]] = defaultdict(dict)
     confirmed, given_up, cancelled = set[str](), set[str](), set[str]()
+    underpaid: dict[str, bool] = {}
     for fact in (each.fact for each in facts):
         if fact.event_after is not None and fact.event_after.status is EventStatus.CANCELLED:
             cancelled.add(fact.event)
@@ -29,10 +30,13 @@ def check_bookings(facts: Iterable[NumberedFact]) -> Iterator[str]:
         dates[after.booking][after.id] = fact.event
         if after.status is RegistrationStatus.CONFIRMED:
             confirmed.add(after.id)
+        if after.status is RegistrationStatus.HELD and after.payment is not UNSET:
+            is_transfer = after.payment.method is PaymentMethod.TRANSFER
+            underpaid[after.id] = is_transfer and after.payment.paid_minor < after.total_minor()
         if fact.kind in _GIVEN_UP:
             given_up.add(after.id)
     for booking, theirs in dates.items():
         asked = {each for each, event in theirs.items() if event not in cancelled} - given_up
-        missing = asked - confirmed
+        missing = {date for date in asked - confirmed if not underpaid.get(date)}
         if missing and asked & confirmed:
             yield f"{booking}: {len(missing)} of {len(asked)} dates are missing, and the others are confirmed"

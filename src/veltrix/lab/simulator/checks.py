@@ -280,10 +280,12 @@ async def _courses(seen: FinishedRun) -> list[str]:
         *leaked_join_links(facts, notices, cluster.mailbox.sent),
         *tickets_of_applicants(seen.exchanges),
     ]
+    paths = {exchange.path for exchange in seen.exchanges}  # the invitees of errands are not recorded
     for records in seen.partitions.values():
         log = await cluster.engines.log.read(records.partition, 0, sys.maxsize, 0)
         commands = {record.offset: decode_command(record.value) for record in log}
-        complaints += check_admission(records.facts, commands, cluster.invitees)
+        known = [fact for fact in records.facts if f"/v1/events/{fact.fact.event}/invitations" not in paths]
+        complaints += check_admission(known, commands, cluster.invitees)
     return complaints
 
 

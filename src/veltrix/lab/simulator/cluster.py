@@ -49,7 +49,7 @@ from veltrix.ports.errors import PortError
 from veltrix.ports.feed import Replies
 from veltrix.ports.ledger import Changes, Term
 from veltrix.ports.notification.notices import OPEN, Result
-from veltrix.ports.registration import NotificationPorts, Ports
+from veltrix.ports.registration import ConsolePorts, NotificationPorts, Ports
 from veltrix.ports.system import Clock
 from veltrix.processing.service import ProcessingService
 from veltrix.server.service import RegistrationService
@@ -64,6 +64,7 @@ OLD_RELEASE: Final = 1
 NEW_RELEASE: Final = 2
 SECRET: Final = b"a simulated cluster's secret key"
 LINES: Final = "application/x-ndjson"
+CSV: Final = "text/csv"
 _DECODERS: Final[dict[bytes, Callable[[bytes], Any]]] = {
     LINES.encode(): msgspec.json.Decoder().decode_lines,
     b"text/plain; charset=utf-8": bytes.decode,
@@ -199,6 +200,7 @@ class Cluster:
     channel: Any = None
     mail_provider: Any = None
     """The organizer's mail account, in runs with quotas (`mail_provider.py`)."""
+    console: ConsolePorts | None = None
     shop: Any = None
     """Where people pay online, in runs with such events (`shop.py`)."""
     invitees: dict[tuple[str, int], Invitee] = field(default_factory=dict)
@@ -340,7 +342,7 @@ class Cluster:
                 carried_out=SimNotices(engines),
                 mail_servers=_NotSimulated(),
             ),
-            console=None,
+            console=self.console,
             people=None,
             beacon=self.beacon,
         )
@@ -395,6 +397,8 @@ class Cluster:
         if process is not None and host.service is not None:
             if headers.get("content-type") == LINES:
                 raw = msgspec.json.Encoder().encode_lines(body)
+            elif headers.get("content-type") == CSV:
+                raw = body.encode()
             else:
                 raw = b"" if body is None else msgspec.json.encode(body)
             self.network.send(

@@ -18,6 +18,8 @@ from veltrix.lab.simulator.cluster import Answered, Cluster, Host
 NO_KEY: Final = "no key, request"
 BUYER: Final = "buyer"
 """The client that pays online. It gives up after a few tries."""
+ERRAND_KEY: Final = "errand-"
+"""How the keys of errands begin. Other clients leave their registrations alone."""
 _TURNED_AWAY: Final = ("overloaded", "event_busy")
 LATELY: Final = 60
 """How many recent registrations are remembered for clients that need one."""
@@ -108,7 +110,7 @@ class Recorder:
         if found is not None:
             exchange.heard_s = loop.time()
             exchange.status, exchange.answer, _ = found
-            if link_in(exchange) is not None:
+            if link_in(exchange) is not None and not key.startswith(ERRAND_KEY):
                 self.made.append(exchange)
         return found
 

@@ -24,6 +24,7 @@ from veltrix.lab.simulator.courses import Courses
 from veltrix.lab.simulator.disasters.run import DISASTER_MAX_S, DISASTERS, draw_disaster_plan, run_disaster
 from veltrix.lab.simulator.draws import Draws
 from veltrix.lab.simulator.environment import TIGHT_IN_DRAWS, bounded, draw_bounds, uncollected
+from veltrix.lab.simulator.errands import Errands
 from veltrix.lab.simulator.exchanges import Exchange, Recorder
 from veltrix.lab.simulator.faults import FAULTS, UnreliableMailbox
 from veltrix.lab.simulator.faults.processes import RollingUpgrade
@@ -38,6 +39,7 @@ from veltrix.lab.simulator.spots.theatre import Theatre
 from veltrix.lab.simulator.timeline import Timeline
 from veltrix.lab.simulator.workload import ChangingRegistrants, TicketScanners, Visitors
 from veltrix.ports.access import Scope
+from veltrix.ports.registration import ConsolePorts
 from veltrix.ports.simulated import MARKS, SITES
 from veltrix.web.authentication import new_api_key
 
@@ -56,6 +58,7 @@ FEATURES: Final = {
     "quotas": 0.2,
     "slots": 0.2,
     "spots": 0.2,
+    "errands": 0.6,
 }
 """What some runs have, and the share of seeds that have it.
 
@@ -71,11 +74,12 @@ FEATURES: Final = {
 - `draws`: two more events have a draw. These runs have no courses, and no rolling upgrade either.
 - `slots`: one more event has time slots. These runs have no rolling upgrade.
 - `spots`: one more event has reserved seats. These runs have no rolling upgrade.
+- `errands`: people run the errands of `errands.toml`. These runs have no rolling upgrade.
 - `quotas`: mail goes through the organizer's account, which has a quota, an outage and bounces.
 
 Runs with a rolling upgrade start with the previous rules, the others with the newest."""
 _WITHIN: Final = {"online": "conference"} | dict.fromkeys(
-    ("invoices", "bookings", "cards", "rebookings", "courses"), "online"
+    ("invoices", "bookings", "cards", "rebookings", "courses", "errands"), "online"
 )
 DISASTERS_SHARE: Final = 0.15
 FIRST_DISASTER_SEED: Final = 10_000
@@ -83,6 +87,15 @@ FIRST_DISASTER_SEED: Final = 10_000
 FIRST_QUOTA_SEED: Final = 20_000
 FIRST_SLOTS_SEED: Final = 30_000
 FIRST_SPOTS_SEED: Final = 40_000
+FIRST_ERRANDS_SEED: Final = 50_000
+_FIRST_SEEDS: Final = {
+    "courses": FIRST_DISASTER_SEED,
+    "draws": FIRST_DISASTER_SEED,
+    "quotas": FIRST_QUOTA_SEED,
+    "slots": FIRST_SLOTS_SEED,
+    "spots": FIRST_SPOTS_SEED,
+    "errands": FIRST_ERRANDS_SEED,
+}
 
 
 def features_of(seed: int) -> frozenset[str]:
@@ -91,14 +104,7 @@ def features_of(seed: int) -> frozenset[str]:
     if seed >= FIRST_DISASTER_SEED and (dice := chance.dice("which disaster")).random() < DISASTERS_SHARE:
         return frozenset({"disaster", dice.choice(DISASTERS)})
     drawn = {name for name, share in FEATURES.items() if chance.dice(name).random() < share}
-    if seed < FIRST_DISASTER_SEED:
-        drawn -= {"courses", "draws"}
-    if seed < FIRST_SLOTS_SEED:
-        drawn.discard("slots")
-    if seed < FIRST_SPOTS_SEED:
-        drawn.discard("spots")
-    if seed < FIRST_QUOTA_SEED:
-        drawn.discard("quotas")
+    drawn -= {name for name, first_seed in _FIRST_SEEDS.items() if seed < first_seed}
     for name, whole in _WITHIN.items():
         if whole not in drawn:
             drawn.discard(name)
@@ -166,7 +172,7 @@ def run(seed: int, seconds: float = 20.0, *, tracing: bool = False, faults: Coll
         if "draws" in features_of(seed):
             random = cluster.chance.stream("bounds for draws")
             bounds |= {name: random.choice(tight) for name, tight in TIGHT_IN_DRAWS.items()}
-        if features_of(seed) & {"courses", "draws", "slots", "spots"}:
+        if features_of(seed) & {"courses", "draws", "slots", "spots", "errands"}:
             strikes = tuple(strike for strike in strikes if strike.fault != RollingUpgrade.name)
         return Plan(seed, seconds, strikes, visits, sites, tuple(bounds.items()), conference)
 
@@ -236,6 +242,7 @@ async def _whole(
     upgrades = any(strike.fault == RollingUpgrade.name for strike in plan.strikes)
     if plan.conference and "online" in features:
         cluster.shop = Shop(cluster)
+        cluster.console = ConsolePorts(cluster.shop.members) if "errands" in features else None
     if "quotas" in features:
         cluster.mail_provider = MailProvider(cluster)
     for kind, least, most in (("registration", 1, 2), ("processing", 2, 3), ("notification", 1, 2)):
@@ -297,6 +304,10 @@ async def _buyers(
     headers = {"authorization": f"Bearer {key}"}
     await workload.ask("PUT", "/v1/payment-account", ACCOUNT, headers)
     buyers = Buyers(cluster, cluster.shop, workload.headers, recorder.made)
+    if "errands" in features:
+        stored, key = new_api_key("acme", [Scope.WRITE, Scope.DOOR, Scope.ADMIN], secrets, cluster.clock)
+        await cluster.access.add(stored)
+        workload.errands = Errands(cluster, {"authorization": f"Bearer {key}"})
     if "invoices" in features:
         await workload.ask("PUT", "/v1/invoice-details", SELLER, headers)
         buyers.invoices = cluster.chance.dice("wishes for invoices")

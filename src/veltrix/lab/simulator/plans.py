@@ -19,6 +19,7 @@ from veltrix.lab.simulator.conference import Attendees, choose_addons, conferenc
 from veltrix.lab.simulator.courses import Courses
 from veltrix.lab.simulator.draws import Draws
 from veltrix.lab.simulator.environment import Buggify
+from veltrix.lab.simulator.errands import Errands
 from veltrix.lab.simulator.faults import Nemesis, Strike
 from veltrix.lab.simulator.faults.nemesis import MEAN_PAUSE_S
 from veltrix.lab.simulator.shop import Buyers
@@ -57,6 +58,8 @@ THEATRE_SHARE: Final = 0.6
 """The share of clients that come for reserved seats, in runs with spots."""
 MUSEUM_SHARE: Final = 0.6
 """The share of clients that come for time slots, in runs with slots."""
+ERRANDS_SHARE: Final = 0.2
+"""The share of clients that run an errand, in runs with errands."""
 DRAWS_SHARE: Final = 0.6
 """The share of clients that come for a draw, in runs with draws."""
 
@@ -147,6 +150,7 @@ class PlannedWorkload(Workload):
     buyers: Buyers | None = None
     courses: Courses | None = None
     draws: Draws | None = None
+    errands: Errands | None = None
     museum: Museum | None = None
     theatre: Theatre | None = None
 
@@ -195,7 +199,9 @@ class PlannedWorkload(Workload):
     async def _comes(self) -> None:
         """Be one of the kinds of clients; most register."""
         drawn = self.random.random()
-        if self.courses is not None and self.random.random() < COURSES_SHARE:
+        if self.errands is not None and self.random.random() < ERRANDS_SHARE:
+            await self.errands.visit(self.random)
+        elif self.courses is not None and self.random.random() < COURSES_SHARE:
             await self.courses.visit(self.random)
         elif self.museum is not None and self.random.random() < MUSEUM_SHARE:
             await self.museum.visit(self.random)

@@ -11,6 +11,7 @@ from typing import Any, Final, cast
 from msgspec import UNSET
 
 from veltrix.adapters.memory import MemoryDocuments, MemoryJournal
+from veltrix.adapters.memory.members import MemoryMembers
 from veltrix.domain import limits
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.registration import SEATED, Registration
@@ -28,6 +29,7 @@ from veltrix.lab.simulator.payment_provider import SimulatedProvider
 from veltrix.lab.simulator.workload import ask_until_answered
 from veltrix.ports.documents import Documents
 from veltrix.ports.journal import Cursor, JournalStore
+from veltrix.ports.members import Members
 from veltrix.ports.payment_provider import PaymentProvider, ProviderPaymentState, RefundState
 
 ACCOUNT: Final = {"provider": "stripe", "secret": "rk_test_1"}
@@ -84,6 +86,7 @@ class Shop:
         self.documents = cast(Documents, Remote(network, servers["documents"], self.stored_documents))
         self.stored_journal = MemoryJournal()
         self.journal = cast(JournalStore, Remote(network, servers["documents"], self.stored_journal))
+        self.members = cast(Members, Remote(network, servers["documents"], MemoryMembers()))
         provider = Remote(network, servers["provider"], self.provider)
         self.providers = {"stripe": cast(PaymentProvider, provider)}
 

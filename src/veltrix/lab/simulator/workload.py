@@ -350,15 +350,23 @@ class Organizers:
 
 
 async def ask_until_answered(
-    cluster: Cluster, random: Dice, client: str, method: str, path: str, body: Any, headers: dict[str, str]
+    cluster: Cluster,
+    random: Dice,
+    client: str,
+    method: str,
+    path: str,
+    body: Any,
+    headers: dict[str, str],
+    empty: Any = None,
 ) -> Any:
     """Repeat a request at any process until it is answered. Returns None without an answer or after a
-    refusal."""
+    refusal, and `empty` for a success without a body."""
     for _ in range(TRIES):
         hosts = [host for host in cluster.hosts.values() if host.kind == "registration"]
         found = await cluster.request(client, random.choice(hosts), method, path, body, headers, PATIENCE_S)
         if found is not None and found[0] not in (202, 429, 503):
-            return found[1] if found[0] < 300 else None
+            value = empty if found[1] is None else found[1]
+            return value if found[0] < 300 else None
         await asyncio.sleep(0.5 * random.random())
     return None
 

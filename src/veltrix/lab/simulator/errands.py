@@ -1,0 +1,134 @@
+"""Plays the errands of `errands.toml`: short sequences of API calls by organizers, helpers and buyers."""
+
+from __future__ import annotations
+
+import asyncio
+import re
+from collections.abc import Iterator
+from email import message_from_bytes, policy
+from functools import cache
+from importlib.resources import files
+from itertools import count
+from typing import Any, Final
+
+import msgspec
+
+from veltrix.lab.simulator.chance import Dice
+from veltrix.lab.simulator.cluster import CSV, Cluster
+from veltrix.lab.simulator.exchanges import BUYER, ERRAND_KEY
+from veltrix.lab.simulator.workload import ask_until_answered
+
+REPEATED_SHARE: Final = 0.3
+"""The share of successful changes that are sent again, as if their response had been lost."""
+_POLLS: Final = 10
+_PLACEHOLDER: Final = re.compile(r"\$(\w+(?:\.\w+)*)")
+
+
+class Step(msgspec.Struct, forbid_unknown_fields=True):
+    """One call. The head of `errands.toml` explains the fields."""
+
+    call: str
+    body: Any = None
+    public: bool = False
+    keep: dict[str, Any] = {}
+    at_provider: dict[str, str] = {}
+    at_most: dict[str, int] = {}
+
+
+class Script(msgspec.Struct):
+    values: dict[str, Any]
+    parts: dict[str, list[Step | str]]
+    errands: dict[str, list[Step | str]]
+
+    def steps(self, name: str) -> Iterator[Step]:
+        for step in self.errands.get(name) or self.parts[name]:
+            yield from self.steps(step) if isinstance(step, str) else [step]
+
+
+@cache
+def script() -> Script:
+    return msgspec.toml.decode(files(__package__).joinpath("errands.toml").read_bytes(), type=Script)
+
+
+class Errands:
+    """`headers` carry a key with all scopes. A step that is refused or not answered ends its errand."""
+
+    def __init__(self, cluster: Cluster, headers: dict[str, str]) -> None:
+        self._cluster = cluster
+        self._headers = headers
+        self._numbers = count(1)
+        host = next(host for host in cluster.hosts.values() if host.kind == "registration")
+        routes = host.service.app.paths.endpoints
+        self._operations = {
+            operation.name: operation for route in routes for operation in route.operations.values()
+        }
+
+    async def visit(self, random: Dice) -> None:
+        await self.play(random, random.choice(list(script().errands)))
+
+    async def play(self, random: Dice, name: str) -> Step | None:
+        """Returns the step at which the errand ended early, if any."""
+        values = script().values | {"n": next(self._numbers)}
+        for step in script().steps(name):
+            for _ in range(_POLLS):
+                values["response"] = await self._call(random, step, values)
+                if values["response"] is None:
+                    return step
+                try:
+                    values |= self._resolve(step.keep, values)
+                    break
+                except LookupError:  # a job or a mail is not there yet
+                    await asyncio.sleep(1.0)
+            else:
+                return step
+            for action, argument in self._resolve(step.at_provider, values).items():
+                getattr(self._cluster.shop.provider, action)(argument)
+            for path, most in step.at_most.items():
+                value = self._look_up(f"response.{path}", values)
+                if (number := len(value) if isinstance(value, list) else value) > most:
+                    self._cluster.defects.append(
+                        f"errand {name} took effect twice: {path} is {number}, not {most}"
+                    )
+        return None
+
+    async def _call(self, random: Dice, step: Step, values: dict[str, Any]) -> Any:
+        operation = self._operations[step.call]
+        headers = {"prefer": "wait=3"} | ({} if step.public else self._headers)
+        body = operation.example if step.body is None else self._resolve(step.body, values)
+        if isinstance(body, str):
+            headers["content-type"] = CSV
+        if operation.method != "GET":
+            headers["idempotency-key"] = f"{ERRAND_KEY}{next(self._numbers):026d}"
+        request = operation.method, operation.path.format_map(values), body, headers
+        response = await ask_until_answered(self._cluster, random, BUYER, *request, empty={})
+        if operation.method != "GET" and random.random() < REPEATED_SHARE:
+            await ask_until_answered(self._cluster, random, BUYER, *request)
+        return response
+
+    def _resolve(self, template: Any, values: dict[str, Any]) -> Any:
+        """Replace the placeholders. Raises `LookupError` for one that has no value."""
+        if isinstance(template, dict):
+            resolved = {name: self._resolve(value, values) for name, value in template.items()}
+            return resolved.pop("extends", {}) | resolved
+        if isinstance(template, list):
+            return [self._resolve(value, values) for value in template]
+        if not isinstance(template, str):
+            return template
+        if whole := _PLACEHOLDER.fullmatch(template):
+            return self._resolve(self._look_up(whole[1], values), values)
+        return _PLACEHOLDER.sub(lambda match: str(self._look_up(match[1], values)), template)
+
+    def _look_up(self, path: str, values: dict[str, Any]) -> Any:
+        if path == "mailed_proof":
+            mail = [
+                mail for mail in self._cluster.mailbox.sent.values() if mail.recipient == values["mailbox"]
+            ][-1]
+            text: Any = message_from_bytes(mail.content, policy=policy.default).get_body(("plain",))
+            return re.findall(r"/a/([\w.~-]+)", text.get_content())[0]
+        if path == "invitation_link":
+            return values["response"]["items"][0]["url"].rpartition("/")[2]
+        value: Any = values
+        for name in path.split("."):
+            if (value := value[int(name) if name.isdigit() else name]) is None:
+                raise LookupError(path)
+        return value

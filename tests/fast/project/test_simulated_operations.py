@@ -1,0 +1,44 @@
+"""The simulator keeps up with the API and with the matrix."""
+
+from tests.support.matrix.axes import DRAWS, Way
+from tests.support.simulator.operations import NOT_PLAYED, PLAYED_BY_CLIENTS, api_router, names_in
+from veltrix.lab.simulator.errands import script
+from veltrix.lab.simulator.explore import FEATURES
+from veltrix.web.operations import Idempotency
+
+WAYS_BY_ERRAND_OR_FEATURE = {
+    "uploaded_list": (Way.IMPORT, Way.IMPORTED_EXPORT),
+    "added_guest": (Way.ADDED_GUEST,),
+    "companion": (Way.INVITATION, Way.COMPANION),
+    "approval_after_declining": (Way.APPROVAL_AFTER_DECLINING,),
+    "change_of_date_by_staff": (Way.CHANGE_OF_DATE_BY_STAFF,),
+    "door_refund": (Way.BOX_OFFICE,),
+    "holders": (Way.CHECKOUT, Way.WAITLIST, Way.CHANGE_OF_TYPE, Way.TICKET_TRANSFER),
+    "conference": (Way.ADDED_EXTRA,),
+    "courses": (Way.ORGANIZER_ADDS, Way.ALREADY_PAID, Way.APPROVAL, Way.LATE_PAYMENT),
+    "draws": DRAWS,
+    "bookings": (Way.SEVERAL_DATES,),
+    "cards": (Way.PASS,),
+    "rebookings": (Way.CHANGE_OF_DATE,),
+}
+
+
+def test_every_changing_operation_is_simulated_or_has_a_reason():
+    """An operation that gives out tickets, moves money or sends mail needs a step in
+    lab/simulator/errands.toml. Any other needs a reason in `NOT_PLAYED`."""
+    changing = {
+        operation.name
+        for route in api_router().endpoints
+        for operation in route.operations.values()
+        if operation.documented
+        and operation.method not in ("GET", "OPTIONS")
+        and operation.idempotency is not Idempotency.READ_ONLY
+    }
+    in_errands = {step.call for name in script().errands for step in script().steps(name)}
+    assert changing - in_errands - names_in(PLAYED_BY_CLIENTS) == names_in(NOT_PLAYED)
+
+
+def test_every_way_to_a_ticket_is_simulated():
+    """A new way in the matrix needs an errand."""
+    assert {way for ways in WAYS_BY_ERRAND_OR_FEATURE.values() for way in ways} == set(Way)
+    assert WAYS_BY_ERRAND_OR_FEATURE.keys() <= script().errands.keys() | FEATURES.keys()

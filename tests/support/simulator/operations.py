@@ -1,0 +1,52 @@
+"""Which of the API's changing operations the simulator plays, beside those of its errands, and why not the
+others."""
+
+from tests.support.house import House
+from veltrix.adapters.memory.members import MemoryMembers
+from veltrix.ports.registration import ConsolePorts
+
+PLAYED_BY_CLIENTS = {
+    "holders": "importRegistrations checkIn closeEvent erasePerson moveRegistration transferRegistration",
+    "invoices": "savePaymentAccount saveInvoiceDetails writeInvoice returnMoney releaseRegistration",
+    "conference": "addonsRegistration offerTicket acceptOffer",
+    "cards": "withdraw",
+    "courses": "declineInvitation moveDay cancelDay",
+    "draws": "confirmRegistration giveUpBeacon",
+    "slots": "cancelSlots",
+    "spots": "changeSpots",
+    "restore": "settleUnaccountedPayment confirmTransferRefunds",
+}
+"""By a feature whose runs play them."""
+
+NOT_PLAYED = {
+    "change how pages and documents look": (
+        "savePrintDesign saveEventPrintDesign uploadImage saveWebsite saveBranding saveEventBranding "
+        "changeLegalTexts saveShortAddress sharePreview endPreview saveInvoicePrefix"
+    ),
+    "store something that no decision depends on": "changeNote saveDraft removeDraft uploadAnswerFile",
+    "write a file or a measurement": "startExport writeInvoiceBooks startMeasurement",
+    "delete what has no orders": "deleteEvent deleteSeries",
+    "grant or revoke access": (
+        "createKey revokeKey createDoorLink removeDoor changeMember removeMember revokeInvitation "
+        "removePaymentAccount"
+    ),
+    "stop work": "stopJob stopMessage",
+    "configure later mails": (
+        "saveTemplate removeTemplate suppress unsuppress reportBounce changePreferences liftMailLimit "
+        "saveMailAccount removeMailAccount"
+    ),
+    "talk SMTP within the request, which is not simulated": "testMailAccount",
+    "concern webhooks, which are not simulated": (
+        "createEndpoint changeEndpoint removeEndpoint rotateSecret endSecret pingEndpoint enableEndpoint"
+    ),
+    "end the pauses after a restore, like `openEvent`": "resolveRestore",
+}
+"""By what they do instead of giving out tickets, moving money or mailing guests."""
+
+
+def names_in(table):
+    return set(" ".join(table.values()).split())
+
+
+def api_router():
+    return House(console=ConsolePorts(MemoryMembers())).service.app.paths
