@@ -24,6 +24,10 @@ NOT_PLAYED = {
         "changeLegalTexts saveShortAddress sharePreview endPreview saveInvoicePrefix"
     ),
     "store something that no decision depends on": "changeNote saveDraft removeDraft uploadAnswerFile",
+    "submit a part of what `changeEvent` does": (
+        "addCategory changeCategory removeCategory addAccessCode changeAccessCode removeAccessCode "
+        "addQuestion changeQuestion removeQuestion"
+    ),
     "write a file or a measurement": "startExport writeInvoiceBooks startMeasurement",
     "delete what has no orders": "deleteEvent deleteSeries",
     "grant or revoke access": (

@@ -5,6 +5,7 @@ from __future__ import annotations
 from tests.support.browser import browser
 from tests.support.failing_database import FailingDatabase
 from tests.support.house import a_house, quick, until
+from tests.support.payments.shop import a_shop, begun, bought
 from tests.support.serving import served
 from tests.support.site.ticket_form import registrations
 from veltrix.domain import limits
@@ -44,3 +45,17 @@ async def test_an_order_a_dialog_and_a_form_continue_after_outages(tmp_path, mon
             database.fault = ""
             await tab.until("Boolean(document.querySelector('article[data-page]'))")
         assert [row["status"] for row in await registrations(house, event)] == ["cancelled"]
+
+
+async def test_a_payer_gets_the_ticket_although_the_webhook_was_lost(tmp_path):
+    """The payment's next regular poll is a day away."""
+    async with a_shop() as (house, provider, event), served(house) as url:
+        _, link = await bought(house, event)
+        payment, records = await begun(house, link), house.service.base.stores.payments
+        with browser(tmp_path) as tab:
+            await tab.look(width=320, dark=False, language="en")
+            await tab.open(f"{url}/r/{link}?done=paying")
+            record = await records.get("acme", payment["id"])
+            await records.change(record, record.value, due_ms=house.clock.now_ms() + limits.DAY_MS)
+            provider.pay_at(payment["url"])
+            await tab.until(f"{HEADING}?.includes('You’re going')")

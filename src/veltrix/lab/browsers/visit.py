@@ -30,7 +30,8 @@ _SEATS_RARELY_S: Final = 20.0
 _SEATS_OFTEN_S: Final = 3.0
 _SOLD_OUT: Final = frozenset({"full", "waitlist_full"})
 _OUTAGES: Final = (":unavailable", ":outcome_unknown")
-_STREAM_RETRY_S: Final = 3.0
+_STREAM_RETRY_S: Final = 1.5
+_PAYMENT_CHECK_S: Final = 2.0
 _SEAT_CATEGORY: Final = re.compile(r"s\d+\.category")
 _ANSWERS: Final = {"number": "1", "date": "2000-01-01", "tel": "+44 20 7946 0000"}
 
@@ -269,7 +270,7 @@ class Visitor:
             try:
                 answer, after_s = await self._send(page, form, values)
                 status = answer.get("status", 0)
-                errors = 1 if answer.get("type", "").endswith(_OUTAGES) else errors
+                errors = 0 if answer.get("type", "").endswith(_OUTAGES) else errors
                 is_busy = status in (429, 503) and time.monotonic() < until_s
                 if not is_busy and (status < 500 or errors > _RETRIES):
                     return answer
@@ -361,15 +362,26 @@ class Visitor:
         """Stay on "We're checking your payment" until its stream has a newer version of the order."""
         browser, until_s = self._browser, time.monotonic() + PATIENCE_S
         while time.monotonic() < until_s:
-            with suppress(ConnectionLost):
-                response = await browser.listen(Step.PAYMENT, order["data-stream"])
-                while response.is_stream:
-                    name, data = await browser.event()
-                    version = json.loads(data)["registration"]["version"] if name == b"registration" else None
-                    if version not in (None, int(order["data-version"])):
-                        return await browser.open(Step.OWN_PAGE, order["data-page"])
-            await asyncio.sleep(self._pause_s(_STREAM_RETRY_S, 0))
-        raise ErrorPage(f"{Step.PAYMENT}: no stream")
+            try:
+                async with asyncio.timeout(_PAYMENT_CHECK_S if "data-path" in order else None):
+                    await self._wait_for_version(order)
+                return await browser.open(Step.OWN_PAGE, order["data-page"])
+            except TimeoutError:
+                browser.close()
+                with suppress(ConnectionLost):
+                    await browser.fetch(Step.PAYMENT, order["data-path"])
+            except ConnectionLost:
+                await asyncio.sleep(self._pause_s(_STREAM_RETRY_S, 0))
+        raise ErrorPage(f"{Step.PAYMENT}: no result")
+
+    async def _wait_for_version(self, order: Mapping[str, str]) -> None:
+        browser, version = self._browser, order["data-version"]
+        if not (await browser.listen(Step.PAYMENT, order["data-stream"])).is_stream:
+            raise ConnectionLost("no stream")
+        while version == order["data-version"]:
+            name, data = await browser.event()
+            if name == b"registration":
+                version = str(json.loads(data)["registration"]["version"])
 
     async def _stay_on_own_page(self, page: Page) -> None:
         """Look at the order. The person leaves once its stream has said that the page is up to date."""

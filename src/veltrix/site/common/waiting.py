@@ -142,7 +142,8 @@ class WaitingPages:
 
     async def _waiting_page(self, problem: Problem, request: HttpRequest) -> HttpResponse | None:
         wait_s = problem.retry_after_s
-        wait_s += self._random_bytes.token(1)[0] % (wait_s + 2)  # not all at once
+        if problem.code in ("overloaded", "too_many_requests"):
+            wait_s += self._random_bytes.token(1)[0] % (wait_s + 2)  # not all at once
         form = request.patience if isinstance(request.patience, _HeldForm) else None
         may_be_repeated = form is None or form.may_be_repeated
         if request.method != "POST":

@@ -378,7 +378,7 @@ async def test_a_page_that_has_to_wait_speaks_of_no_key():
         registration = (await house.register(await house.open_event())).json()["registration"]["id"]
         link = house.service.base.signer.link(registration[:-4] + "0000", 1)
         page = await house.public.get(f"/r/{link}")
-        assert (page.status_code, "Please try again in a moment.<" in page.text) == (503, True)
+        assert (page.status_code, "This page will reload automatically.<" in page.text) == (503, True)
 
 
 async def test_who_pays_by_transfer_is_not_led_to_pay_twice():

@@ -153,10 +153,9 @@ function arrived({ link, registration }) {
 const isOutage = ({ type }) => /:(unavailable|outcome_unknown)$/.test(type);
 
 function decided(decision, retryAfter = 0) {
-  if (isOutage(decision)) retries = 0;
   if (decision.registration) arrived(decision);
   else if (decision.status === 429 || decision.status >= 500) {
-    sendAgain(retryAfter, [429, 503].includes(decision.status));
+    sendAgain(retryAfter, [429, 503].includes(decision.status), isOutage(decision));
   } else refused(decision);
 }
 
@@ -233,9 +232,9 @@ async function watchLine(answer) {
 
 // With the same key: whatever became of the first attempt, it counts once. A server that is only busy is
 // never given up on.
-function sendAgain(seconds, isBusy = false) {
+function sendAgain(seconds, isBusy = false, isSoon = false) {
   leaveLine();
-  retries += 1;
+  retries = isSoon ? 0 : retries + 1;
   if (retries > RETRIES && !isBusy) {
     setSending(false);
     return say("bad", settings.texts.gaveUp);

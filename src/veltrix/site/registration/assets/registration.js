@@ -1,6 +1,8 @@
 // The page of an order: reloads it when something pending changes, and keeps its tickets for offline use.
 const page = document.querySelector("article[data-page]");
-const RETRY_MS = 3_000;
+const RETRY_MS = 1_500;
+const PAYMENT_CHECK_MS = 2_000;
+const PAYMENT_CHECKS_MAX = 30;
 const SAFARI_KEEPS_MS = 7 * 86_400_000; // after the last visit; all browsers on iOS use its engine
 let source = null;
 
@@ -45,6 +47,14 @@ function watch() {
     // A browser tries again after a lost connection, but never after a stream that was refused.
     if (source.readyState === EventSource.CLOSED) setTimeout(watch, RETRY_MS * (1 + Math.random() / 2));
   });
+}
+
+// Has the server ask the provider again: an outage may have lost its webhook. The stream brings the result.
+async function checkPayment() {
+  for (let checks = 0; checks < PAYMENT_CHECKS_MAX; checks += 1) {
+    await new Promise((resolve) => setTimeout(resolve, PAYMENT_CHECK_MS));
+    await fetch(page.dataset.path, { redirect: "manual" }).catch(() => {});
+  }
 }
 
 // This page as it is now, without its passing message. It has names, so it is kept only until the event ends.
@@ -96,4 +106,5 @@ document.addEventListener("close", watch, { capture: true });
 // If only a mail is pending, the page asks when the reader comes back from looking for it.
 if ("live" in page.dataset) watch();
 else addEventListener("blur", () => addEventListener("focus", watch, { once: true }), { once: true });
+if (page.dataset.path) checkPayment();
 keep().catch(() => {}); // some browsers keep nothing in private windows
