@@ -34,7 +34,7 @@ async def test_a_ticket_and_its_code_are_added_and_deleted(tab):
             (2000, 19),
         ]
 
-        await tab.click("Extra or code")
+        await tab.click("Add more")
         await tab.run("document.querySelector('[href*=\"add=c\"]').focus()")
         await tab.press("Enter", leaves=True)
         await tab.fill({"Code": "CREW"})
