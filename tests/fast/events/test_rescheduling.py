@@ -225,3 +225,25 @@ async def test_the_preview_has_the_refusals_of_the_change():
         late = await responses({"starts_at": "2031-11-01T19:00"})
         for response in (*late, await house.organizer.post(f"{show.path}/cancel")):
             assert response.status_code == 409 and "ended" in response.json()["type"]
+
+
+@pytest.mark.parametrize(
+    ("moment", "status"), [("2031-10-04T10:00", 200), ("2031-10-04T20:01", 200), (None, 409)]
+)
+async def test_only_a_persons_change_conflicts_with_a_rescheduling(moment, status, monkeypatch):
+    """A reminder or the event's end may be decided while the request is under way."""
+    async with a_house() as house:
+        show, doors = await a_show(house), house.service.features.door_access
+        order = await show.buy()
+        await show.scan(order)
+
+        async def overtake(*_):
+            await (go_to(moment) if moment else show.call("PATCH", title="Another film"))
+
+        monkeypatch.setattr(doors, "keep_links", overtake)
+        response = await house.organizer.post(
+            f"{show.path}/reschedule", json=TOMORROW | {"revalidate_tickets": True}
+        )
+        await settle()
+        assert response.status_code == status
+        assert bool((await show.read(order))["seats"][0].get("checked_in_at")) == (status == 409)

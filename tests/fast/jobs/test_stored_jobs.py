@@ -65,7 +65,7 @@ STORED = {
     ],
     "answers": [({}, {"after": 0})],
     "slot_cancellation": [({"slots": ["tour/1"], "day": None}, {"closed": True, "after": 7})],
-    "reschedule": [({"version": 2}, {"waits": 1, "after": 7})],
+    "reschedule": [({"previous_ms": 0}, {"waits": 1, "after": 7})],
     "day_refund": [({"day": "day-2"}, {"cancelled": True, "after": 7})],
     "export": [
         ({"people": {}, "format": "xlsx", "by": "registration"}, {}),

@@ -74,7 +74,9 @@ def change_event(context: Context, body: ChangeEvent) -> Decided:
     A new offer of full refunds applies to everybody who has registered by now.
     """
     event, spec = context.event.event, body.spec
-    if event.version != body.if_version:
+    if event.version != body.if_version and not (
+        body.rescheduling and _has_only_ticked(event, body.if_version)
+    ):
         detail = f"the event has version {event.version}, not {body.if_version}"
         return refused(Refusal.VERSION_CONFLICT, detail)
     if spec.full_refund is not None and not spec.full_refund.before_ms:
@@ -109,6 +111,12 @@ def change_event(context: Context, body: ChangeEvent) -> Decided:
         if changed and body.silent:
             changed += f",{SILENT_CHANGE}"
     return accepted(context.event_fact(FactKind.EVENT_CHANGED, after, reason=changed))
+
+
+def _has_only_ticked(event: Event, version: int) -> bool:
+    """Whether the one change since this version is a reminder or the end, which nobody can foresee."""
+    was_reminded = event.changed_ms == event.reminded_ms != event.moves.rescheduled_ms
+    return event.version == version + 1 and (was_reminded or event.status is EventStatus.ENDED)
 
 
 def _rescheduled(event: Event, choices: Rescheduling, now_ms: int) -> Event:

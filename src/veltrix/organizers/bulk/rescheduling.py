@@ -61,7 +61,9 @@ _PROBLEMS: Final = ("unknown_event", Refusal.EVENT_CANCELLED, Refusal.EVENT_ENDE
 
 
 class RescheduleParams(msgspec.Struct):
-    version: int
+    """`previous_ms` is the event's last rescheduling before the one that the job waits for."""
+
+    previous_ms: int
 
 
 class RescheduleProgress(msgspec.Struct, omit_defaults=True):
@@ -137,7 +139,7 @@ class RescheduleOperations:
         await self._helper_links.keep_links(event, spec.ends_ms())
         if spec != event.spec and event.status is not EventStatus.DRAFT:
             await self._jobs.start(
-                request.organizer_key, self.job_kind, RescheduleParams(event.version),
+                request.organizer_key, self.job_kind, RescheduleParams(event.moves.rescheduled_ms),
                 event=event.id, once=f"{identity.key} {event.version}", language=request.language,
             )  # fmt: skip
         envelope = self._submitter.envelope(identity, cached_event, command, content)
@@ -234,7 +236,7 @@ class RescheduleOperations:
         await context.give_way()
         await self._queries.barrier()  # a stale read would miss the last check-ins
         entry = await self._event_cache.latest(context.event)
-        if entry.event.version == context.params.version:
+        if entry.event.moves.rescheduled_ms == context.params.previous_ms:
             progress.waits += 1
             return (
                 self._clock.now_ms() + (_FIRST_WAIT_MS << progress.waits - 1)
