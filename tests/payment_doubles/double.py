@@ -55,6 +55,7 @@ class Payment:
     dispute_status: str = "needs_response"
     respond_by_s: int | None = None
     refunds: list = field(default_factory=list)
+    method: str = "creditcard"
 
     @property
     def refunded(self):
@@ -91,6 +92,7 @@ class Moved:
     refund: Refund | None = None
     payout: str = ""
     at_s: int = 1_900_000_000
+    reserve: object = 0
 
 
 @dataclass
@@ -157,6 +159,10 @@ class Double:
             self.url = f"http://127.0.0.1:{self._server.server_port}"
             threading.Thread(target=self._server.serve_forever, args=(0.05,), daemon=True).start()
 
+    @property
+    def mode(self):
+        return "test" if "test_" in self.secret else "live"
+
     def close(self):
         """Stop listening."""
         self._server.shutdown()
@@ -215,7 +221,7 @@ class Double:
 
     @property
     def balance(self):
-        return sum(moved.amount - moved.fee for moved in self.transactions())
+        return sum(moved.amount - moved.fee - moved.reserve for moved in self.transactions())
 
     @property
     def currency(self):

@@ -7,7 +7,7 @@ from urllib.parse import urlencode, urlsplit
 
 from tests.payment_doubles.double import Double, Payment, Refused
 
-KEY, BOOKS_KEY = "test_1", "access_1"
+KEY, BOOKS_KEY = "live_1", "access_1"
 """The second one is the organization's, and reads settlements."""
 SETTLEMENT_PERMISSIONS = {
     "payments": "payments.read",
@@ -29,6 +29,7 @@ _TYPES = {
     "dispute_reversal": "chargeback-reversal",
     "fee": "invoice-compensation",
     "payout": "outgoing-transfer",
+    "reserve_release": "rolling-reserve-release",
 }
 _CODES = {
     0: "ISK JPY",
@@ -48,8 +49,6 @@ METHODS = {
 
 _PROFILE = {
     "resource": "profile",
-    "id": "pfl_1",
-    "mode": "test",
     "name": "Acme",
     "website": "https://example.org",
     "email": "acme@example.org",
@@ -74,6 +73,7 @@ class MollieDouble(Double):
     name = "mollie"
     secret = KEY
     activated = METHODS
+    account_id = "1"
     token_permissions = frozenset({"settlements.read", "balances.read", *SETTLEMENT_PERMISSIONS.values()})
 
     @property
@@ -100,16 +100,20 @@ class MollieDouble(Double):
         with self.lock:
             self.pay(self._open(_OTHER_SHOP | {"metadata": metadata}).id)
 
-    def pay(self, payment):
+    def pay(self, payment, method="creditcard"):
         """Somebody pays on the page; False if it is closed."""
         with self.lock:
             found = self._found(payment)
             if found.state != "open":
                 return False
-            found.state = "paid"
-            self.move(
-                "charge", _value(found), Decimal("0.01") if "." in found.sent["amount"]["value"] else 1, found
-            )
+            found.state, found.method = "paid", method
+            if method != "paypal":  # PayPal pays the organizer directly
+                self.move(
+                    "charge",
+                    _value(found),
+                    Decimal("0.01") if "." in found.sent["amount"]["value"] else 1,
+                    found,
+                )
             self._tell(found)
             return True
 
@@ -154,6 +158,10 @@ class MollieDouble(Double):
 
     def do(self, asked):
         """Answer a request."""
+        if asked.secret == BOOKS_KEY and asked.steps in (["payments"], ["refunds"]):
+            if f"{asked.steps[0]}.read" not in self.token_permissions:
+                raise Refused(403, {"title": "Forbidden"})
+            return self._listed(asked.steps[0], [], asked, None)
         if asked.secret != (BOOKS_KEY if asked.steps[0] in ("settlements", "balances") else self.secret):
             raise Refused(401, {"title": "Unauthorized Request"})
         if asked.steps[0] == "balances":
@@ -200,12 +208,14 @@ class MollieDouble(Double):
             case "DELETE", "payments", payment, "refunds", refund_id:
                 return self._cancel_refund(self._found(payment), refund_id)
             case "GET", "profiles", "me":
-                return _PROFILE
+                links = {"dashboard": self._link(f"/dashboard/org_{self.account_id}/settings/profiles/pfl_1")}
+                return _PROFILE | {"id": "pfl_1", "mode": self.mode, "_links": links}
         raise Refused(404, {"title": "Not Found"})
 
     def _primary_balance(self, asked):
         if "balances.read" not in self.token_permissions:
             raise Refused(403, {"title": "Forbidden"})
+        assert ("testmode" in asked.sent) == (self.mode == "test"), "the token reads the other mode's balance"
         if asked.steps[-1] == "transactions":
             return self._listed("balance_transactions", self.transactions(), asked, self._transaction)
         return {
@@ -227,7 +237,11 @@ class MollieDouble(Double):
             "id": moved.id,
             "type": _TYPES[moved.kind],
             "initialAmount": _money(moved.amount, self.currency),
-            "resultAmount": _money(moved.amount - moved.fee, self.currency),
+            "resultAmount": _money(moved.amount - moved.fee - moved.reserve, self.currency),
+            "deductionDetails": {
+                "fees": _money(-moved.fee, self.currency),
+                "reservations": _money(-moved.reserve, self.currency),
+            },
             "createdAt": datetime.fromtimestamp(moved.at_s, UTC).isoformat(),
             "context": {_TYPES[moved.kind]: {"paymentId": moved.page.id}} if moved.page else None,
         }
@@ -329,10 +343,13 @@ class MollieDouble(Double):
 
     def _payment(self, page):
         links = {"checkout": self._link(f"/pay/{page.id}")} if page.state == "open" else {}
+        if page.state == "paid" and self.mode == "test":
+            links = {"changePaymentState": self._link(f"/change/{page.id}")}
         shown = {
             "resource": "payment",
-            "mode": "test",
+            "mode": self.mode,
             "profileId": "pfl_1",
+            "method": page.method,
             "sequenceType": "oneoff",
             "isCancelable": self._is_cancelable(page),
             "id": page.id,
@@ -352,7 +369,7 @@ class MollieDouble(Double):
         return {
             "resource": "refund",
             "id": refund.id,
-            "mode": "test",
+            "mode": self.mode,
             "description": None,
             "paymentId": page.id,
             "amount": _money(refund.amount, page.sent["amount"]["currency"]),

@@ -28,7 +28,7 @@ METHODS = {"card": DIGITS, "paypal": ("CHF", "EUR", "GBP", "USD"), "ideal": ("EU
 LOCALES = {"auto", "da", "de", "en", "es", "fr", "it", "ja", "nl", "pl", "pt"}
 DISPUTE_FEE = 1500
 DISPUTE_RESPONSE_S = 10 * 86_400
-KEY, NARROW_KEY = "rk_test_1", "rk_test_narrow"
+KEY, NARROW_KEY = "rk_live_1", "rk_live_narrow"
 """The second one may not read what Stripe charged as its fee."""
 MINUTE_S = 60
 
@@ -44,6 +44,9 @@ class StripeDouble(Double):
     name = "stripe"
     endpoint_status = "enabled"
     endpoint_version = "2026-09-30.endive"
+    endpoint_events = ("*",)
+    account_id = "acct_1Acme"
+    activated = METHODS
     read_only_resources = ()
     """What the key may not write, by the first part of the path."""
     unreadable_resources = ()
@@ -165,22 +168,28 @@ class StripeDouble(Double):
             case "GET", "payment_intents", intent:
                 return self._intent(self._found(intent.removeprefix("pi_")), whole=False)
             case "GET", "account":
-                return {"business_profile": {"name": "Acme"}}
-        return self._books(asked)
+                return {"id": self.account_id, "business_profile": {"name": "Acme"}}
+        return self._webhooks(asked) if asked.steps == ["webhook_endpoints"] else self._books(asked)
+
+    def _webhooks(self, asked):
+        if asked.method == "POST":
+            self.endpoint = asked.sent["url"]
+            self.endpoint_events = [
+                event for name, event in asked.sent.items() if name.startswith("enabled_events")
+            ]
+        endpoint = {
+            "url": self.endpoint,
+            "status": self.endpoint_status,
+            "api_version": self.endpoint_version,
+            "enabled_events": list(self.endpoint_events),
+        }
+        return endpoint | {"secret": self.signing_secret} if asked.method == "POST" else {"data": [endpoint]}
 
     def _books(self, asked):
         """Answer a request about payouts and disputes."""
         match asked.method, *asked.steps:
-            case "GET", "webhook_endpoints":
-                return {
-                    "data": [
-                        {
-                            "url": self.endpoint,
-                            "status": self.endpoint_status,
-                            "api_version": self.endpoint_version,
-                        }
-                    ]
-                }
+            case "GET", "payment_intents" | "charges":
+                return {"data": []}
             case "GET", "payouts":
                 page, more = self.part(self.payouts, asked.sent.get("starting_after"), after=True)
                 return {"data": [_payout(each) for each in page], "has_more": bool(more)}
@@ -192,7 +201,11 @@ class StripeDouble(Double):
                     "pending": [],
                 }
             case "GET", "balance_transactions" if "payout" not in asked.sent:
-                moved = [item for item in self.transactions() if item.at_s >= int(asked.sent["created[gte]"])]
+                moved = [
+                    item
+                    for item in self.transactions()
+                    if item.at_s >= int(asked.sent.get("created[gte]", 0))
+                ]
                 page, more = self.part(moved, asked.sent.get("starting_after"), after=True)
                 return {"data": [self._moved(item, self.currency) for item in page], "has_more": bool(more)}
             case "GET", "balance_transactions":
@@ -214,7 +227,7 @@ class StripeDouble(Double):
         currency, left_s = _currency(sent), int(sent["expires_at"]) - self.now_s()
         methods = [name for field, name in sent.items() if field.startswith("payment_method_types")]
         wrong = {
-            "payment_method_types": any(currency not in METHODS.get(name, ()) for name in methods),
+            "payment_method_types": any(currency not in self.activated.get(name, ()) for name in methods),
             "currency": currency not in DIGITS,
             "unit_amount": amount % STEPS.get(currency, 1),
             "expires_at": not 30 * MINUTE_S <= left_s <= 24 * 60 * MINUTE_S,
@@ -223,7 +236,7 @@ class StripeDouble(Double):
         }
         if param := next((name for name, is_wrong in wrong.items() if is_wrong), None):
             raise Refused(400, {"error": {"param": param}})
-        made = Payment(self.new_id("cs_test_"), sent)
+        made = Payment(self.new_id(f"cs_{self.mode}_"), sent)
         self.payments[made.id] = made
         return made
 
@@ -290,6 +303,7 @@ class StripeDouble(Double):
         return {
             "id": page.id,
             "object": "checkout.session",
+            "livemode": self.mode == "live",
             "client_reference_id": page.sent["client_reference_id"],
             "success_url": page.sent["success_url"],
             "customer_details": {"name": "Card Holder", "email": page.sent.get("customer_email")},

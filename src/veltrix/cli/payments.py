@@ -1,4 +1,4 @@
-"""`veltrix payments`: compares the provider's payments with those of a platform."""
+"""`veltrix payments`: checks an account at a provider, and compares its payments with those of a platform."""
 
 from __future__ import annotations
 
@@ -9,7 +9,7 @@ from urllib.parse import urlencode
 
 import typer
 
-from veltrix.cli.common.api_client import URL_DEFAULT, Key, Url, ask_lines
+from veltrix.cli.common.api_client import URL_DEFAULT, Key, Url, ask, ask_lines
 from veltrix.cli.common.exit_codes import ExitCode
 from veltrix.cli.common.options import ConfigFile, DataDirectory, Json, configured
 
@@ -79,6 +79,33 @@ def check(
         differ = "1 difference" if len(differences) == 1 else f"{len(differences) or 'no'} differences"
         print_text(f"Compared {compared:,} {many}: {differ}.")
     if differences or items:
+        raise typer.Exit(ExitCode.NEGATIVE)
+
+
+@app.command("check-account")
+def check_account(
+    resume: Annotated[bool, typer.Option("--continue", help="Go on after a test payment.")] = False,
+    url: Url = URL_DEFAULT,
+    key: Key = "",
+    as_json: Json = False,
+) -> None:
+    """Check an account at Stripe or Mollie.
+
+    Tries each permission and payment method, without moving money. Needs an API key with the scope admin.
+    With --json, prints the report with its transcript. Exit code 1 if a step has failed or is waiting.
+    """
+    from veltrix.cli.common.output import print_json, print_text
+
+    report = ask("POST", "/v1/payment-account/check" + ("/continue" if resume else ""), url, key)
+    if as_json:
+        print_json(report)
+    else:
+        for step in report["steps"]:
+            lines = f"{step['state']:9}{step['title']}", step["advice"], step["detail"], step["url"]
+            print_text("\n         ".join(filter(None, lines)))
+            if step["state"] == "waiting":
+                print_text("Then run this command with --continue.")
+    if report["state"] != "passed":
         raise typer.Exit(ExitCode.NEGATIVE)
 
 

@@ -7,11 +7,13 @@ would change the bytes of released rules. Add a field to `Account` instead, whic
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Container
 from enum import StrEnum
 from typing import Final
 
 from msgspec import Struct
+from msgspec.structs import replace
 
 
 class MoneySource(StrEnum):
@@ -170,7 +172,7 @@ class Account(Struct, frozen=True, omit_defaults=True, gc=False):
     `buyers` are the previous holders. `rebooked` is set once the seats have moved to another occurrence.
     `origin` is the registration that has handed its seats over to this one. `lapsed` are the prices that
     previous holders were charged until a hold expired or the event was cancelled. They are charged again if
-    their seats are reinstated or rebooked.
+    their seats are reinstated or rebooked. `test_payments` were made with a provider's test key.
     """
 
     order: str
@@ -183,6 +185,34 @@ class Account(Struct, frozen=True, omit_defaults=True, gc=False):
     origin: str = ""
     lapsed: tuple[LapsedPrice, ...] = ()
     disputes: tuple[Dispute, ...] = ()
+    test_payments: tuple[str, ...] = ()
+
+    def booked(self) -> Account:
+        """The account as books and invoices see it: whatever test money pays for is free."""
+        if not (tests := self.test_payments):
+            return self
+
+        def real(parts: tuple[Funds, ...]) -> tuple[Funds, ...]:
+            return tuple(part for part in parts if part.payment not in tests)
+
+        covered = Counter[tuple[int, str, Pot]]()
+        for funds in self.funds:
+            if funds.payment in tests:
+                covered[funds.seat, funds.order, funds.pot] += funds.amount_minor
+        return replace(
+            self,
+            charges=tuple(
+                replace(charge, amount_minor=rest_minor)
+                for charge in self.charges
+                if (rest_minor := charge.amount_minor - covered[charge.seat, charge.order, charge.pot]) > 0
+            ),
+            funds=real(self.funds),
+            payments=tuple(payment for payment in self.payments if payment.id not in tests),
+            refunds=tuple(
+                replace(refund, parts=parts) for refund in self.refunds if (parts := real(refund.parts))
+            ),
+            disputes=tuple(dispute for dispute in self.disputes if dispute.payment not in tests),
+        )
 
     def funds_minor(self, *pots: Pot) -> int:
         return sum(funds.amount_minor for funds in self.funds if funds.pot in pots)

@@ -501,6 +501,7 @@ class JoinOccurrence:
     arranged: tuple[Arranged | None, ...] | UnsetType = UNSET
     discounts: tuple[MovedDiscount, ...] | UnsetType = UNSET
     terms: MovedTerms | UnsetType = UNSET
+    test_payments: tuple[str, ...] | UnsetType = UNSET
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,7 +1,7 @@
 """The rows of the journal: charges and entries. They never change; a correction is a new row.
 
 A fact has the rows that lead from its registration's previous account to the new one, so all rows of a
-registration add up to its account. Rows hold ids, amounts and days, but no names or typed text.
+registration add up to its `booked` account. Rows hold ids, amounts and days, but no names or typed text.
 """
 
 from __future__ import annotations
@@ -12,8 +12,9 @@ from enum import StrEnum
 from typing import Final, NamedTuple
 
 from msgspec import Struct
+from msgspec.structs import replace
 
-from veltrix.domain.account import Account, MoneySource, Pot, ReceivedPayment, Refund, RefundStatus
+from veltrix.domain.account import Account, Dispute, MoneySource, Pot, ReceivedPayment, Refund, RefundStatus
 from veltrix.domain.amounts import spread
 
 
@@ -139,6 +140,7 @@ _OFFSET = _Side(Pot.DISPUTED, kind=EntryKind.CHARGEBACK_OFFSET)
 
 
 def charges_between(before: Account, after: Account, today: str) -> tuple[Charge, ...]:
+    before, after = before.booked(), after.booked()
     if before.charges == after.charges:
         return ()
     changes: dict[tuple[str, int, str, Pot, int], int] = {}
@@ -151,6 +153,32 @@ def charges_between(before: Account, after: Account, today: str) -> tuple[Charge
 
 
 def entries_between(before: Account, after: Account, today: str) -> tuple[Entry, ...]:
+    if not after.test_payments:
+        return _real_entries(before.booked(), after, today)
+    corrected = replace(before, test_payments=before.test_payments + after.test_payments)
+    reversals = _reversals(before.booked(), after.test_payments, today)
+    return (*reversals, *_real_entries(corrected.booked(), after.booked(), today))
+
+
+def _reversals(account: Account, tests: tuple[str, ...], today: str) -> Iterator[Entry]:
+    """Take back what is left of booked payments that turn out to be tests. Their refunds cancel the rest."""
+    payments = {payment.id: payment for payment in account.payments}
+    outside = _Side(Pot.OUTSIDE, kind=EntryKind.REVERSAL)
+    for funds in account.funds:
+        if funds.payment in tests:
+            origin = _Side(funds.pot, funds.seat, funds.order)
+            yield from _entries(payments[funds.payment], origin, outside, funds.amount_minor, today)
+    ended = tuple(
+        Dispute(dispute.payment, dispute.offset_minor)
+        for dispute in account.disputes
+        if dispute.payment in tests
+    )
+    for payment, sides in _chargebacks(account, replace(account, disputes=ended)):
+        for origin, target, amount_minor in _matched(sides):
+            yield from _entries(payments[payment], origin, target, amount_minor, today)
+
+
+def _real_entries(before: Account, after: Account, today: str) -> tuple[Entry, ...]:
     if before.funds == after.funds and before.disputes == after.disputes:
         return ()
     changes = _changes(before, after)

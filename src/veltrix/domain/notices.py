@@ -59,6 +59,7 @@ from veltrix.domain.facts import (
     SILENT_CHANGE,
     SPOTS_CHANGED,
     SUSPICIOUS,
+    TEST_PAYMENT,
     TICKET_ADDED,
     TICKET_CLAIMED,
     TRANSFER_OVERDUE,
@@ -162,6 +163,7 @@ _SILENT: Final = frozenset(
         CARD_CORRECTED,
         REFUND_PROGRESS,
         ACCOUNT_SETTLED,
+        TEST_PAYMENT,
         CHARGEBACK,
         AFTER_RESTORE,
         RESCHEDULED,
@@ -254,7 +256,7 @@ def paying_previous_holders(registration: Registration) -> list[Buyer]:
 
 def _kinds_by_payer(fact: Fact, registration: Registration, account: Account) -> dict[str, NoticeKind]:
     """What each payer is notified of. Refunds are read from the account, as practice has no entries."""
-    if fact.reason in (AFTER_RESTORE, CHARGEBACK):
+    if fact.reason in (AFTER_RESTORE, CHARGEBACK, TEST_PAYMENT):
         return {}
     payers = {payment.id: refund_recipient(registration, account, payment) for payment in account.payments}
     entries = defaultdict[str, list[Entry]](list)

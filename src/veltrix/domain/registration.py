@@ -660,6 +660,16 @@ class Registration:
         """Whether somebody only practised to buy these tickets."""
         return self.payment is not UNSET and self.payment.practice is True
 
+    @property
+    def is_test(self) -> bool:
+        """Whether all its payments were made with a provider's test key. The tickets are valid."""
+        return self.account is not UNSET and 0 < len(self.account.test_payments) == len(self.account.payments)
+
+    @property
+    def has_sample_invoice(self) -> bool:
+        """Whether an invoice would be a sample without a number, because no real money was paid."""
+        return self.is_practice or (self.is_test and not self.invoices)
+
     def total_minor(self) -> int:
         """The prices of the seats that it has, and the fees for those that it had."""
         seated = self.status in SEATED

@@ -187,6 +187,15 @@ def statement_of(event: Event, registration: Registration) -> Statement:
     return _statement([(event, registration)], None)
 
 
+def without_test_money(event: Event, registration: Registration, statement: Statement) -> Statement:
+    """The registration's `statement` as overviews count it."""
+    if registration.account is UNSET or not registration.account.test_payments:
+        return statement
+    booked = copy(registration)
+    booked.account = registration.account.booked()
+    return statement_of(event, booked)
+
+
 def statement_of_all(registrations: Iterable[tuple[Event, Registration]]) -> Statement:
     """The same for several registrations in one currency."""
     return _statement(registrations, None)

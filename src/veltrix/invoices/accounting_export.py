@@ -75,7 +75,8 @@ class AccountingExport:
         ORGANIZER,
         "All invoices and credit notes of all your events, with the payments and refunds of the month. When"
         " the job is done, `getJobFile` downloads the file. Exporting a past month closes it: its figures "
-        "never change, and later entries for it are booked in the first open month.",
+        "never change, and later entries for it are booked in the first open month. Only "
+        "`missing_statements` are added later; `reads_balance` of your payment account warns of them.",
         scope=Scope.ADMIN,
         example={"month": "2027-05"},
         returns="The job",
@@ -105,6 +106,9 @@ class AccountingExport:
         progress.open_questions = (
             await self._questions.count_of_month(context.organizer, params.month) or UNSET
         )
+        progress.missing_statements = [
+            name for name, is_read in books.provider.statements.items() if not is_read
+        ] or UNSET
         workbook = await xlsx_export.write_workbook(self._isolation, *sheets_of(books, language))
         with workbook:
             if params.files:

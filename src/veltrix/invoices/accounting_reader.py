@@ -22,7 +22,7 @@ from veltrix.invoices.monthly_report import MonthlyReport, ReportDocument
 from veltrix.invoices.provider_balance import ProviderBalance
 from veltrix.invoices.reconciler import InvoiceReconciler
 from veltrix.jobs.runner import Throttle
-from veltrix.journal.closed_months import ClosingStore
+from veltrix.journal.closed_months import ClosedMonths, Closing, ClosingStore
 from veltrix.journal.journal import Journal
 from veltrix.payments.online.books.statements import ProviderStatements
 from veltrix.payments.online.unaccounted import BookEntry, Unaccounted, UnaccountedStore
@@ -82,10 +82,11 @@ class BooksReader:
         closed = await self._closings.load(organizer)
         closing = closed.closings.get(month)
         closes = closing is None and _is_over(month, (await self._load_events(organizer)).values(), now_ms)
+        late = {} if closing is None else await self._late_statements(organizer, closed, closing)
         if closing is not None:
-            statements, closed_ms = closing.statements, closing.closed_ms
+            statements, closed_ms = closing.statements | late, closing.closed_ms
         else:
-            statements = await self._statements.read_now(organizer, required=closes)
+            statements = await self._statements.read_until(organizer, now_ms, required=closes)
             closed_ms = self._ports.clock.now_ms()
             await self._journal.catch_up()  # schedules the corrections
             await self._reconciler.correct_now(organizer)
@@ -102,11 +103,13 @@ class BooksReader:
         async for rows in self._facts(organizer, give_way):
             report.add_fact(rows)
         lines = cash_lines(await self._with_details(report.cash_entries, events, give_way))
-        provider = ProviderBalance(month, statements)
-        provider.add_cash(lines)
+        provider = ProviderBalance(
+            month, statements, lines, closing is None or closing.is_itemized or bool(late)
+        )
         async for page in self._statements.rows.records.pages(organizer):
-            for row in (record.value for record in page if record.value.recorded_ms <= closed_ms):
-                provider.add_row(row, closed.month_of_provider_row(row))
+            for row in (record.value for record in page):
+                if row.recorded_ms <= closed_ms or row.account_id in late:
+                    provider.add_row(row, closed.month_of_provider_row(row))
             await give_way()
         if closes and not await self._closings.add(
             organizer, closed, report.closing(closed_ms, statements), now_ms
@@ -114,6 +117,18 @@ class BooksReader:
             return None
         unaccounted = await self._unaccounted_lines(organizer, month, events)
         return Books(report, lines, unaccounted, provider, await self._buyers(report, give_way))
+
+    async def _late_statements(
+        self, organizer: str, closed: ClosedMonths, closing: Closing
+    ) -> dict[str, bool]:
+        """The statements that were missing when the month was closed, and have been read since."""
+        awaited = [
+            account for account in closing.statements if closed.awaits_statement(closing.month, account)
+        ]
+        is_read = (
+            await self._statements.read_until(organizer, closing.closed_ms, required=False) if awaited else {}
+        )
+        return {account: True for account in awaited if is_read.get(account)}
 
     async def _buyers(self, report: MonthlyReport, give_way: Throttle) -> dict[str, Buyer]:
         rows = {listed.sale.order: listed.row for listed in report.sales}

@@ -92,6 +92,11 @@ def sheets_of(books: Books, language: str) -> Iterator[Sheet]:
     yield sheet("sales", _SALES, _sale_rows(books, language))
     yield sheet("owed", _OWED, _owed_rows(books, language))
     if rows := [[words[name], *amount] for name, *amount in books.provider.lines()]:
+        if books.provider.is_itemized and len(books.provider.statements) > 1:
+            rows += [
+                [words["closing_at"].format(provider=account.capitalize()), currency, amount_minor]
+                for (account, currency), amount_minor in sorted(books.provider.closings.items())
+            ]
         unread = [name for name, is_read in books.provider.statements.items() if not is_read]
         rows += [[words["unread"].format(provider=name.capitalize()), "", None] for name in unread]
         yield sheet("balance", _SUMS, rows)
@@ -122,7 +127,7 @@ def _transaction_rows(provider: ProviderBalance, language: str) -> Iterator[list
     for row in reversed(provider.rows):
         movement = row.movement
         yield [
-            row.day, row.provider.capitalize(), kinds[movement.kind], movement.payment, movement.id,
+            row.day, row.account_id.capitalize(), kinds[movement.kind], movement.payment, movement.id,
             movement.currency, movement.amount_minor, -movement.fee_minor,
         ]  # fmt: skip
 

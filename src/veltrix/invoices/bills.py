@@ -78,7 +78,9 @@ class Bill:
         """Whether the recipient of a practice invoice can be stored."""
         registration = self.registration
         return (
-            self.has_journal and registration.is_practice and self.order == order_of_holder(registration, 1)
+            self.has_journal
+            and registration.has_sample_invoice
+            and self.order == order_of_holder(registration, 1)
         )
 
     @property
@@ -113,9 +115,8 @@ class Bill:
         wish, registrations = self.registration.invoice_wish, [part.registration for part in self.all_parts]
         if wish is UNSET or not self.is_wished or self.parts.is_incomplete or not self.total_minor:
             return False
-        if any(registration.is_practice for registration in registrations) or (
-            wish.receipt and self.is_unpaid
-        ):
+        is_sample = self.registration.has_sample_invoice or any(part.is_practice for part in registrations)
+        if is_sample or (wish.receipt and self.is_unpaid):
             return False
         held = [
             registration for registration in registrations if registration.status is RegistrationStatus.HELD
@@ -126,7 +127,7 @@ class Bill:
     def practice_invoice(self) -> Invoice | None:
         """What is shown instead of the invoice that was asked for, once the order is paid in practice."""
         registration, wish, spec = self.registration, self.registration.invoice_wish, self.entry.event.spec
-        if wish is UNSET or not (self.is_wished and registration.is_practice and self.paid_minor):
+        if wish is UNSET or not (self.is_wished and registration.has_sample_invoice and self.paid_minor):
             return None
         own, others = self._charged(wish.language, by_old_rules=not self.has_journal)
         starts, ends = service_time(spec, registration)
@@ -209,8 +210,9 @@ class Bill:
         if by_old_rules:
             own, *others = bills_legacy.charged(self.order, self.parts, language)
         else:
+            as_sample = self.registration.has_sample_invoice
             own, *others = (
-                charged_to(self.order, part.entry.event, part.registration, language)
+                charged_to(self.order, part.entry.event, part.registration, language, as_sample=as_sample)
                 for part in self.all_parts
             )
         lines = tuple(

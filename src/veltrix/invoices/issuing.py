@@ -155,7 +155,8 @@ class InvoiceService:
         People get it in the `language` of their request, and from the organizer in that of their mails.
         """
         is_practice = await self.practises(subject)
-        if is_practice and (subject.link is not None or bill is None or not bill.takes_practice_invoice):
+        may_sample = subject.link is None or subject.registration.is_test
+        if is_practice and (not may_sample or bill is None or not bill.takes_practice_invoice):
             raise Problem("practice_invoice")
         if bill is None:
             raise Problem(Refusal.ORGANIZER_MUST_CHANGE.value)
@@ -333,11 +334,10 @@ class InvoiceService:
         return needs_address(bill.registration.seats[0].currency, bill.total_minor)
 
     async def practises(self, subject: RegistrationAccess) -> bool:
-        """Whether only practice money pays for a registration. An invoice would be missing among the numbers
-        when it is deleted."""
+        """Whether only practice or test money pays for a registration, which then takes no invoice number."""
         found = subject.registration
-        if found.payment is UNSET or found.is_practice or found.invoices:
-            return found.is_practice
+        if found.payment is UNSET or found.has_sample_invoice or found.invoices:
+            return found.has_sample_invoice
         waits = found.payment.method is PaymentMethod.ONLINE and found.status is RegistrationStatus.HELD
         return waits and not await self._online_sales.accepts_real_payments(subject.entry.event)
 
@@ -346,7 +346,7 @@ class InvoiceService:
         if their order is charged nothing."""
         if not bill.total_minor or _buyer_version(bill) is None or self.is_too_late(bill):
             return False
-        return not await self.practises(subject)
+        return subject.registration.is_test or not await self.practises(subject)
 
     def today(self) -> str:
         """The date in UTC, for comparison with the last day of a retention period."""

@@ -336,6 +336,7 @@ class MonthlyReport:
             {event: self._titles[event] for event in sorted(events)},
             closed_ms,
             statements,
+            is_itemized=True,
         )
 
 

@@ -1,59 +1,98 @@
 """Leads from the providers' opening balance of a month to their closing balance.
 
 Both balances, fees and payouts are the providers' figures. Payments, refunds and chargebacks are those of the
-orders. Whatever these two sources disagree about is shown as a difference.
+orders. Each known reason why these two sources disagree has a line, and the rest is shown as a difference.
 """
 
 from __future__ import annotations
 
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator
-from dataclasses import dataclass, field
+from copy import deepcopy
 from typing import Final
 
 from veltrix.domain.account import MoneySource
 from veltrix.domain.journal import CHARGEBACK_KINDS
 from veltrix.invoices.accounting_payments import REFUND_KINDS, CashLine
 from veltrix.journal.provider_rows import ProviderRow
+from veltrix.ports.payment_provider import Detour
 
 _OF_ORDERS: Final = ("payments", "refunds", "chargebacks", "fees")
 _STEPS: Final = ("opening", *_OF_ORDERS, "payouts", "not_ours")
+_REASONS: Final = ("reserves", "conversions", "bypassed", "other_accounts", "connected")
 _SUM_NAMES: Final = dict.fromkeys(REFUND_KINDS, "refunds") | dict.fromkeys(CHARGEBACK_KINDS, "chargebacks")
 
 
-@dataclass
 class ProviderBalance:
-    """The balances cover only providers that have shown their `statements`. `rows` are the month's."""
+    """The balances cover only accounts that have shown their `statements`. `rows` are the month's, and
+    `closings` the closing balances by account and currency."""
 
-    month: str
-    statements: dict[str, bool]
-    rows: list[ProviderRow] = field(default_factory=list)
-    _sums: dict[str, Counter[str]] = field(default_factory=lambda: defaultdict(Counter))
+    def __init__(
+        self, month: str, statements: dict[str, bool], cash: Iterable[CashLine], is_itemized: bool
+    ) -> None:
+        self.month = month
+        self.statements = statements
+        self.rows: list[ProviderRow] = []
+        self.closings = Counter[tuple[str, str]]()
+        self.is_itemized = is_itemized
+        self._cash = [line for line in cash if line.entry.source is MoneySource.PROVIDER]
+        self._sold_in = {line.entry.payment: line.row.currency for line in self._cash}
+        self._evidence: dict[str, ProviderRow] = {}
+        """For each payment of the month, a row that shows where its money went."""
+        self._sums = defaultdict[str, Counter[str]](Counter)
 
     def add_row(self, row: ProviderRow, month: str) -> None:
-        if month > self.month:
+        movement, is_read = row.movement, self.statements.get(row.account_id)
+        if movement.payment in self._sold_in and (movement.amount_minor or movement.detour is Detour.BYPASS):
+            self._evidence[movement.payment] = row
+        if month > self.month or movement.detour is Detour.BYPASS:
             return
-        sums, net_minor = self._sums[row.movement.currency], row.movement.net_minor
-        if self.statements.get(row.provider):
+        sums, net_minor = self._sums[movement.currency], movement.net_minor
+        if is_read:
             sums.update(closing=net_minor, opening=net_minor if month < self.month else 0)
-        if month < self.month or row.is_adjustment:
-            return
-        if row.is_ours:
-            self.rows.append(row)
-            sums.update(fees=-row.fee_minor, payouts=-row.payout_minor)
-        else:
-            sums["not_ours"] += net_minor
+            self.closings[row.account_id, movement.currency] += net_minor
+        if month == self.month:
+            steps = self._steps(row)
+            sums.update(steps)
+            if not is_read:
+                sums["other_accounts"] -= sum(steps.values())
+            if row.is_ours or movement.detour:
+                self.rows.append(row)
 
-    def add_cash(self, lines: Iterable[CashLine]) -> None:
-        for line in lines:
-            if line.entry.source is MoneySource.PROVIDER:
-                self._sums[line.row.currency][_SUM_NAMES.get(line.entry.kind, "payments")] += (
-                    line.amount_minor
-                )
+    def _steps(self, row: ProviderRow) -> dict[str, int]:
+        """What a row of the month adds to the lines between the balances."""
+        movement = row.movement
+        if row.is_adjustment:  # that of an earlier month is the opening balance of a new account
+            return {} if row.day.startswith(self.month) else {"connected": movement.net_minor}
+        if movement.detour is Detour.RESERVE:
+            return {"reserves": movement.net_minor}
+        if not row.is_ours:
+            return {"not_ours": movement.net_minor}
+        is_converted = self._sold_in.get(movement.payment, movement.currency) != movement.currency
+        converted_minor = movement.amount_minor if is_converted else 0
+        return {"fees": -row.fee_minor, "payouts": -row.payout_minor, "conversions": converted_minor}
+
+    def _reason(self, line: CashLine) -> str | None:
+        """Why an order's money is not in the balance of its currency."""
+        row = self._evidence.get(line.entry.payment)
+        if row is None:
+            return None if all(self.statements.values()) else "other_accounts"
+        if row.movement.detour is Detour.BYPASS:
+            return "bypassed"
+        if row.movement.currency != line.row.currency:
+            return "conversions"
+        return None if self.statements.get(row.account_id) else "other_accounts"
 
     def lines(self) -> Iterator[tuple[str, str, int]]:
         """Name, currency and amount."""
-        names = (*_STEPS, "difference", "closing") if any(self.statements.values()) else _OF_ORDERS
-        for currency, sums in sorted(self._sums.items()):
-            sums["difference"] = sums["closing"] - sum(sums[name] for name in _STEPS)
+        by_currency = deepcopy(self._sums)
+        for line in self._cash:
+            sums = by_currency[line.row.currency]
+            sums[_SUM_NAMES.get(line.entry.kind, "payments")] += line.amount_minor
+            if reason := self._reason(line):
+                sums[reason] -= line.amount_minor
+        for currency, sums in sorted(by_currency.items()):
+            steps = (*_STEPS, *(reason for reason in _REASONS if sums[reason] and self.is_itemized))
+            sums["difference"] = sums["closing"] - sum(sums[name] for name in steps)
+            names = (*steps, "difference", "closing") if any(self.statements.values()) else _OF_ORDERS
             yield from ((name, currency, sums[name]) for name in names)

@@ -99,6 +99,7 @@ def sums_of_account(registration: Registration) -> Sums:
         return sums
     if account is UNSET:
         account = derive_account(registration, lambda _seat: rates_of(None))
+    account = account.booked()
     for charge in account.charges:
         sums["", charge.order, charge.seat, charge.pot] += charge.amount_minor
     for funds in account.funds:

@@ -1,7 +1,8 @@
 """Closed months. A month is closed once it is over and its books have been made.
 
 Its closing records what the books were made from, so that they come out the same ever after. Whatever is
-recorded later with a day in a closed month counts in the first month that was still open for it.
+recorded later with a day in a closed month counts in the first month that was still open for it. Only a
+provider's statement that was missing at the closing is added later.
 """
 
 from __future__ import annotations
@@ -25,8 +26,9 @@ class Closing(msgspec.Struct, frozen=True):
     """`position` is the last fact of each partition that the books have read. `documents` are the numbers of
     the month's invoices and credit notes, and `titles` what the books call their events, both by event.
 
-    The books have the providers' rows that were recorded by `closed_ms`; `statements` says of each provider
+    The books have the providers' rows that were recorded by `closed_ms`; `statements` says of each account
     whether it showed all. Closings of 0.8.0 have neither, and their workbooks keep the sheets of that time.
+    Closings of 0.9.0 are not `is_itemized`: their balance has one difference for all causes.
     """
 
     month: str
@@ -35,6 +37,7 @@ class Closing(msgspec.Struct, frozen=True):
     titles: dict[str, Text]
     closed_ms: int = 0
     statements: dict[str, bool] = {}
+    is_itemized: bool = False
 
 
 class ClosedMonths:
@@ -51,10 +54,28 @@ class ClosedMonths:
         return month
 
     def month_of_provider_row(self, row: ProviderRow) -> str:
-        month = row.day[:_MONTH_CHARS]
+        """The history of a new account counts after all closed months, so that balances carry over."""
+        unaware = (
+            closing.month
+            for closing in self.closings.values()
+            if closing.is_itemized
+            and closing.closed_ms < row.recorded_ms
+            and row.account_id not in closing.statements
+        )
+        month = max([row.day[:_MONTH_CHARS], *unaware])
         while (closing := self.closings.get(month)) and 0 < closing.closed_ms < row.recorded_ms:
+            if self.awaits_statement(month, row.account_id):
+                break
             month = next_month(month)
         return month
+
+    def awaits_statement(self, month: str, account_id: str) -> bool:
+        """Whether the month was closed without the account's statement, and 0.9.0 has not counted that in a
+        later month."""
+        return self.closings[month].statements.get(account_id) is False and not any(
+            later.month > month and later.statements.get(account_id) and not later.is_itemized
+            for later in self.closings.values()
+        )
 
     def month_of_document(self, day: str, event: str, number: int) -> str:
         """The month in which an invoice or credit note counts."""

@@ -106,6 +106,7 @@ class ProviderRowOut(msgspec.Struct):
     currency: str
     payment: str | None
     event: str | None
+    account: str
 
 
 class ProviderRowPage(msgspec.Struct):
@@ -296,7 +297,7 @@ def _provider_row_out(row: ProviderRow) -> ProviderRowOut:
     movement = row.movement
     return ProviderRowOut(
         *(movement.id, row.provider, row.day, movement.kind, movement.amount_minor, movement.fee_minor),
-        *(movement.currency, movement.payment if row.event else None, row.event or None),
+        *(movement.currency, movement.payment if row.event else None, row.event or None, row.account_id),
     )
 
 

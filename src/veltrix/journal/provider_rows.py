@@ -27,6 +27,12 @@ class ProviderRow(msgspec.Struct, frozen=True):
     recorded_ms: int
     event: str = ""
     is_adjustment: bool = False
+    account: str = ""
+
+    @property
+    def account_id(self) -> str:
+        """Rows of 0.9.0 know only their provider."""
+        return self.account or self.provider
 
     @property
     def is_ours(self) -> bool:

@@ -14,6 +14,7 @@ from veltrix.payments.online.accounts import KIND, SecretCheck, StoredProviderAc
 from veltrix.ports.errors import OutcomeUnknown, PortError, Rejected, Unavailable
 from veltrix.ports.payment_books import BookedProvider
 from veltrix.ports.payment_provider import TooManyRequests
+from veltrix.ports.payment_setup import Permission, is_permitted
 from veltrix.records.store import Record, RecordStore
 
 _PAGE: Final = "Organization → Payment"
@@ -65,9 +66,12 @@ async def _examine(
     if not found.restricted:
         remedy = f"create a restricted key at the provider, and enter it on {_PAGE}"
         results = [warning(name, f"the API key works, {kind}, but may do everything", remedy)]
-    if not await provider.can_read_disputes(value.opened):
+    if not await is_permitted(provider, value.opened, Permission.DISPUTES):
         said = "the API key may not read disputes, so chargebacks are missing from the books"
         results.append(warning(f"disputes of {organizer}", said, "let the key read Disputes at the provider"))
+    if not await is_permitted(provider, value.opened, Permission.BALANCE):
+        said = "the balance cannot be read, so fees and payouts are missing from the books"
+        results.append(warning(f"balance of {organizer}", said, f"select Check this account on {_PAGE}"))
     if value.provider == "stripe":
         path = f"/payment-notices/{value.provider}/{organizer}"
         results += await _webhook(f"webhook of {organizer}", value, provider, config.http.url() + path)
@@ -79,12 +83,12 @@ async def _examine(
 
 async def _payouts_token(name: str, account: StoredProviderAccount, provider: BookedProvider) -> CheckResult:
     try:
-        await provider.payouts(account.opened)
+        await provider.probe(account.opened, Permission.PAYOUTS)
     except Rejected as error:
         return warning(name, f"the access token was refused: {error}", f"enter a new one on {_PAGE}")
     except (Unavailable, OutcomeUnknown) as error:
         return skipped(name, str(error), "try again")
-    return ok(name, "the access token works")
+    return ok(name, "the access token reads payouts")
 
 
 def judge_unreachable(name: str, error: PortError) -> CheckResult:

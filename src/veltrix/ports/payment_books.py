@@ -12,6 +12,7 @@ from typing import Generic, Protocol, TypeVar
 
 from veltrix.ports.errors import Rejected
 from veltrix.ports.payment_provider import Movement, PaymentProvider, ProviderAccount
+from veltrix.ports.payment_setup import PaymentSetup, WithoutSetup
 
 T = TypeVar("T")
 
@@ -89,10 +90,6 @@ class PaymentBooks(Protocol):
         """Everything that has changed the balances since this time, including payouts."""
         ...
 
-    async def can_read_disputes(self, account: ProviderAccount) -> bool:
-        """False if the key lacks that permission."""
-        ...
-
     async def payments(
         self, account: ProviderAccount, since_ms: int, until_ms: int, after: str = ""
     ) -> Page[KnownPayment]:
@@ -100,7 +97,7 @@ class PaymentBooks(Protocol):
         ...
 
 
-class WithoutBalance:
+class WithoutBalance(WithoutSetup):
     """The part of `PaymentBooks` for a provider at which no real money moves."""
 
     async def balances(self, account: ProviderAccount) -> dict[str, int]:
@@ -109,9 +106,6 @@ class WithoutBalance:
     async def transactions(self, account: ProviderAccount, since_ms: int, after: str = "") -> Page[Movement]:
         return Page([])
 
-    async def can_read_disputes(self, account: ProviderAccount) -> bool:
-        return True
 
-
-class BookedProvider(PaymentProvider, PaymentBooks, Protocol):
+class BookedProvider(PaymentProvider, PaymentBooks, PaymentSetup, Protocol):
     """A provider with its books."""

@@ -11,7 +11,7 @@ from enum import StrEnum
 from typing import Protocol
 
 from veltrix.domain import limits
-from veltrix.ports.errors import Unavailable
+from veltrix.ports.errors import Rejected, Unavailable
 
 
 @dataclass(frozen=True, slots=True)
@@ -37,6 +37,10 @@ class RefundPostponed(Unavailable):
     def __init__(self, message: str, until_ms: int) -> None:
         super().__init__(message)
         self.until_ms = until_ms
+
+
+class NotPermitted(Rejected):
+    """The key is valid, but lacks a permission."""
 
 
 class ProviderPaymentState(StrEnum):
@@ -85,6 +89,14 @@ class MovementKind(StrEnum):
     OTHER = "other"
 
 
+class Detour(StrEnum):
+    """`reserve`: the provider withholds the amount, or releases it. `bypass`: the movement has no amount,
+    because the money of its payment never reaches the balance, as with PayPal at Mollie."""
+
+    RESERVE = "reserve"
+    BYPASS = "bypass"
+
+
 @dataclass(frozen=True, slots=True)
 class Movement:
     """Money that moved on the account, in the currency of its payout; negative if it left. `fee_minor` is
@@ -97,6 +109,7 @@ class Movement:
     currency: str
     at_ms: int
     payment: str = ""
+    detour: Detour | None = None
 
     @property
     def net_minor(self) -> int:
@@ -121,6 +134,7 @@ class Opening:
     has seen. `attempt` rises after an unknown outcome.
 
     The amount is in minor units as ISO 4217 counts them. `closes_ms` is when it should end by itself.
+    With `only_method`, no other method is offered, even if the provider refuses that one.
     """
 
     id: str
@@ -134,6 +148,7 @@ class Opening:
     cancel_url: str
     notice_url: str
     closes_ms: int
+    only_method: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -145,7 +160,8 @@ class ProviderPayment:
     `withdrawn_minor` for now or for good. `refunded_minor` is the sum of the refunds that have not failed;
     None if the key may not read it here. `respond_by_ms` is the deadline of a dispute that awaits the
     organizer's response, or 0. `movements` are those of the payment and its disputes, if the provider
-    includes them.
+    includes them. `is_test` is None if the provider does not say. At `test_url`, the organizer can dispute a
+    test payment.
     """
 
     id: str
@@ -160,6 +176,8 @@ class ProviderPayment:
     respond_by_ms: int = 0
     dispute_status: DisputeStatus | None = None
     movements: tuple[Movement, ...] = ()
+    is_test: bool | None = None
+    test_url: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -192,18 +210,21 @@ class ProviderRefund:
 
 @dataclass(frozen=True, slots=True)
 class AccountFound:
-    """What a valid key belongs to. `test`: nobody pays real money. `restricted`: it cannot do everything."""
+    """What a valid key belongs to. `test`: nobody pays real money. `restricted`: it cannot do everything.
+    `id` is the provider's, if the key may read it."""
 
     name: str
     test: bool
     restricted: bool = True
+    id: str = ""
 
 
 @dataclass(frozen=True, slots=True)
 class NoticeEndpoint:
-    """Where the provider sends webhooks."""
+    """Where the provider sends webhooks. `missing_events` are needed, but not selected there."""
 
     enabled: bool
+    missing_events: tuple[str, ...] = ()
 
 
 class PaymentProvider(Protocol):

@@ -27,7 +27,7 @@ from veltrix.domain.identifiers import partition_of
 from veltrix.domain.money.payment_reference import payment_references
 from veltrix.domain.registration import ACTIVE, SEATED, PaymentState, Registration, RegistrationStatus
 from veltrix.domain.spots.hall import TABLE_MARK
-from veltrix.domain.statement import Statement, statement_of
+from veltrix.domain.statement import Statement, statement_of, without_test_money
 from veltrix.encoding.encryption import Answer, Person
 from veltrix.encoding.file_answers import file_name
 from veltrix.formatting.email_addresses import mailbox_of
@@ -109,8 +109,9 @@ class _EventIndex:
     def count(self, entry: _IndexEntry) -> None:
         """Give an entry its statement, and add it to the totals."""
         if self.event is not None and entry.registration.payment is not UNSET:
-            entry.statement = statement_of(self.event, entry.registration)
-            entry.payment_states = entry.statement.states
+            statement = statement_of(self.event, entry.registration)
+            entry.statement = without_test_money(self.event, entry.registration, statement)
+            entry.payment_states = statement.states
         self.totals.add(entry.registration, entry.statement)
         self.movements = None
 

@@ -8,6 +8,7 @@ import msgspec
 from msgspec import UNSET
 
 from veltrix.commands.booked_occurrences import BookedOccurrence
+from veltrix.domain.statement import without_test_money
 from veltrix.ports.access import Scope
 from veltrix.ports.paging import registration_pages
 from veltrix.ports.queries import Filter, Queries
@@ -70,7 +71,7 @@ def _add_to_totals(sums: dict[str, SeriesSum], booked: BookedOccurrence) -> None
     registration = booked.registration
     if registration.payment is UNSET or registration.is_practice:
         return
-    statement = booked.statement
+    statement = without_test_money(booked.event, registration, booked.statement)
     total = sums.setdefault(statement.currency, SeriesSum(statement.currency))
     total.paid_minor += statement.paid_minor
     total.due_minor += statement.due_minor

@@ -128,6 +128,7 @@ class TaskKind(StrEnum):
     NO_ACCOUNT = "no_account", TaskSpec(PAYMENT_ACCOUNT_PAGE, Role.OWNER, urgent=True)
     REFUSED_WEBHOOKS = "refused_webhooks", TaskSpec(PAYMENT_ACCOUNT_PAGE, Role.OWNER, urgent=True)
     DISPUTES_UNREADABLE = "disputes_unreadable", TaskSpec(PAYMENT_ACCOUNT_PAGE, Role.OWNER)
+    BALANCE_UNREADABLE = "balance_unreadable", TaskSpec(f"{PAYMENT_ACCOUNT_PAGE}/check", Role.OWNER)
     NOT_OPENED = "not_opened", TaskSpec("/payments/online")
     REFUSED_PRICE = "refused_price", TaskSpec("/tickets", urgent=True, detail=_refusal)
     TRANSFERS_ENDED = "transfers_ended", TaskSpec("/settings#payment", urgent=True)

@@ -184,6 +184,8 @@ class OrganizationCauses:
             yield Task(TaskKind.REFUSED_WEBHOOKS)
         if (account := await self.payments.accounts.of(organizer)) and not account.reads_disputes:
             yield Task(TaskKind.DISPUTES_UNREADABLE)
+        if account and account.is_balance_refused:
+            yield Task(TaskKind.BALANCE_UNREADABLE)
 
     async def _payment_account(self, organizer: str, paid: Sequence[Event]) -> AsyncIterator[Task]:
         online = [event for event in paid if event.spec.payment and event.spec.payment.online]

@@ -136,6 +136,7 @@ REJECTIONS: Final[dict[str, int]] = {
     "refunds_unconfirmed": 409,
     "no_invoice_details": 409,
     "practice_invoice": 409,
+    "real_payment": 409,
     "receipt_unpaid": 409,
     "too_many_invoices": 409,
     "no_electronic_invoice": 404,

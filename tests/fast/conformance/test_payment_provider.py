@@ -144,7 +144,7 @@ async def test_a_refund_that_fails_later_is_seen(failing: AtProvider):
 async def test_only_a_good_key_is_taken(failing: AtProvider):
     """It says whether anybody pays real money."""
     at = failing
-    assert (await at.it.check(at.account)).test is True
+    assert (await at.it.check(at.account)).test is False
     with pytest.raises(Rejected):
         await at.it.check(ProviderAccount("wrong"))
 

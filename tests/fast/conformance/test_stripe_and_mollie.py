@@ -206,7 +206,7 @@ async def test_a_key_that_may_not_write_is_refused_with_stripes_reason(at_stripe
     at_stripe.double.read_only_resources = (resource,)
     with pytest.raises(Rejected, match=f"403.*rak_{resource}_write") as refusal:
         await at_stripe.it.check(at_stripe.account)
-    assert not any(part in str(refusal.value) for part in ("rk_test", stripe.KEY[-4:], "acct_"))
+    assert not any(part in str(refusal.value) for part in ("rk_live", stripe.KEY[-4:], "acct_"))
     assert page.refunds == []
 
 

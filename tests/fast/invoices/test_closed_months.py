@@ -356,7 +356,12 @@ async def test_a_month_is_read_again_if_another_was_closed_meanwhile():
             await resumed.wait()
 
         statements = ProviderStatements(
-            base.ports, base.signer, base.event_cache, base.stores.payment_accounts, base.stores.retries
+            base.ports,
+            base.signer,
+            base.event_cache,
+            base.stores.payment_accounts,
+            base.stores.retries,
+            throttle=None,
         )
         reader = BooksReader(base.ports, base.signer, base.journal, base.billing.reconciler, statements)
         slow = asyncio.create_task(reader.read("acme", FEBRUARY, pause))

@@ -57,7 +57,7 @@ async def test_whoever_paid_during_an_outage_of_the_provider_gets_a_ticket_soon_
         raise error("503")
 
     async with a_simulated_house(payment_providers={"stripe": provider}) as house:
-        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_test_1"})
+        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"})
         event = await house.open_event(**TERMS)
         (ada, ada_link), (bob, bob_link) = await bought(house, event), await bought(house, event, "Bob")
         payment, refunded = (await begun(house, ada_link))["id"], (await begun(house, bob_link))["id"]

@@ -283,7 +283,7 @@ async def test_a_paid_course_is_cancelled_as_a_whole(hours):
     over when the outage ends."""
     provider, steps = SimulatedProvider(), [{"hours": 24, "percent": 80}]
     async with a_simulated_house(partitions=3, payment_providers={"stripe": provider}) as house:
-        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_test_1"})
+        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"})
         terms = TERMS | {"refund_steps": steps, "returning_until": 24}
         _, events = await a_weekly_series(
             house, series={"only_together": True, "rule": "FREQ=WEEKLY;COUNT=4"}, **terms

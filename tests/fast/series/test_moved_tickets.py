@@ -282,7 +282,7 @@ def test_an_online_booking_with_two_orders_on_one_date_is_refunded_in_full():
         house, provider = platform.house, platform.provider
         accepted(
             await house.organizer.put(
-                "/v1/payment-account", json={"provider": "stripe", "secret": "rk_test_1"}
+                "/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"}
             )
         )
         discount = {"min_tickets": 3, "percent": 10, "all_tickets": True}

@@ -171,7 +171,7 @@ def test_a_booking_that_is_paid_online_during_an_outage_keeps_its_seats(part, ru
     """Its holds were for 30 minutes, and somebody waits for each seat."""
 
     async def scenario(platform):
-        house, account = platform.house, {"provider": "stripe", "secret": "rk_test_1"}
+        house, account = platform.house, {"provider": "stripe", "secret": "rk_live_1"}
         assert (await house.organizer.put("/v1/payment-account", json=account)).is_success
         events = await paid_dates(house, [1] * 3)
         payment = await begun(house, (await book(house, booking(events))).json()["dates"][0]["link"])

@@ -22,7 +22,7 @@ async def test_a_task_is_listed_and_notified_once_and_ends_with_its_cause(kind):
     """Two processes review the tasks, and one of them dies between the webhook and the mail."""
     async with an_organization() as shop:
         crashes = crash_once(shop.house.notification_settings, "add_actions", after=True)
-        assert bool(await listed(shop, kind)) == (kind == "test_account")
+        assert not await listed(shop, kind)
         cause = getattr(causes, kind)(shop)
         await anext(cause)
         await shop.settle()

@@ -116,7 +116,7 @@ async def test_one_kind_in_many_events_hides_no_other_kind():
             await anext(causes.applications(shop))
         await let_review()
         kinds = [task["kind"] for task in (await shop.get("/v1/tasks"))["tasks"]]
-        assert kinds == ["applications", "test_account", "refunds", "applications", "applications"]
+        assert kinds == ["applications", "refunds", "applications", "applications"]
 
 
 @in_simulated_time

@@ -25,6 +25,7 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.outcomes import Decision, Outcome, Refusal
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
 from veltrix.messaging.message_schemas import Message, MessageIn, MessageStatus
+from veltrix.payments.online.records import PaymentRecord, Stage
 from veltrix.ports.errors import OutcomeUnknown, Unavailable
 from veltrix.ports.notification.settings import NoticeTemplate
 from veltrix.records.invitations import Invitation
@@ -852,8 +853,15 @@ async def practice_invoice(house):
     return await house.organizer.post(f"/v1/registrations/{registration}/invoices", json={})
 
 
+async def real_payment(house):
+    event, payment = await house.open_event(), "pay_" + "1" * 32
+    record = PaymentRecord("reg_1", "stripe", "en", 0, Stage.PAID, account="stripe")
+    await house.service.base.stores.payments.put("acme", payment, None, record, 1, event=event)
+    return await house.organizer.post(f"/v1/events/{event}/online-payments/{payment}/mark-as-test")
+
+
 async def payment_provider_unavailable(house):
-    account = {"provider": "stripe", "secret": "rk_test_1"}
+    account = {"provider": "stripe", "secret": "rk_live_1"}
     return await house.organizer.put("/v1/payment-account", json=account)
 
 

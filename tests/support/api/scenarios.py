@@ -3,6 +3,8 @@
 import asyncio
 import json
 
+import msgspec
+
 from tests.payment_doubles import stripe
 from tests.support.api.walking import with_stripe
 from tests.support.console.browsing import mails
@@ -352,7 +354,7 @@ async def legal_texts(walk):
 
 async def online_payments(walk):
     house, provider = walk.house, walk.provider
-    await walk("savePaymentAccount", {"provider": "stripe", "secret": "rk_test_1"})
+    await walk("savePaymentAccount", {"provider": "stripe", "secret": "rk_live_1"})
     event = await house.open_event(**shop.TERMS)
     registration_id, link = await shop.bought(house, event)
     payment = (await walk("payOnline", public=True, ref=link))["id"]
@@ -370,6 +372,13 @@ async def online_payments(walk):
     await house.service.base.stores.unaccounted.add("acme", "excess", excess, now_ms, event)
     await walk.read("listUnaccountedPayments", "getWaitingRefunds")
     await walk("settleUnaccountedPayment", {"action": "handled"}, payment=derived_id("excess"))
+    await walk("checkPaymentAccount")
+    await walk("continueAccountCheck")
+    await walk.read("getAccountCheck")
+    await house.service.base.stores.payments.update(
+        "acme", payment, lambda value: msgspec.structs.replace(value, account=""), now_ms
+    )
+    await walk("markTestPayment", event=event, payment=payment)
     await walk.read("getRestore")
     await walk("resolveRestore")
     await walk("removePaymentAccount")

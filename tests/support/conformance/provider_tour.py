@@ -4,6 +4,9 @@ from dataclasses import replace
 
 from tests.payment_doubles import mollie
 from tests.support.conformance.payment_examples import ORDER, opening, paid
+from tests.support.payments.account_checks import NOTICE_URL, a_check
+from veltrix.payments.online.accounts import StoredProviderAccount
+from veltrix.payments.online.check.steps import CheckRun
 
 
 async def tour(at):
@@ -25,13 +28,11 @@ async def tour(at):
     await at.it.refunds(account, payment.reference, "EUR")
     at.double.dispute(payment.id)
     await at.it.look(account, payment.id)
-    await at.it.payments(account, 0, 4_000_000_000_000)
-    await at.it.balances(account)
-    await at.it.transactions(account, 0)
-    await at.it.can_read_disputes(account)
     payout, after = at.double.pay_out("EUR").id, ""
-    await at.it.payouts(account)
-    await at.it.payout(account, payout)
+    secret, check = await at.it.register_webhook(account, NOTICE_URL), a_check()
+    stored = StoredProviderAccount(at.double.name, account.secret, secret, books_secret=mollie.BOOKS_KEY)
+    await CheckRun(at.it, stored, check, check.started_ms).start()
+    assert {step.state for step in check.steps.values()} == {"passed"}
     while after := (await at.it.movements(account, payout, after)).after:
         pass
     return exchanges

@@ -58,6 +58,7 @@ class Merchant:
         """Open the concert and write two invoices, of which one is paid."""
         account = {"provider": "stripe", "secret": stripe.KEY, "notice_secret": self._provider.signing_secret}
         await self._api("PUT", "/v1/payment-account", account)
+        await self._api("POST", "/v1/payment-account/check")
         await self._api("PUT", "/v1/invoice-details", SELLER)
         self._concert = await self._platform.event(MERCHANT, "concert", **PAID_EVENT)
         await self._api("PUT", f"/v1/events/{self._concert}/invoice-prefix", {"prefix": "CON-"})

@@ -14,6 +14,9 @@ from tests.payment_doubles.stripe import StripeDouble
 class Provider(StripeDouble):
     """Stripe on the loopback interface. While `read_only`, it answers changes with 429."""
 
+    mode = "live"
+    """Recordings up to 0.9.0 have a test key, but stand for real sales."""
+
     def __init__(self) -> None:
         super().__init__()
         self.read_only = False
@@ -56,6 +59,8 @@ class Provider(StripeDouble):
 
     def restore(self, state: dict[str, Any]) -> None:
         """Take over what `state` returned."""
+        if any(saved["id"].startswith("cs_test_") for saved in state["payments"]):
+            self.secret = "rk_test_1"
         for saved in state["payments"]:
             refunds = [Refund(**refund) for refund in saved["refunds"]]
             self.payments[saved["id"]] = Payment(**saved | {"refunds": refunds})

@@ -44,7 +44,7 @@ class StripeAccounts(Double):
 
     def open_account(self, organizer: str) -> StripeDouble:
         account = StripeDouble(listening=False)
-        account.secret = f"rk_test_{organizer}"
+        account.secret = f"rk_live_{organizer}"
         self._accounts[account.secret] = account
         return account
 

@@ -8,6 +8,7 @@ from contextlib import asynccontextmanager
 from copy import deepcopy
 from dataclasses import replace
 from functools import partial
+from itertools import count
 
 from tests.payment_doubles import mollie, stripe
 from tests.support.console.browsing import signed_in
@@ -41,6 +42,12 @@ _PROVIDERS = {
 }
 
 
+def balance(books, currency="EUR"):
+    """The lines of the provider's balance that have an amount, by their first word."""
+    rows = books.sheet("Provider balance")
+    return {name.split()[0].strip(",:"): amount for name, code, amount in rows if amount and code == currency}
+
+
 class Buyer:
     def __init__(self, registration, link):
         self.id, self.link = registration, link
@@ -54,6 +61,7 @@ class RestoredShop:
         self.clock = VirtualClock(asyncio.get_running_loop())
         double, adapter, self.secret = _PROVIDERS[provider]
         self.double, self.provider = double(listening=False, now_s=self.clock.now_s), provider
+        self._doubles = [self.double]
         self._adapter = adapter(self.double.url)
         self._adapter._http._transport.send = self._ask
         self._rules_version, self._entropy = rules_version, SeededEntropy(1)
@@ -71,10 +79,34 @@ class RestoredShop:
             console=ConsolePorts(self._members, None),
         )
 
-    async def _ask(self, *request):
+    async def _ask(self, method, url, headers, body):
         if not self.reachable:
             raise Unavailable(f"{self.provider.title()} cannot be reached")
-        return await self.double.send(*request)
+        owners = (double for double in self._doubles if headers["authorization"] == f"Bearer {double.secret}")
+        return await next(owners, self.double).send(method, url, headers, body)
+
+    async def connect(self, secret, **settings):
+        """Save the key of another account or mode, which has its own double. Returns the previous one."""
+        previous, self.double = self.double, type(self.double)(listening=False, now_s=self.clock.now_s)
+        vars(self.double).update(
+            secret=secret,
+            account_id=f"acct_{len(self._doubles)}",
+            signing_secret=f"whsec_{secret}",
+            **settings,
+        )
+        self.double._numbers = count(1_000 * len(self._doubles))
+        self._doubles.append(self.double)
+        await self.save_account()
+        return previous
+
+    async def save_account(self, **changes):
+        response = await self.house.organizer.put("/v1/payment-account", json=self.double.account | changes)
+        assert response.status_code == 200, response.text
+        return response.json()
+
+    async def skip_days(self, days):
+        asyncio.get_running_loop().now_s += days * 86_400
+        await self.settle()
 
     async def start(self):
         house = self.house
@@ -237,8 +269,7 @@ async def a_restored_shop(provider="stripe", rules_version=NEWEST_RULES, **event
     shop = RestoredShop(provider, rules_version)
     await shop.start()
     try:
-        account = shop.double.account
-        assert (await shop.house.organizer.put("/v1/payment-account", json=account)).status_code == 200
+        await shop.save_account()
         shop.event = await shop.house.open_event(**EVENT | event)
         yield shop
     finally:

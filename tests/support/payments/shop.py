@@ -18,7 +18,7 @@ async def a_shop(partitions=1, rules_version=NEWEST_RULES, **changes):
         payment_providers={"stripe": provider}, partitions=partitions, rules_version=rules_version
     ) as house:
         await house.adopted()
-        account = {"provider": "stripe", "secret": "rk_test_1"}
+        account = {"provider": "stripe", "secret": "rk_live_1"}
         assert (await house.organizer.put("/v1/payment-account", json=account)).status_code == 200
         yield house, provider, await house.open_event(**(TERMS | changes))
 

@@ -279,6 +279,14 @@ async def disputes_unreadable(shop):
     await shop.house.organizer.put("/v1/payment-account", json=shop.double.account)
 
 
+async def balance_unreadable(shop):
+    shop.double.unreadable_resources = ("balance",)
+    await shop.save_account()
+    yield
+    shop.double.unreadable_resources = ()
+    await shop.post("/v1/payment-account/check")
+
+
 async def top_up(shop):
     await _waiting_refund(shop)
     yield
@@ -402,7 +410,7 @@ async def refused_webhooks(shop):
 
 
 async def not_opened(shop):
-    secret, shop.double.secret = shop.double.secret, "rk_test_replaced"
+    secret, shop.double.secret = shop.double.secret, "rk_live_replaced"
     ada = await shop.order("Ada")
     await shop.house.public.post(f"/r/{ada.link}/pay", data={"key": strong_key()})
     yield
@@ -439,7 +447,7 @@ async def practice(shop):
 
 
 async def test_account(shop):
-    """The double's key is a test key."""
+    await shop.connect("rk_test_1")
     yield
     await _send(shop, "DELETE", "/v1/payment-account")
 

@@ -197,7 +197,7 @@ async def refused_mail(machine):
 @asynccontextmanager
 async def expired_key(machine):
     with await machine.shop() as shop:
-        machine.stripe.secret = "rk_test_other"
+        machine.stripe.secret = "rk_live_other"
         await asyncio.to_thread(shop.try_to_pay)
     yield
     machine.stripe.secret = KEY

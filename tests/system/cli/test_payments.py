@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import json
+from contextlib import closing
 
+from tests.payment_doubles.stripe import StripeDouble
 from tests.support.e2e.running import Platform, key_of, person
 
 
@@ -33,3 +35,21 @@ async def test_payments_are_compared(shared_platform: Platform) -> None:
     assert (code, out.strip()) == (0, "Compared 1 payment: no differences.")
     code, out = await shared_platform.run("payments", "check", "--since", "yesterday", *where)
     assert code == 1
+
+
+async def test_an_account_check_fails_until_the_permission_is_given(platform: Platform) -> None:
+    """The text names the fix, and the JSON has the transcript."""
+    with closing(StripeDouble()) as double:
+        await platform.stop()
+        platform.settings |= {"VELTRIX_PAYMENTS_STRIPE_URL": double.url}
+        await platform.start()
+        key, double.unreadable_resources = await platform.key(), ("balance",)
+        async with platform.public() as http:
+            account = {"provider": "stripe", "secret": double.secret}
+            await http.put("/v1/payment-account", json=account, headers={"authorization": f"Bearer {key}"})
+        command = "payments", "check-account", "--url", platform.url, "--key", key
+        code, out = await platform.run(*command)
+        assert (code, "Balance (Read)" in " ".join(out.split())) == (1, True), out
+        double.unreadable_resources = ()
+        code, out = await platform.run(*command, "--json")
+        assert (code, json.loads(out)["transcript"][0]["request"]) == (0, "GET /v1/account")

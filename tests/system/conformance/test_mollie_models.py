@@ -14,6 +14,7 @@ OPERATIONS = {
     "DELETE payments/id": (None, "PaymentResponse"),
     "POST payments/id/refunds": ("RefundRequest", "RefundResponse"),
     "GET payments/id/refunds": ("ListPaymentsRequest", "ListRefundsResponseBody"),
+    "GET refunds": ("ListAllRefundsRequest", "ListAllRefundsResponseBody"),
     "GET profiles/id": (None, "ProfileResponse"),
     "GET balances/id": (None, "EntityBalance"),
     "GET balances/id/transactions": ("ListPaymentsRequest", "ListBalanceTransactionsResponseBody"),

@@ -5,17 +5,17 @@ from __future__ import annotations
 
 import json
 import re
-from dataclasses import replace
 
 import pytest
 
 from tests.support.conformance.at_providers import AtDouble
-from tests.support.conformance.payment_examples import ORDER, opening
+from tests.support.conformance.payment_examples import opening
 from tests.support.conformance.provider_tour import tour
 from tests.support.engines import free_port, running, unavailable
+from tests.support.payments.account_checks import NOTICE_URL, a_check
 from veltrix.adapters.payment_providers.stripe import VERSION, Stripe
-from veltrix.ports.errors import OutcomeUnknown
-from veltrix.ports.payment_provider import ProviderAccount
+from veltrix.payments.online.accounts import StoredProviderAccount
+from veltrix.payments.online.check.steps import CheckRun
 
 TYPES = {"object": dict, "array": list, "string": str, "integer": int, "boolean": bool}
 
@@ -52,23 +52,42 @@ def mock(tmp_path, program):
 
 @pytest.mark.slow
 async def test_stripe_takes_our_requests(mock):
-    """Those of a payment, of its refund, and of the check of a key."""
-    it, account = Stripe(mock), ProviderAccount("sk_test_1", "whsec_1", ("card", "paypal"))
-    assert VERSION == "2026-08-26.dahlia"
-    for asked in (it.open(account, opening()), it.look(account, "cs_1"), it.close(account, "cs_1")):
-        with pytest.raises(
-            OutcomeUnknown, match=r"\$\.currency"
-        ):  # it was taken; the mock's sessions have none
-            await asked
-    await it.refund(account, replace(ORDER, reference="pi_1"))
-    await it.refunds(account, "pi_1", "EUR")
+    """Those of the account check, and of later pages. The mock's sessions have no currency and are never
+    paid, so their responses are completed. Steps that need the mock to remember something cannot pass."""
+    it, check, statuses = Stripe(mock), a_check(), set()
+    stored = StoredProviderAccount("stripe", "sk_test_1", "whsec_1", ["card", "paypal"], test=True)
+    account, send = stored.opened, it._http._transport.send
+    paid = {"currency": "eur", "status": "complete", "payment_status": "paid"}
+    paid["payment_intent"] = {"id": "pi_1", "latest_charge": {"disputed": True}}
+
+    async def completing(*request):
+        status, body = await send(*request)
+        statuses.add(status)
+        response = json.loads(body)
+        return status, json.dumps(
+            response | paid if response.get("object") == "checkout.session" else response
+        ).encode()
+
+    it._http._transport.send = completing
+    await CheckRun(it, stored, check, check.started_ms).start()
+    for minutes in (1, 2, 3):
+        await CheckRun(it, stored, check, check.started_ms + minutes * 60_000).advance()
+    assert {name: (step.reason, step.detail) for name, step in check.steps.items() if step.reason} == {
+        "webhook": ("no_webhook", ""),
+        "test_refund": ("unexpected", ""),
+        "test_dispute": ("no_dispute", ""),
+        "test_webhook": ("no_delivery", ""),
+        "test_balance": ("unbalanced", ""),
+    }
+    await it.open(account, opening())
     await it.payouts(account, "po_1")
     await it.payout(account, "po_1")
     await it.movements(account, "po_1", "txn_1")
     await it.payments(account, 0, 1_000, "cs_1")
-    await it.endpoint(account, "https://example.org/hook")
+    await it.register_webhook(account, NOTICE_URL)
     assert (await it.check(account)).test is True
     await it.close_connections()
+    assert statuses == {200}
 
 
 def misfits(value, schema, schemas, path):

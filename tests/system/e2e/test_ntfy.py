@@ -76,7 +76,7 @@ async def test_an_expired_stripe_key_alerts_within_five_minutes(tmp_path, topic,
 
     def expire_and_wait(key, asked):
         with closing(TroubledShop(platform.url, key, stripe)) as shop:
-            stripe.secret, began_s = "rk_test_other", time.monotonic()
+            stripe.secret, began_s = "rk_live_other", time.monotonic()
             shop.try_to_pay()
         for name, has_fired in (
             ("Prometheus", lambda: asked.ask('ALERTS{alertstate="firing", kind="payments"}')),

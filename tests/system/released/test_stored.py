@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import asyncio
 from collections import Counter
 from collections.abc import AsyncIterator, Iterator
 from pathlib import Path
@@ -14,6 +15,7 @@ from tests.support.conformance.on_postgres import execute
 from tests.support.drand import drand_double
 from tests.support.engines import PostgresServer
 from tests.support.filling.incident import QUEUED_MAILS
+from tests.support.filling.money import MERCHANT
 from tests.support.filling.outside import SETTINGS, beacon_settings
 from tests.support.filling.platform import Platform, Question
 from tests.support.filling.provider import restored_provider
@@ -128,6 +130,34 @@ async def test_a_data_directory_opens(release: Release, embedded_settings: str, 
         async with served(config) as connect:
             await goes_on(connect(**organizer))
         assert await sound(config) > commands
+
+
+@pytest.mark.slow
+async def test_the_test_money_that_a_release_booked_is_reversed(tmp_path: Path):
+    """Once Stripe reports the payments of 0.9.0 as tests, its journal has no online money left."""
+    release = next(release for release in RELEASES if release.folder.name == "0.9.0")
+    with restored_provider(release.provider_state("embedded")) as provider, drand_double() as beacon:
+        provider.mode = "test"
+        config = config_of(
+            tmp_path, OUTSIDE + provider.settings + beacon_settings(beacon, release.beacon_key("embedded"))
+        )
+        release.unpack_embedded(config.data.directory)
+        async with moved_clock() as clock:
+            clock.stop(release.time_ms("embedded"))
+            key = bearer(await new_key(config, MERCHANT, EVERYTHING))
+
+            async def online_minor(connect: Connect) -> int:
+                page = (await connect(**key).get("/v1/journal/payments?limit=200")).json()
+                online = [item for item in page["items"] if item["source"] == "provider"]
+                return sum(item["amount_minor"] for item in online)
+
+            async with served(config, decides=False) as connect:
+                assert await online_minor(connect) > 0
+            clock.set(clock.now_ms() + 2 * 86_400_000)
+            async with served(config) as connect, asyncio.timeout(120):
+                while await online_minor(connect):  # noqa: ASYNC110 - requests have no event to wait for
+                    await asyncio.sleep(2)
+            await sound(config)
 
 
 async def restore(cluster: Cluster, release: Release) -> None:

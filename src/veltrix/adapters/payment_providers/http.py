@@ -3,19 +3,23 @@
 from __future__ import annotations
 
 import re
+from copy import copy
+from functools import partial
 from http import HTTPStatus
-from typing import Any, Final, Protocol, TypeVar
+from typing import Any, Final, Protocol, Self, TypeVar
 from urllib.parse import urlencode
 
 import msgspec
 
 from veltrix.adapters.payment_providers.transport import Transport
+from veltrix.domain.currencies import MINOR_DIGITS
 from veltrix.outbound.route import Route
 from veltrix.ports.errors import OutcomeUnknown, Rejected, Unavailable
-from veltrix.ports.payment_provider import Opening, RefundOrder, TooManyRequests
+from veltrix.ports.payment_provider import NotPermitted, Opening, RefundOrder, TooManyRequests
+from veltrix.ports.payment_setup import Interceptor
 
 _LATER: Final = frozenset({409, 425})
-_DENIED: Final = frozenset({401, 403})
+_DENIED: Final = {401: Rejected, 403: NotPermitted}
 _DETAIL_MAX_CHARS: Final = 300
 _CREDENTIAL: Final = re.compile(r"[\w*]*\*[\w*]*|\b(?:acct|[a-z]k_test|[a-z]k_live)_[\w*]+")
 """Stripe quotes the account's id, and the key with its middle masked."""
@@ -64,6 +68,7 @@ class ProviderHttp:
         self._headers = headers
         self._metrics = metrics
         self._transport = Transport(name, route)
+        self.interceptor: Interceptor = lambda _request, send: send()
 
     async def ask(
         self,
@@ -87,8 +92,9 @@ class ProviderHttp:
             headers["content-type"], body = "application/x-www-form-urlencoded", urlencode(form).encode()
         elif json is not None:
             headers["content-type"], body = "application/json", msgspec.json.encode(json)
+        send = partial(self._transport.send, method, url, self._headers | headers, body)
         try:
-            status, answer = await self._transport.send(method, url, self._headers | headers, body)
+            status, answer = await self.interceptor(f"{method} {path}", send)
         except (Unavailable, OutcomeUnknown):
             self._count("failed")
             raise
@@ -121,12 +127,32 @@ class ProviderHttp:
         if status >= HTTPStatus.INTERNAL_SERVER_ERROR:
             raise OutcomeUnknown(f"{self._name} failed ({status})")
         if status >= HTTPStatus.BAD_REQUEST:
-            refusal = Rejected if status in _DENIED else Invalid
+            refusal = _DENIED.get(status, Invalid)
             raise refusal(f"{self._name} refused ({status}): {_reason(status, answer, secret)}")
         try:
             return msgspec.json.decode(answer or b"{}", type=type_)
         except msgspec.DecodeError as error:
             raise OutcomeUnknown(f"{self._name} answered something else: {error}") from error
+
+
+class HttpProvider:
+    """What the adapters of all providers share."""
+
+    _http: ProviderHttp
+
+    def intercepted(self, interceptor: Interceptor) -> Self:
+        provider = copy(self)
+        provider._http = copy(self._http)
+        provider._http.interceptor = interceptor
+        return provider
+
+    async def close_connections(self) -> None:
+        await self._http.close()
+
+
+def minor_digits(currency: str) -> int:
+    """An account can still list a currency that ISO 4217 has retired."""
+    return MINOR_DIGITS.get(currency, 2)
 
 
 def opening_key(opening: Opening) -> str:

@@ -4,21 +4,13 @@ a checkout if a method in it does not fit."""
 from __future__ import annotations
 
 from collections.abc import Awaitable, Callable, Sequence
-from typing import Final, TypeVar
+from typing import TypeVar
 
 from veltrix.adapters.payment_providers.http import Invalid, opening_key
 from veltrix.ports.payment_provider import Opening
+from veltrix.ports.payment_setup import ONLY_CURRENCY
 
 _T = TypeVar("_T")
-_ONLY_CURRENCY: Final = {
-    "bancontact": "EUR",
-    "blik": "PLN",
-    "eps": "EUR",
-    "ideal": "EUR",
-    "swish": "SEK",
-    "twint": "CHF",
-}
-"""Stripe and Mollie use the same names for these."""
 
 
 async def open_with_methods(
@@ -30,7 +22,9 @@ async def open_with_methods(
     """Call `create` with the methods that take the currency, and an idempotency key. Falls back to `cards`,
     since other limits depend on the account: its country, and what is activated there."""
     currency, key = opening.currency, opening_key(opening)
-    fitting = [method for method in methods if _ONLY_CURRENCY.get(method, currency) == currency]
+    if opening.only_method:
+        return await create([opening.only_method], key)
+    fitting = [method for method in methods if ONLY_CURRENCY.get(method, currency) == currency]
     if fitting in ([], [cards]):
         return await create([cards], key)
     try:

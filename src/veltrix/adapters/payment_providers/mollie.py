@@ -2,7 +2,9 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Iterator, Mapping, Sequence
+from contextlib import suppress
 from datetime import UTC, datetime
 from decimal import Decimal
 from ipaddress import ip_address
@@ -13,9 +15,11 @@ import msgspec
 
 from veltrix.adapters.payment_providers.http import (
     Conflict,
+    HttpProvider,
     Invalid,
     ProviderHttp,
     ProviderMetrics,
+    minor_digits,
     opening_key,
     refund_key,
 )
@@ -27,6 +31,7 @@ from veltrix.ports.errors import Rejected
 from veltrix.ports.payment_books import KnownPayment, Page, Payout, PayoutState
 from veltrix.ports.payment_provider import (
     AccountFound,
+    Detour,
     DisputeStatus,
     Movement,
     MovementKind,
@@ -40,6 +45,7 @@ from veltrix.ports.payment_provider import (
     RefundPostponed,
     RefundState,
 )
+from veltrix.ports.payment_setup import Permission
 
 _URL: Final = "https://api.mollie.com"
 _PAYMENT_STATES: Final = {
@@ -73,6 +79,8 @@ _KINDS: Final = {
 }
 """The parts of a settlement, in the order in which they are read."""
 _BALANCE: Final = "/v2/balances/primary"
+_OTHER_DEDUCTIONS: Final = {"reservations": Detour.RESERVE, "repayments": None}
+"""What Mollie deducts from a transaction besides fees. Repayments are those of a loan."""
 _TRANSACTION_KINDS: Final = {
     name: kind
     for kind, names in {
@@ -98,6 +106,8 @@ class _Link(msgspec.Struct):
 
 class _Links(msgspec.Struct):
     checkout: _Link | None = None
+    dashboard: _Link | None = None
+    change_state: _Link | None = msgspec.field(name="changePaymentState", default=None)
 
 
 class _Next(msgspec.Struct):
@@ -122,6 +132,8 @@ class _Payment(msgspec.Struct):
     description: str | None = None
     return_url: str | None = msgspec.field(name="redirectUrl", default=None)
     details: Any = None
+    mode: str = ""
+    method: Any = None
     address: Any = msgspec.field(name="billingAddress", default=None)
 
 
@@ -188,6 +200,7 @@ class _Transaction(msgspec.Struct, rename="camel"):
     result_amount: _Amount
     created_at: datetime
     context: dict[str, Any] | None = None
+    deduction_details: dict[str, _Amount | None] | None = None
 
 
 class _Transactions(msgspec.Struct):
@@ -217,10 +230,11 @@ class _Empty(msgspec.Struct):
 
 
 class _Profile(msgspec.Struct):
+    links: _Links = msgspec.field(name="_links", default_factory=_Links)
     name: str = ""
 
 
-class Mollie:
+class Mollie(HttpProvider):
     """Mollie's API, version 2. `url` is another address, for tests."""
 
     def __init__(
@@ -253,6 +267,8 @@ class Mollie:
         try:
             return _payment(await open_with_methods(create, opening, account.methods, "creditcard"))
         except Invalid:
+            if opening.only_method:
+                raise
             return _payment(await create((), f"{opening_key(opening)}-any"))
 
     async def look(self, account: ProviderAccount, payment: str) -> ProviderPayment:
@@ -301,9 +317,27 @@ class Mollie:
         await self._http.ask("DELETE", f"/v2/payments/{reference}/refunds/{refund}", account.secret, _Empty)
 
     async def check(self, account: ProviderAccount) -> AccountFound:
-        """Only an API key can read its own profile, and API keys have every permission."""
-        found = await self._http.ask("GET", "/v2/profiles/me", account.secret, _Profile)
-        return AccountFound(found.name, account.secret.startswith("test_"))
+        """Only an API key can read its own profile, and API keys have every permission. The profiles of an
+        organization share its balance, so they are one account."""
+        profile = await self._http.ask("GET", "/v2/profiles/me", account.secret, _Profile)
+        organization = profile.links.dashboard and re.search(r"org_\w+", profile.links.dashboard.href)
+        return AccountFound(profile.name, _is_test(account), id=organization[0] if organization else "")
+
+    async def probe(self, account: ProviderAccount, permission: Permission) -> None:
+        """Only the access token can lack a permission. Payouts list payments and refunds."""
+        if permission is Permission.KEY:
+            await self.check(account)
+        elif permission is Permission.BALANCE:
+            await self.balances(account)
+        elif permission is Permission.PAYOUTS:
+            await self._http.ask("GET", "/v2/settlements", _books_secret(account), _Empty, query={"limit": 1})
+            for path in ("/v2/payments", "/v2/refunds"):
+                with suppress(Invalid):  # only a missing permission matters
+                    await self._http.ask("GET", path, account.books_secret, _Empty, query={"limit": 1})
+
+    async def register_webhook(self, account: ProviderAccount, url: str) -> str:
+        """Each payment names its webhook."""
+        return ""
 
     async def noticed(
         self, account: ProviderAccount, headers: Mapping[bytes, bytes], body: bytes, now_ms: int
@@ -318,6 +352,8 @@ class Mollie:
     async def payouts(self, account: ProviderAccount, after: str = "") -> Page[Payout]:
         """Settlements. Mollie shows them only to an organization's access token."""
         query, secret = _page_from(after), _books_secret(account)
+        if _is_test(account):  # the token would list those of real money
+            return Page([])
         found = await self._http.ask("GET", "/v2/settlements", secret, _Settlements, query=query)
         return Page([_payout(each) for each in found.embedded.settlements], found.links.start)
 
@@ -349,30 +385,27 @@ class Mollie:
 
     async def balances(self, account: ProviderAccount) -> dict[str, int]:
         """The primary balance."""
-        balance = await self._http.ask("GET", _BALANCE, _books_secret(account), _Balance)
+        balance = await self._http.ask(
+            "GET", _BALANCE, _books_secret(account), _Balance, query=_mode(account)
+        )
         return {
             balance.available_amount.currency: _minor(balance.available_amount)
             + _minor(balance.pending_amount)
         }
 
     async def transactions(self, account: ProviderAccount, since_ms: int, after: str = "") -> Page[Movement]:
-        """Whatever Mollie deducts from a transaction counts as its fee."""
+        """A deduction that is no fee becomes a movement of its own."""
         path, movements = f"{_BALANCE}/transactions", list[Movement]()
-        query = _page_from(after) | {"limit": _TRANSACTIONS_LISTED if after else 1}
+        query = _page_from(after) | {"limit": _TRANSACTIONS_LISTED if after else 1} | _mode(account)
         page = await self._http.ask("GET", path, _books_secret(account), _Transactions, query=query)
         for item in page.embedded.get("balance_transactions", ()):
-            if (at_ms := _ms(item.created_at)) < since_ms:
+            if _ms(item.created_at) < since_ms:
                 return Page(movements)
-            kind, context = _TRANSACTION_KINDS.get(item.type, MovementKind.OTHER), item.context or {}
+            context = item.context or {}
             # Mollie documents the context both with and without a level that is named after the type.
             ours = await self._payment_of(account, _text(context.get(item.type, context), "paymentId"))
-            amount_minor = 0 if kind is MovementKind.FEE else _minor(item.initial_amount)
-            fee_minor, currency = amount_minor - _minor(item.result_amount), item.result_amount.currency
-            movements.append(Movement(item.id, kind, amount_minor, fee_minor, currency, at_ms, ours))
+            movements += _movements(item, ours)
         return Page(movements, page.links.start)
-
-    async def can_read_disputes(self, account: ProviderAccount) -> bool:
-        return True
 
     async def _payment_of(self, account: ProviderAccount, mollie_id: str) -> str:
         """Our id of the payment, if it is one of ours."""
@@ -400,12 +433,31 @@ class Mollie:
         return Page(known, "" if over else found.links.start)
 
     async def endpoint(self, account: ProviderAccount, url: str) -> NoticeEndpoint | None:
-        """Nothing has to be set up."""
-        return NoticeEndpoint(enabled=True)
+        """Nothing has to be set up, but Mollie takes only a public URL."""
+        return NoticeEndpoint(enabled=True) if _is_public(url) else None
 
-    async def close_connections(self) -> None:
-        """Close the HTTP client."""
-        await self._http.close()
+
+def _is_test(account: ProviderAccount) -> bool:
+    return account.secret.startswith("test_")
+
+
+def _mode(account: ProviderAccount) -> dict[str, str]:
+    """Unlike an API key, an access token serves both modes."""
+    return {"testmode": "true"} if _is_test(account) else {}
+
+
+def _movements(item: _Transaction, payment: str) -> list[Movement]:
+    kind = _TRANSACTION_KINDS.get(item.type, MovementKind.OTHER)
+    currency, at_ms = item.result_amount.currency, _ms(item.created_at)
+    deductions = [
+        Movement(f"{item.id}-{name}", MovementKind.OTHER, _minor(amount), 0, currency, at_ms, detour=detour)
+        for name, detour in _OTHER_DEDUCTIONS.items()
+        if (amount := (item.deduction_details or {}).get(name)) and _minor(amount)
+    ]
+    amount_minor = 0 if kind is MovementKind.FEE else _minor(item.initial_amount)
+    fee_minor = amount_minor + sum(part.amount_minor for part in deductions) - _minor(item.result_amount)
+    detour = Detour.RESERVE if "reserve" in item.type or "collateral" in item.type else None
+    return [Movement(item.id, kind, amount_minor, fee_minor, currency, at_ms, payment, detour), *deductions]
 
 
 def _is_public(url: str) -> bool:
@@ -422,13 +474,14 @@ def _amount(amount_minor: int, currency: str) -> dict[str, str]:
 
 
 def _minor(amount: _Amount) -> int:
-    return int(Decimal(amount.value).scaleb(MINOR_DIGITS[amount.currency]))
+    return int(Decimal(amount.value).scaleb(minor_digits(amount.currency)))
 
 
 def _payment(found: _Payment) -> ProviderPayment:
     """Mollie reports a dispute only as a chargeback, which is final unless it is reversed."""
     withdrawn_minor = 0 if found.charged_back is None else _minor(found.charged_back)
     state = _PAYMENT_STATES.get(found.status, ProviderPaymentState.OPEN)
+    bypass = Movement(found.id, MovementKind.PAYMENT, 0, 0, found.amount.currency, 0, detour=Detour.BYPASS)
     return ProviderPayment(
         found.id,
         state,
@@ -439,6 +492,9 @@ def _payment(found: _Payment) -> ProviderPayment:
         withdrawn_minor=withdrawn_minor,
         dispute_status=DisputeStatus.LOST if withdrawn_minor else None,
         refunded_minor=_minor(found.refunded) if found.refunded is not None else 0,
+        movements=(bypass,) if found.method == "paypal" else (),
+        is_test=found.mode == "test" if found.mode else None,
+        test_url=found.links.change_state.href if found.links.change_state else "",
     )
 
 

@@ -12,7 +12,14 @@ from typing import Any, Final
 
 import msgspec
 
-from veltrix.adapters.payment_providers.http import Invalid, ProviderHttp, ProviderMetrics, refund_key
+from veltrix.adapters.payment_providers.http import (
+    HttpProvider,
+    Invalid,
+    ProviderHttp,
+    ProviderMetrics,
+    minor_digits,
+    refund_key,
+)
 from veltrix.adapters.payment_providers.methods import open_with_methods
 from veltrix.domain.currencies import MINOR_DIGITS
 from veltrix.domain.languages import best_tag
@@ -21,10 +28,12 @@ from veltrix.ports.errors import OutcomeUnknown, Rejected, Unavailable
 from veltrix.ports.payment_books import KnownPayment, Page, Payout, PayoutState
 from veltrix.ports.payment_provider import (
     AccountFound,
+    Detour,
     DisputeStatus,
     Movement,
     MovementKind,
     NoticeEndpoint,
+    NotPermitted,
     Opening,
     ProviderAccount,
     ProviderPayment,
@@ -33,6 +42,7 @@ from veltrix.ports.payment_provider import (
     RefundOrder,
     RefundState,
 )
+from veltrix.ports.payment_setup import Permission
 
 VERSION: Final = "2026-08-26.dahlia"
 """The API version that this adapter uses; the tests check requests against Stripe's mock of it. Later
@@ -64,11 +74,34 @@ _DISPUTE_STATUSES: Final = {
     "lost": DisputeStatus.LOST,
 }
 _TESTS: Final = ("sk_test_", "rk_test_")
-_WRITE_PROBES: Final[dict[str, dict[str, str]]] = {
-    "/v1/checkout/sessions/cs_veltrix_key_check/expire": {},
-    "/v1/refunds": {"payment_intent": "pi_veltrix_key_check"},
+_READ_PROBES: Final = {
+    Permission.CHECKOUTS: ("checkout/sessions",),
+    Permission.PAYMENTS: ("payment_intents", "charges"),
+    Permission.REFUNDS: ("refunds",),
+    Permission.DISPUTES: ("disputes",),
+    Permission.BALANCE: ("balance_transactions",),
+    Permission.PAYOUTS: ("payouts",),
+}
+_WRITE_PROBES: Final[dict[Permission, tuple[str, dict[str, str]]]] = {
+    Permission.CHECKOUTS: ("/v1/checkout/sessions/cs_veltrix_key_check/expire", {}),
+    Permission.REFUNDS: ("/v1/refunds", {"payment_intent": "pi_veltrix_key_check"}),
 }
 """Changes to objects that do not exist. A key without the permission gets 403 instead of "not found"."""
+_EVENTS: Final = (
+    "checkout.session.completed",
+    "checkout.session.expired",
+    "checkout.session.async_payment_succeeded",
+    "refund.created",
+    "refund.updated",
+    "refund.failed",
+    "charge.dispute.created",
+    "charge.dispute.updated",
+    "charge.dispute.closed",
+    "charge.dispute.funds_withdrawn",
+    "charge.dispute.funds_reinstated",
+)
+_RESERVES: Final = ("reserve", "payout_minimum_balance")
+"""Parts of the types of balance transactions that withhold or release money."""
 _LISTED: Final = 100
 _PAYOUT_STATES: Final = {
     "paid": PayoutState.DONE,
@@ -117,6 +150,7 @@ class _Session(msgspec.Struct):
     currency: str
     amount_total: int | None = None
     url: str | None = None
+    livemode: bool | None = None
     payment_intent: _Intent | str | None = None
 
 
@@ -186,6 +220,8 @@ class _Movements(msgspec.Struct):
 class _Endpoint(msgspec.Struct):
     url: str
     status: str
+    enabled_events: list[str] = []
+    secret: str = ""
 
 
 class _Endpoints(msgspec.Struct):
@@ -229,6 +265,7 @@ class _Profile(msgspec.Struct):
 
 
 class _Account(msgspec.Struct):
+    id: str = ""
     business_profile: _Profile | None = None
 
 
@@ -244,7 +281,7 @@ class _Event(msgspec.Struct):
     data: _Data
 
 
-class Stripe:
+class Stripe(HttpProvider):
     """Stripe's API. `url` is another address, for tests."""
 
     def __init__(
@@ -326,17 +363,31 @@ class Stripe:
 
     async def check(self, account: ProviderAccount) -> AccountFound:
         """Try what the key must read and write. It need not read the account's name."""
-        for path in ("/v1/checkout/sessions", "/v1/refunds"):
-            await self._http.ask("GET", path, account.secret, _Anything, query={"limit": 1})
-        for path, form in _WRITE_PROBES.items():
+        for permission in _WRITE_PROBES:
+            await self.probe(account, permission)
+        owner, secret = await self._owner(account), account.secret
+        name = (owner.business_profile or _Profile()).name or ""
+        return AccountFound(name, secret.startswith(_TESTS), secret.startswith("rk_"), owner.id)
+
+    async def _owner(self, account: ProviderAccount) -> _Account:
+        try:
+            return await self._http.ask("GET", "/v1/account", account.secret, _Account)
+        except (NotPermitted, Invalid):
+            return _Account()
+
+    async def probe(self, account: ProviderAccount, permission: Permission) -> None:
+        query: dict[str, Any] = {"limit": 1}
+        if permission is Permission.KEY:
+            await self._owner(account)
+        elif permission is Permission.BALANCE:
+            await self.balances(account)
+            query["expand[]"] = "data.source"
+        for resource in _READ_PROBES.get(permission, ()):
+            await self._http.ask("GET", f"/v1/{resource}", account.secret, _Anything, query=query)
+        if permission in _WRITE_PROBES:
+            path, form = _WRITE_PROBES[permission]
             with suppress(Invalid, Unavailable, OutcomeUnknown):  # only a refusal speaks against the key
                 await self._http.ask("POST", path, account.secret, _Anything, form=form)
-        try:
-            found = await self._http.ask("GET", "/v1/account", account.secret, _Account)
-        except Rejected:
-            found = _Account()
-        profile, secret = found.business_profile or _Profile(), account.secret
-        return AccountFound(profile.name or "", secret.startswith(_TESTS), secret.startswith("rk_"))
 
     async def noticed(
         self, account: ProviderAccount, headers: Mapping[bytes, bytes], body: bytes, now_ms: int
@@ -384,14 +435,6 @@ class Stripe:
         for part in (*balances.available, *balances.pending):
             sums[part.currency.upper()] += from_stripe(part.amount, part.currency.upper())
         return dict(sums)
-
-    async def can_read_disputes(self, account: ProviderAccount) -> bool:
-        try:
-            with suppress(Unavailable, OutcomeUnknown):  # only a refusal speaks against the key
-                await self._http.ask("GET", "/v1/disputes", account.secret, _Anything, query={"limit": 1})
-        except Rejected:
-            return False
-        return True
 
     async def payments(
         self, account: ProviderAccount, since_ms: int, until_ms: int, after: str = ""
@@ -456,12 +499,21 @@ class Stripe:
         """The webhook for this URL."""
         path, query = "/v1/webhook_endpoints", {"limit": _LISTED}
         listed = await self._http.ask("GET", path, account.secret, _Endpoints, query=query)
-        statuses = {endpoint.status for endpoint in listed.data if endpoint.url == url}
-        return NoticeEndpoint("enabled" in statuses) if statuses else None
+        ours = [endpoint for endpoint in listed.data if endpoint.url == url]
+        enabled = [endpoint for endpoint in ours if endpoint.status == "enabled"]
+        selected = {event for endpoint in enabled for event in endpoint.enabled_events}
+        missing = tuple(event for event in _EVENTS if selected.isdisjoint((event, "*")))
+        return NoticeEndpoint(bool(enabled), missing) if ours else None
 
-    async def close_connections(self) -> None:
-        """Close the HTTP client."""
-        await self._http.close()
+    async def register_webhook(self, account: ProviderAccount, url: str) -> str:
+        """Stripe shows a signing secret only once, and a second webhook would get the first one refused."""
+        if await self.endpoint(account, url):
+            return ""
+        form = {"url": url, "description": "Veltrix"}
+        form |= {f"enabled_events[{number}]": event for number, event in enumerate(_EVENTS)}
+        return (
+            await self._http.ask("POST", "/v1/webhook_endpoints", account.secret, _Endpoint, form=form)
+        ).secret
 
 
 def to_stripe(amount_minor: int, currency: str) -> int:
@@ -476,7 +528,7 @@ def to_stripe(amount_minor: int, currency: str) -> int:
 
 def from_stripe(amount: int, currency: str) -> int:
     """An amount of Stripe's in minor units."""
-    ours = MINOR_DIGITS[currency]
+    ours = minor_digits(currency)
     return amount * int(10**ours) // int(10 ** _DIGITS.get(currency, ours))
 
 
@@ -503,6 +555,7 @@ def _payment(found: _Session) -> ProviderPayment:
         movements=(_movement(balance, default=MovementKind.PAYMENT),)
         if isinstance(balance, _Movement)
         else (),
+        is_test=None if found.livemode is None else not found.livemode,
     )
 
 
@@ -535,7 +588,8 @@ def _movement(found: _Movement, payment: str = "", default: MovementKind = Movem
     amount, fee = from_stripe(found.amount, currency), from_stripe(found.fee, currency)
     if kind is MovementKind.FEE:  # of no payment
         amount, fee = 0, fee - amount
-    return Movement(found.id, kind, amount, fee, currency, found.created * 1000, payment)
+    detour = Detour.RESERVE if any(part in found.type for part in _RESERVES) else None
+    return Movement(found.id, kind, amount, fee, currency, found.created * 1000, payment, detour)
 
 
 def _known(session: _ListedSession) -> KnownPayment:

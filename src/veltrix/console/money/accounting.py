@@ -5,8 +5,9 @@ from __future__ import annotations
 from typing import Final
 from urllib.parse import quote
 
+from veltrix.console.common.confirmation import ask, confirmed
 from veltrix.console.common.events import names_of, practises, read_event
-from veltrix.console.common.pages import ConsolePages, Visitor, console_page
+from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
 from veltrix.formatting.locales import decimal_point
 from veltrix.payments.online.accounting import EventBooks, PayoutList, PayoutShown
 from veltrix.payments.online.operations import PaymentList
@@ -35,7 +36,17 @@ class BookPages:
             names=await names_of(visitor, event.id, [payment.registration for payment in page.items]),
             sums=(await visitor.api.read(EventBooks, f"{path}/payment-books")).items,
             page=page,
+            may_mark=visitor.api.may(Scope.ADMIN),
         )
+
+    @console_form("/events/{event}/payments/online", "markTestPayment", Scope.ADMIN)
+    async def mark_as_test(self, visitor: Visitor, fields: Fields) -> HttpResponse:
+        event = await read_event(visitor)
+        if not confirmed(fields):
+            return ask(visitor, event, fields, "mark_test_payment", 0, money=fields.get("amount", ""))
+        payment = quote(fields.get("payment", ""), safe="")
+        await visitor.api.post(f"/v1/events/{event.id}/online-payments/{payment}/mark-as-test")
+        return visitor.go(f"/console/events/{event.id}/payments/online", "saved")
 
     @console_page("GET", "/events/{event}/payments/online/file", "onlinePaymentsFile", Scope.READ)
     async def event_file(self, visitor: Visitor) -> Sendable:

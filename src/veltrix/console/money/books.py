@@ -16,6 +16,7 @@ from veltrix.console.money.unmatched_payments import read_questions
 from veltrix.domain import limits
 from veltrix.organizers.bulk.job_operations import JobOut, JobPage, OpenInvoice, TaxSum
 from veltrix.payments.bank.unmatched_payments import is_of_month
+from veltrix.payments.online.accounts import AccountOut
 from veltrix.ports.access import Scope
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpResponse, Sendable
@@ -44,13 +45,21 @@ class MonthlyBookPages:
 
 
 async def make_books(visitor: Visitor, fields: Fields) -> HttpResponse:
-    """Asks first if bank transfers of the month wait for a decision."""
+    """Asks first if bank transfers of the month wait for a decision, or if its statement is missing."""
     month = fields.get("month", "")
     try:
         questions = [] if confirmed(fields) else (await read_questions(visitor)).items
         if count := sum(is_of_month(question.day, question.created_at, month) for question in questions):
             waiting = visitor.text["invoices"]["open_questions"].format(count=count)
             return ask(visitor, None, fields, "books_with_questions", 0, who=waiting)
+        if month < f"{present_month(visitor):%Y-%m}" and "books_without_statement" not in fields.get(
+            "sure", ""
+        ):
+            account = await visitor.api.find(AccountOut, "/v1/payment-account", "no_payment_account")
+            if account and not (account.test or account.reads_balance):
+                return ask(
+                    visitor, None, fields, "books_without_statement", 0, who=account.provider.capitalize()
+                )
         await visitor.api.post(
             "/v1/invoice-books", {"month": month, "files": fields.get("action") == "archive"}
         )

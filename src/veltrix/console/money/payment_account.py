@@ -6,6 +6,8 @@ import re
 from collections.abc import Sequence
 from typing import Final
 
+import msgspec
+
 from veltrix.console.common.confirmation import ask, confirmed
 from veltrix.console.common.events import is_paid, text_of
 from veltrix.console.common.origins import origin_of, with_origin
@@ -14,6 +16,7 @@ from veltrix.console.common.provider_limits import refused_price_text
 from veltrix.formatting.codes import parse_secret
 from veltrix.kit.parts import Link, Notice
 from veltrix.payments.online.accounts import AccountOut
+from veltrix.payments.online.check.operations import AccountCheckOut
 from veltrix.ports.access import Scope
 from veltrix.schemas.events import EventOut, EventPage
 from veltrix.web.problems import Problem, invalid_body
@@ -21,6 +24,7 @@ from veltrix.web.requests import HttpResponse
 
 _PAGE: Final = "/console/payment-account"
 _ACCOUNT: Final = "/v1/payment-account"
+_CHECK: Final = f"{_ACCOUNT}/check"
 _TEST_KEY: Final = re.compile(r"(?:[sr]k_)?test_")
 _EVENTS: Final = 200
 METHODS: Final = {
@@ -81,6 +85,31 @@ class PaymentAccountPages:
             return _dialog(visitor, account, fields | {"part": "webhook"})
         return visitor.go(origin or _PAGE, "saved")
 
+    @console_page("GET", "/payment-account/check", "accountCheck", Scope.ADMIN)
+    async def show_check(self, visitor: Visitor) -> HttpResponse:
+        account = await _account(visitor)
+        if account is None or account.provider not in METHODS:
+            return visitor.go(_PAGE)
+        return visitor.page("account_check.html", account=account, check=await _last_check(visitor, account))
+
+    @console_form("/payment-account/check", "checkPaymentAccount", Scope.ADMIN)
+    async def check(self, visitor: Visitor, fields: Fields) -> HttpResponse:
+        await visitor.api.post(f"{_CHECK}/continue" if fields.get("action") == "continue" else _CHECK)
+        return visitor.go(f"{_PAGE}/check")
+
+    @console_page("GET", "/payment-account/check/file", "accountCheckFile", Scope.ADMIN)
+    async def report(self, visitor: Visitor) -> HttpResponse:
+        report = msgspec.json.format(msgspec.json.encode(await visitor.api.read(AccountCheckOut, _CHECK)))
+        return HttpResponse(
+            200, report, [(b"content-disposition", b'attachment; filename="account-check.json"')]
+        )
+
+
+async def _last_check(visitor: Visitor, account: AccountOut | None) -> AccountCheckOut | None:
+    if account is None or account.provider not in METHODS or not visitor.api.may(Scope.ADMIN):
+        return None
+    return await visitor.api.find(AccountCheckOut, _CHECK, "not_found")
+
 
 async def _account(visitor: Visitor) -> AccountOut | None:
     return await visitor.api.find(AccountOut, _ACCOUNT, "no_payment_account")
@@ -97,6 +126,7 @@ async def _page(visitor: Visitor, account: AccountOut | None, problem: Problem |
         action=with_origin(_PAGE, origin),
         account=account,
         providers=list(METHODS),
+        check=await _last_check(visitor, account),
         refused_prices=await _refused_prices(visitor, account.provider) if account else [],
         may_save=visitor.api.may(Scope.ADMIN),
     )

@@ -45,6 +45,8 @@ class RecordPayment:
     payment: str | UnsetType = UNSET
     payer: str | UnsetType = UNSET
     device: str | UnsetType = UNSET
+    test: bool | UnsetType = UNSET
+    """The payment was made with a provider's test key."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -142,9 +144,11 @@ class RecordDispute:
 
 @dataclass(frozen=True, slots=True)
 class SettleAccount:
-    """Remove the unpaid charges of a registration whose event was cancelled."""
+    """Remove the unpaid charges of a registration whose event was cancelled, or take a recorded
+    `test_payment` out of its books."""
 
     registration: str
+    test_payment: str | UnsetType = UNSET
 
 
 @dataclass(frozen=True, slots=True)

@@ -68,6 +68,7 @@ class Bookkeeper:
         self.buyers = {buyer.order: buyer for buyer in account.buyers}
         self.rebooked = account.rebooked
         self.origin = account.origin
+        self.test_payments = account.test_payments
         self.lapsed = {
             Claim(price.seat, price.order, Pot.PRICE): price.amount_minor for price in account.lapsed
         }
@@ -86,6 +87,8 @@ class Bookkeeper:
             self.origin,
             tuple([LapsedPrice(claim.seat, claim.order, minor) for claim, minor in self.lapsed.items()]),
             tuple(self.disputes.values()),
+            self.test_payments
+            and tuple(payment for payment in self.payments if payment in self.test_payments),
         )
 
     def charge(self, claim: Claim, amount_minor: int) -> None:

@@ -49,10 +49,13 @@ def is_invoiced(registration: Registration, order: str) -> bool:
     return wished_order(registration) == order or open_invoice(registration, order) is not None
 
 
-def charged_to(order: str, event: Event, registration: Registration, language: str) -> Charged:
+def charged_to(
+    order: str, event: Event, registration: Registration, language: str, *, as_sample: bool = False
+) -> Charged:
     """What an order is charged in one registration. Its holder's free seats are listed too, unless an
-    arrangement has replaced their price."""
+    arrangement has replaced their price. Only a sample has what test money pays for."""
     account, is_cancelled = _settled_account(event, registration), event.status is EventStatus.CANCELLED
+    account = account if as_sample else account.booked()
     charges = [charge for charge in account.charges if charge.order == order]
     if order == account.order and not is_cancelled:
         charges += [

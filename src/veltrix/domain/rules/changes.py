@@ -34,6 +34,7 @@ from veltrix.domain.commands import (
     Register,
     ReturnMoney,
     ReversePayment,
+    SettleAccount,
 )
 from veltrix.domain.draws.model import Draw
 from veltrix.domain.event import SETTINGS, Category, EventSpec, Question, QuestionKind
@@ -54,7 +55,8 @@ NEW_FIELDS: Final[dict[type, dict[str, int]]] = {
     Approve: {"declined_person": 12},
     Cancel: {"returned": DOOR_RETURN_RULES},
     ErasePerson: {"applications": 12},
-    RecordPayment: {"device": 12},
+    RecordPayment: {"device": 12, "test": 13},
+    SettleAccount: {"test_payment": 13},
     ReversePayment: {"device": 12},
     RecordRefund: {"device": 12, "only_seats": 12},
     BeginRefund: {"external": 12},
@@ -68,7 +70,7 @@ NEW_FIELDS: Final[dict[type, dict[str, int]]] = {
         "device": 12,
     },
     Category: {"valid_days": 12, "withdrawn": 13, "admits": 13},
-    JoinOccurrence: {"discounts": 13, "terms": 13},
+    JoinOccurrence: {"discounts": 13, "terms": 13, "test_payments": 13},
     ChooseAddOn: {"slot": 12},
     Move: {"slot": 12, "together": 12},
     ProgrammeItem: {"slots": 12, "next_date": 13},

@@ -74,7 +74,7 @@ def issue_invoice(context: Context, body: IssueInvoice) -> Decided:
         return registration
     if context.envelope.seat is not None:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "a ticket's link does not show what others pay")
-    if registration.is_practice:
+    if registration.has_sample_invoice:
         return _wish_for_practice(context, registration, body)
     is_correction = context.envelope.actor is Actor.SYSTEM
     if not is_correction and len(registration.invoices or ()) >= limits.INVOICES_ASKED_MAX:
@@ -150,7 +150,7 @@ def update_invoice(version: int, event: EventState, fact: Fact, now_ms: int) -> 
             fact.reason == MISTAKEN and not last.cancels and is_wrongly_marked_paid(last, paid_minor)
         )
         draft = _Draft(order, last.prefix, last.language)
-        is_undone = (fact.reason == MISTAKEN or last.cancels) and not total_of(lines)
+        is_undone = (fact.reason == MISTAKEN or last.cancels or after.is_test) and not total_of(lines)
         if is_undone and version >= Fix.REVERSAL_ONLY_CREDITS.since:
             _credit(event, after, draft, _local_date(event.event.spec, now_ms))
         elif is_outdated or is_reversed:
@@ -168,7 +168,7 @@ def is_billable(registration: Registration) -> bool:
 def _issue_wished(event: EventState, after: Registration, now_ms: int) -> None:
     """Issue the invoice that the buyer asked for when registering, if all their seats are here."""
     wish, order = after.invoice_wish, wished_order(after)
-    if wish is UNSET or order is None or after.is_practice or not is_billable(after):
+    if wish is UNSET or order is None or after.has_sample_invoice or not is_billable(after):
         return
     if wish.together or is_rebooked(after) or passed_seats(after):
         return

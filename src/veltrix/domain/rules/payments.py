@@ -23,6 +23,7 @@ from veltrix.domain.facts import (
     MISTAKEN,
     PASSED_ON,
     PAYMENT_QUESTION,
+    TEST_PAYMENT,
     FactKind,
 )
 from veltrix.domain.identifiers import PAYMENT, is_id
@@ -115,6 +116,8 @@ def _credit(
     books = bookkeeper_of(after)
     if share.arrived_minor:
         books.receive(share)
+    if body.test:
+        books.test_payments += (share.id,)
     after.account = books.account()
     if body.practice is True:
         after.payment = replace(payment_of(after), practice=True)
@@ -189,16 +192,21 @@ def _forget_unused_payments(books: Bookkeeper) -> None:
 
 
 def settle_account(context: Context, body: SettleAccount) -> Decided:
-    """Remove the unpaid charges of a registration whose event was cancelled."""
+    """Remove the unpaid charges of a registration whose event was cancelled, or mark test money."""
     registration = find_for_payment(context, body.registration)
     if isinstance(registration, Decided):
         return registration
     after = next_version(context, registration)
     before = after.account
+    if body.test_payment:
+        books = bookkeeper_of(after)
+        books.test_payments += (body.test_payment,)
+        after.account = books.account()
     settle(context.event.event, after)
     if after.account == before:
         return accepted()
-    return accepted(context.fact(FactKind.REGISTRATION_CHANGED, after, reason=ACCOUNT_SETTLED))
+    reason = TEST_PAYMENT if body.test_payment else ACCOUNT_SETTLED
+    return accepted(context.fact(FactKind.REGISTRATION_CHANGED, after, reason=reason))
 
 
 def question_payment(context: Context, body: QuestionPayment) -> Decided:

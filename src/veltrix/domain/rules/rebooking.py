@@ -127,6 +127,7 @@ def join_occurrence(context: Context, body: JoinOccurrence) -> Decided:
     after.seats = tuple(_joined_seat(seat, body) for seat in after.seats)
     books = bookkeeper_of(after)
     books.take_over(handover, body.seats)
+    books.test_payments += body.test_payments or ()
     after.account = books.account()
     if handover.funds:
         after.payment = payment_of(after)

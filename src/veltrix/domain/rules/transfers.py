@@ -249,6 +249,7 @@ def _split_money(
     buyer = _leave_order(body, before, remaining, books, seats, new_books.order)
     handover = books.hand_over(received.id, {seat.number: seat.price_minor for seat in seats}, buyer)
     new_books.take_over(handover, [seat.number for seat in received.seats])
+    new_books.test_payments = books.test_payments
     settle(context.event.event, remaining, books)
     settle(context.event.event, received, new_books)
 

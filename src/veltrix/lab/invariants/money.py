@@ -103,7 +103,12 @@ def _unbalanced(books: _Books, fact: Fact, before: Registration | None) -> str:
         )
         if charged > funds:
             return f"{charged} is charged for cancelled seats, and only {funds} is undecided"
-    if after.account is UNSET or after.is_practice or (before is not None and before.is_practice):
+    if (
+        after.account is UNSET
+        or after.account.test_payments
+        or after.is_practice
+        or (before is not None and before.is_practice)
+    ):
         return ""
     beyond, change_minor = BEYOND_ACCOUNT, _paid(after) - _paid(before)
     entered_minor = sum(

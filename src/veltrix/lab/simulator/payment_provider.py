@@ -51,13 +51,12 @@ class Page:
 
 class SimulatedProvider(WithoutBalance):
     """The provider. `pay` is what people do on its pages. `busy` and `lost` are how many of the next requests
-    fail before the work, and after it. `live`: accounts take real money. Unless `refunds_arrive`, they stay
-    on their way, however often a worker looks."""
+    fail before the work, and after it. Unless `refunds_arrive`, they stay on their way, however often a
+    worker looks."""
 
     def __init__(self) -> None:
         self.pages: dict[str, Page] = {}
         self.busy = self.lost = 0
-        self.live = False
         self.refunds_arrive = True
         self._numbers = count(1)
         self._by_key: dict[str, str] = {}
@@ -139,7 +138,7 @@ class SimulatedProvider(WithoutBalance):
         self._before()
         if account.secret == "wrong":  # noqa: S105 - of the simulator
             raise Rejected("invalid key")
-        return AccountFound("Simulated", test=not self.live)
+        return AccountFound("Simulated", test="test_" in account.secret)
 
     async def noticed(
         self, account: ProviderAccount, headers: Mapping[bytes, bytes], body: bytes, now_ms: int

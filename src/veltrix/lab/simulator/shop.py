@@ -32,7 +32,7 @@ from veltrix.ports.journal import Cursor, JournalStore
 from veltrix.ports.members import Members
 from veltrix.ports.payment_provider import PaymentProvider, ProviderPaymentState, RefundState
 
-ACCOUNT: Final = {"provider": "stripe", "secret": "rk_test_1"}
+ACCOUNT: Final = {"provider": "stripe", "secret": "rk_live_1"}
 SELLER: Final = {
     "name": "Acme",
     "street": "Quay 1",

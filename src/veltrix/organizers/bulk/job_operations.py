@@ -101,6 +101,7 @@ class JobOut(msgspec.Struct):
     indivisible: bool | UnsetType = UNSET
     idempotency_key: str | UnsetType = UNSET
     seats: int | UnsetType = UNSET
+    missing_statements: list[str] | UnsetType = UNSET
 
 
 class StalledWork(msgspec.Struct):
@@ -144,6 +145,7 @@ class AccountingProgress(FileProgress):
     taxes_together: list[TaxSum] | UnsetType = UNSET
     open_invoices: list[OpenInvoice] | UnsetType = msgspec.field(default=UNSET, name="open")
     open_questions: int | UnsetType = UNSET
+    missing_statements: list[str] | UnsetType = UNSET
 
 
 class _PublicProgress(AccountingProgress):
@@ -190,6 +192,7 @@ def job_out(record: Record[Job], language: str) -> JobOut:
         progress.open_invoices,
         progress.open_questions,
         seats=progress.seats,
+        missing_statements=progress.missing_statements,
     )
 
 

@@ -21,7 +21,7 @@ from veltrix.domain.event import Event
 from veltrix.payments.online.accounts import StoredProviderAccount
 from veltrix.payments.online.lifecycle import OnlinePayments
 from veltrix.payments.online.problems import WaitingSum
-from veltrix.payments.online.records import PaymentRecord, Stage
+from veltrix.payments.online.records import PaymentMode, PaymentRecord, Stage
 from veltrix.ports.access import Scope
 from veltrix.ports.errors import OutcomeUnknown, Rejected, Unavailable
 from veltrix.ports.payment_books import BookedProvider, Payout, PayoutState
@@ -45,8 +45,8 @@ class BookSum(msgspec.Struct):
 
     `refunded_minor` covers completed and pending refunds, and `withdrawn_minor` chargebacks. `left_minor` is
     the net amount after these and the fees. `fees_unknown`: payments whose fee is unreported or in another
-    currency. `practice`: test mode. `waiting_minor` covers refunds that are not sent yet; they are still part
-    of `left_minor`.
+    currency. `practice`: test mode or a test key. `waiting_minor` covers refunds that are not sent yet; they
+    are still part of `left_minor`.
     """
 
     currency: str
@@ -144,8 +144,9 @@ class OnlineAccountingOperations:
         async for page in self.paid(event.organizer, event.id):
             for each in page:
                 value = each.value
-                made = BookSum(value.currency, practice=value.practice)
-                add(sums.setdefault((value.practice is True, value.currency), made), value)
+                is_test = value.mode is PaymentMode.TEST
+                empty = BookSum(value.currency, practice=is_test or UNSET)
+                add(sums.setdefault((is_test, value.currency), empty), value)
         return EventBooks(sorted(sums.values(), key=lambda each: each.practice is True))
 
     @Operation(

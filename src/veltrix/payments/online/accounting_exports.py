@@ -83,7 +83,7 @@ class OnlineAccountingExports:
 
         async def rows() -> Rows:
             async for page in self._books.paid(event.organizer, event.id):
-                yield [row for each in page for row in _rows_of(each)]
+                yield [row for record in page if not record.value.is_test for row in _rows_of(record)]
 
         name = f"{event.spec.slug}-online-payments"
         return await self._answer(request, query, name, _OF_EVENT, rows(), form, event.spec.time_zone)

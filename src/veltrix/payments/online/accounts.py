@@ -4,7 +4,7 @@ payments. Accounts are stored encrypted."""
 from __future__ import annotations
 
 from collections.abc import Iterator, Mapping
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from enum import StrEnum
 from typing import Annotated, Final
 
@@ -17,13 +17,16 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event
 from veltrix.domain.outcomes import Refusal
 from veltrix.formatting.codes import parse_secret
+from veltrix.payments.online.account_numbers import AccountNumbers, live_account_id
 from veltrix.payments.online.practice_provider import PRACTICE
 from veltrix.payments.online.practice_tickets import PracticeTicketCleanup
+from veltrix.payments.online.records import TEST_SUFFIX
 from veltrix.ports.access import Scope
 from veltrix.ports.documents import Documents
-from veltrix.ports.errors import OutcomeUnknown, Rejected, Unavailable
+from veltrix.ports.errors import OutcomeUnknown, PortError, Rejected, Unavailable
 from veltrix.ports.payment_books import BookedProvider
 from veltrix.ports.payment_provider import ProviderAccount
+from veltrix.ports.payment_setup import Permission, is_permitted
 from veltrix.ports.system import Clock, Entropy
 from veltrix.records.cache import RecordCache
 from veltrix.records.store import RecordStore
@@ -53,7 +56,8 @@ class SecretCheck(StrEnum):
 
 class StoredProviderAccount(msgspec.Struct):
     """An account as it is stored, encrypted. `test`: nobody pays real money. `former` are the last accounts
-    at other providers, for what was paid there."""
+    at other providers, and `replaced` all other earlier ones, for what was paid there. `number` tells live
+    accounts at one provider apart."""
 
     provider: str
     secret: str
@@ -66,18 +70,56 @@ class StoredProviderAccount(msgspec.Struct):
     former: dict[str, StoredProviderAccount] = {}
     notice_secret_check: SecretCheck = SecretCheck.NOT_CHECKED
     reads_disputes: bool = True
+    reads_balance: bool = True
+    number: int = 1
+    replaced: list[StoredProviderAccount] = []
 
-    def at(self, provider: str) -> StoredProviderAccount:
-        """The account at this provider. If it is forgotten, that gets a key which it refuses, and not the one
-        of another provider."""
-        if provider == self.provider:
-            return self
-        return self.former.get(provider) or StoredProviderAccount(provider, _FORGOTTEN)
+    @property
+    def id(self) -> str:
+        """What payments and the journal call the account. All test keys of a provider share one."""
+        has_test_key = self.test and self.provider != PRACTICE
+        return self.provider + TEST_SUFFIX if has_test_key else live_account_id(self.provider, self.number)
+
+    @property
+    def by_id(self) -> dict[str, StoredProviderAccount]:
+        """This account and the earlier ones, the newest of each provider first."""
+        return {account.id: account for account in (self, *self.former.values(), *self.replaced)}
+
+    def shares_secret(self, other: StoredProviderAccount) -> bool:
+        """Whether both have the same key, or read the same live balance."""
+        has_same_token = self.has_payouts_token and self.books_secret == other.books_secret
+        return self.secret == other.secret or (has_same_token and not self.test)
+
+    def all_at(self, provider: str) -> list[StoredProviderAccount]:
+        return [account for account in self.by_id.values() if account.provider == provider]
+
+    def at(self, account_id: str) -> StoredProviderAccount:
+        """The account with this id, or else the newest at its provider. Without any, the provider gets a key
+        that it refuses, and not the key of another provider."""
+        provider = account_id.partition("-")[0]
+        return self.by_id.get(account_id) or next(
+            iter(self.all_at(provider)), StoredProviderAccount(provider, _FORGOTTEN)
+        )
+
+    def succeed(self, previous: StoredProviderAccount) -> None:
+        """Keep the keys of the previous account and its predecessors."""
+        for account in previous.by_id.values():
+            if account.id not in (self.id, PRACTICE):
+                kept = msgspec.structs.replace(account, former={}, replaced=[])
+                if account.provider not in (self.provider, *self.former):
+                    self.former[account.provider] = kept
+                elif len(self.replaced) < limits.ACCOUNTS_REPLACED_MAX:
+                    self.replaced.append(kept)
 
     @property
     def opened(self) -> ProviderAccount:
         """The account as providers want it."""
         return ProviderAccount(self.secret, self.notice_secret, tuple(self.methods), self.books_secret)
+
+    @property
+    def is_balance_refused(self) -> bool:
+        """Whether real books lack their statement, although a key or token for it was given."""
+        return not (self.reads_balance or self.test) and (self.provider != "mollie" or self.has_payouts_token)
 
     @property
     def has_payouts_token(self) -> bool:
@@ -112,6 +154,7 @@ class AccountOut(msgspec.Struct):
     notice_secret_set: bool
     notice_secret_check: SecretCheck
     reads_disputes: bool
+    reads_balance: bool
     practised: int | UnsetType = UNSET
 
 
@@ -124,12 +167,6 @@ def _refused_as(pointer: str, fault: str) -> Iterator[None]:
         raise invalid_body(FieldFault(pointer, fault, {"why": str(error)})) from None
     except (Unavailable, OutcomeUnknown) as error:
         raise Problem("payment_provider_unavailable").retry_after(limits.PROVIDER_RETRY_S) from error
-
-
-def _former(known: StoredProviderAccount, provider: str) -> dict[str, StoredProviderAccount]:
-    """The accounts to keep beside a new one at this provider."""
-    found = known.former | {known.provider: msgspec.structs.replace(known, former={})}
-    return {name: each for name, each in found.items() if name not in (provider, PRACTICE)}
 
 
 class AccountStore:
@@ -145,6 +182,7 @@ class AccountStore:
     ) -> None:
         self.providers = providers
         self.records = RecordStore(documents, signer, entropy, KIND, StoredProviderAccount)
+        self.numbers = AccountNumbers(documents, signer, entropy)
         self.recent = RecordCache(
             self.records,
             clock,
@@ -167,14 +205,26 @@ class AccountStore:
                 record, msgspec.structs.replace(record.value, notice_secret_check=check)
             )
 
-    async def check_dispute_permission(self, organizer: str) -> None:
-        """Permissions can be changed at the provider without a new key."""
-        if (record := await self.records.get(organizer, _ID)) is not None:
-            can_read = await self.providers[record.value.provider].can_read_disputes(record.value.opened)
-            if can_read != record.value.reads_disputes:
-                await self.records.change(
-                    record, msgspec.structs.replace(record.value, reads_disputes=can_read)
-                )
+    async def check_permissions(self, organizer: str, just_read: str = "") -> None:
+        """Permissions can be changed at the provider without a new key. `just_read` is the id of an account
+        that has just shown its statement."""
+        record = await self.records.get(organizer, _ID)
+        if (
+            record is not None
+            and (value := await self.with_permissions(record.value, just_read)) != record.value
+        ):
+            await self.records.change(record, value)
+
+    async def with_permissions(
+        self, account: StoredProviderAccount, just_read: str = ""
+    ) -> StoredProviderAccount:
+        provider = self.providers[account.provider]
+        return msgspec.structs.replace(
+            account,
+            reads_disputes=await is_permitted(provider, account.opened, Permission.DISPUTES),
+            reads_balance=account.id == just_read
+            or await is_permitted(provider, account.opened, Permission.BALANCE),
+        )
 
     async def caution(self, organizer: str) -> str:
         """Why nobody paid the organizer real money a few seconds ago, by the name of its text on an event's
@@ -232,7 +282,8 @@ class ProviderAccounts:
         "Save your account at a payment provider",
         ORGANIZER,
         "The key is checked at the provider, and stored encrypted. Leaving test mode deletes all test "
-        "tickets.",
+        "tickets. A new Stripe account gets its webhook, if the key may create one and `notice_secret` is "
+        "omitted.",
         scope=Scope.ADMIN,
         example={"provider": "stripe", "secret": "rk_live_…"},
         returns="The account",
@@ -250,26 +301,31 @@ class ProviderAccounts:
         value = StoredProviderAccount(
             body.provider,
             parse_secret(body.secret) or (before.secret if before else ""),
-            parse_secret(body.notice_secret) or (before.notice_secret if before else ""),
+            parse_secret(body.notice_secret),
             body.methods,
             checked_ms=now_ms,
-            books_secret=parse_secret(body.books_secret) or (before.books_secret if before else ""),
+            books_secret=parse_secret(body.books_secret),
         )
-        if before is not None and before.notice_secret == value.notice_secret:
-            value.notice_secret_check = before.notice_secret_check
-        if known is not None:
-            value.former = _former(known.value, body.provider)
         if body.provider == PRACTICE:
             value.secret = organizer  # its payments are found by it
         elif not (value.secret and value.secret.isascii()):
             raise invalid_body(FieldFault("/secret", "provider_key"))
         with _refused_as("/secret", "provider_key_refused"):
             found = await provider.check(value.opened)
-        if parse_secret(body.books_secret) and value.has_payouts_token:
+            if before is not None and before.shares_secret(value):
+                value.number = before.number
+            elif not found.test:
+                value.number = await self._store.numbers.assign(
+                    organizer, value.provider, provider, value.opened, found.id, now_ms
+                )
+        if value.has_payouts_token:
             with _refused_as("/books_secret", "payouts_token_refused"):
-                await provider.payouts(value.opened)
+                await provider.payouts(ProviderAccount("", books_secret=value.books_secret))
         value.name, value.test = found.name, found.test
-        value.reads_disputes = await provider.can_read_disputes(value.opened)
+        if known is not None:
+            value.succeed(known.value)
+        await self._complete_secrets(organizer, value, known.value.at(value.id) if known else value)
+        value = await self._store.with_permissions(value)
         if not await self._store.records.put(organizer, _ID, known, value, now_ms, due_ms=1):
             raise Problem(Refusal.VERSION_CONFLICT.value, status=409)
         self._store.recent.invalidate(organizer, _ID)
@@ -296,6 +352,30 @@ class ProviderAccounts:
         if known is not None and known.value.provider == PRACTICE:
             await self._practice_tickets.end(organizer)
 
+    async def _complete_secrets(
+        self, organizer: str, account: StoredProviderAccount, earlier: StoredProviderAccount
+    ) -> None:
+        """Register the webhook if it is missing, and take omitted secrets from the `earlier` account."""
+        gets_webhooks = (
+            earlier.id == account.id and earlier.notice_secret_check is not SecretCheck.NOT_CHECKED
+        )
+        if not (account.notice_secret or gets_webhooks):
+            provider = self._store.providers[account.provider]
+            with suppress(PortError):  # the organizer can create it by hand
+                account.notice_secret = await provider.register_webhook(
+                    account.opened, self._notice_url(organizer, account)
+                )
+        account.notice_secret = account.notice_secret or earlier.notice_secret
+        if (earlier.id, earlier.notice_secret) == (account.id, account.notice_secret):
+            account.notice_secret_check = earlier.notice_secret_check
+        if (
+            earlier.id == account.id or earlier.test or account.test
+        ):  # else it reads another account's balance
+            account.books_secret = account.books_secret or earlier.books_secret
+
+    def _notice_url(self, organizer: str, account: StoredProviderAccount) -> str:
+        return f"{self._settings.current.base_url}/payment-notices/{account.provider}/{organizer}"
+
     async def _known(self, organizer: str) -> StoredProviderAccount:
         found = await self._store.of(organizer)
         if found is None:
@@ -304,16 +384,16 @@ class ProviderAccounts:
 
     async def _shown(self, request: HttpRequest, value: StoredProviderAccount) -> AccountOut:
         organizer = request.organizer_key.organizer
-        url = f"{self._settings.current.base_url}/payment-notices/{value.provider}/{organizer}"
         shown = AccountOut(
             value.provider,
             value.name,
             value.test,
             value.methods,
-            url,
+            self._notice_url(organizer, value),
             bool(value.notice_secret),
             value.notice_secret_check,
             value.reads_disputes,
+            value.reads_balance,
         )
         if value.provider == PRACTICE:
             shown.practised = await self._practice_tickets.count(organizer)

@@ -39,6 +39,7 @@ from veltrix.messaging.record_webhooks import RecordWebhooks
 from veltrix.observability.logging import get_logger
 from veltrix.payments.online.accounts import AccountStore, StoredProviderAccount
 from veltrix.payments.online.books.disputes import Disputes
+from veltrix.payments.online.books.reversals import reverse_test_payment
 from veltrix.payments.online.books.statements import ProviderStatements
 from veltrix.payments.online.failed_refunds import FailedRefunds
 from veltrix.payments.online.holdings import Holding, holding_of
@@ -128,7 +129,9 @@ class OnlinePayments:
         submit, clock = purchases.submit, ports.clock
         takeover = RefundTakeover(ports.queries, clock, submit, purchases.can_decide, self._unaccounted)
         self._disputes = Disputes(gateway, submit, webhooks)
-        self.statements = ProviderStatements(ports, links.signer, event_cache, accounts, retries)
+        self.statements = ProviderStatements(
+            ports, links.signer, event_cache, accounts, retries, self.wait_for_throttle
+        )
         self.refunds = OnlineRefundProcessor(
             records, accounts, failures, takeover, submit, self.wait_for_throttle, clock, payer_mails
         )
@@ -186,6 +189,7 @@ class OnlinePayments:
         closes_ms = self._ports.clock.now_ms() + limits.PROVIDER_PAGE_MINUTES * 60_000
         value = PaymentRecord(registration.id, account.provider, language, closes_ms, at_door=at_door)
         value.payer, value.person, value.on_page = registration.box, registration.person, on_page
+        value.account = account.id
         value.orders = {booked.id: order_of(booked) for booked in together}
         if on_page and not at_door and not is_incomplete(registration):
             value.transferred = await self.purchases.transferred_due(registration)
@@ -292,22 +296,14 @@ class OnlinePayments:
             return await self._store(record, record.value, now_ms + _DAY_MS)
         live_rate = None if account.test else self._rates.get(account.provider)
         self._throttle(organizer).limit = live_rate or RateLimit()
-        account = account.at(record.value.provider)
+        account = account.at(record.value.account_id)
         try:
             if record.value.stage is Stage.WAITING:
                 return await self._open(record, bought, account)
             if record.value.stage is Stage.OPEN:
                 return await self._poll_open(record, bought, account)
             if record.value.stage is Stage.PAID:
-                record = await self._poll_paid(record, account)
-                bought += await self.purchases.transferred_of(record.value)
-                holdings = await self.failures.holdings.follow(record.id, bought, record.value.versions)
-                if (value := await self._disputes.follow(record, holdings)) != record.value:
-                    return await self._store(record, value, now_ms)
-                record = await self._announce_failures(record, holdings)
-                record, is_complete = await self.refunds.advance(record, holdings, account)
-                record = await self.problems.update(record)
-                return await self.refunds.schedule_poll(record) if is_complete else record
+                return await self._follow_paid(record, bought, account)
             return await self._store(record, record.value, 0)
         except OutcomeUnknown:
             value = deepcopy(record.value)
@@ -327,6 +323,24 @@ class OnlinePayments:
             _log.warning("payment_not_read", payment=record.id, error=str(error))
             return await self._store(record, record.value, now_ms + _DAY_MS)
 
+    async def _follow_paid(
+        self, record: Record[PaymentRecord], bought: list[Registration], account: StoredProviderAccount
+    ) -> Record[PaymentRecord]:
+        now_ms = self._ports.clock.now_ms()
+        record = await self._poll_paid(record, account)
+        bought += await self.purchases.transferred_of(record.value)
+        holdings = await self.failures.holdings.follow(record.id, bought, record.value.versions)
+        if record.value.needs_reversal and await reverse_test_payment(
+            record, holdings, self.purchases, self.statements
+        ):
+            return await self._store(record, replace(record.value, needs_reversal=False), now_ms)
+        if (value := await self._disputes.follow(record, holdings)) != record.value:
+            return await self._store(record, value, now_ms)
+        record = await self._announce_failures(record, holdings)
+        record, is_complete = await self.refunds.advance(record, holdings, account)
+        record = await self.problems.update(record)
+        return await self.refunds.schedule_poll(record) if is_complete else record
+
     async def take_over(self, record: Record[PaymentRecord]) -> Record[PaymentRecord]:
         """Read a payment that the provider lists as paid, and record its money and refunds. Nothing
         changes at the provider. It must be repeated unless the payment is then paid and has no unread
@@ -334,7 +348,7 @@ class OnlinePayments:
         account = await self.accounts.of(record.document.organizer)
         if account is None:
             raise Problem("no_payment_account")
-        account = account.at(record.value.provider)
+        account = account.at(record.value.account_id)
         await self._throttle(record.document.organizer).turn(Endpoint.STATUS)
         provider = self.accounts.providers[record.value.provider]
         status = await provider.look(account.opened, record.value.provider_id)
@@ -428,7 +442,12 @@ class OnlinePayments:
         """Whether a recent checkout was paid at the provider, and no webhook about it was accepted."""
         value = record.value
         is_old = self._ports.clock.now_ms() > value.closes_ms + _DAY_MS
-        if value.had_webhook or is_old or not value.provider_id or value.provider != account.provider:
+        if (
+            value.had_webhook
+            or is_old
+            or not value.provider_id
+            or account.at(value.account_id).id != account.id
+        ):
             return False
         if value.stage is not Stage.OPEN:
             return value.stage is Stage.PAID
@@ -541,6 +560,7 @@ class OnlinePayments:
         except Rejected as error:
             _log.warning("payment_not_opened", payment=record.id, error=str(error))
             return await self._closed(record, problem=str(error))
+        value.account = account.id
         value.stage, value.provider_id, value.url = Stage.OPEN, page.id, page.url
         due_ms = self._next_poll_ms(record, bought)
         stored = await self._store(record, value, due_ms)
@@ -614,6 +634,7 @@ class OnlinePayments:
             status = await self.accounts.providers[value.provider].look(account.opened, value.provider_id)
         except Rejected as error:  # such as with the key of another account
             _log.warning("payment_not_read", payment=record.id, error=str(error))
+            value.set_mode(is_test=value.has_test_id or None)
         else:
             value.update_from(status, now_ms)
             await self.statements.add_payment(record, status)
@@ -673,6 +694,12 @@ class OnlinePayments:
         late = list[tuple[Holding, int]]()
         for registration, amount_minor, decided in recorded:
             after = value.decided(decided)
+            if (
+                value.is_test
+                and after is not None
+                and not (after.account and record.id in after.account.test_payments)
+            ):
+                value.needs_reversal = True  # the rules are pinned
             if decided.decision.outcome is not Outcome.ACCEPTED:
                 _log.error("payment_not_recorded", payment=record.id, reason=decided.decision.detail)
                 refund = self.refunds.add(value, record.id, amount_minor, RefundReason.TOO_LATE, registration)

@@ -4,6 +4,7 @@ providers' webhooks."""
 from __future__ import annotations
 
 from collections.abc import Sequence
+from contextlib import suppress
 from copy import deepcopy
 from functools import partial
 from typing import Annotated, Final
@@ -18,13 +19,15 @@ from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import MoneySource
 from veltrix.domain.statement import statement_of
 from veltrix.organizers.websites import WebsiteOperations, origin_of
-from veltrix.payments.online.accounts import SecretCheck
+from veltrix.payments.online.accounts import SecretCheck, StoredProviderAccount
+from veltrix.payments.online.check.operations import AccountChecks
+from veltrix.payments.online.check.steps import CHECK_PAYMENT
 from veltrix.payments.online.failed_refunds import FailedRefund
 from veltrix.payments.online.holdings import holding_of
 from veltrix.payments.online.lifecycle import OnlinePayments, ask_again_s
 from veltrix.payments.online.payer import payer_of
 from veltrix.payments.online.purchases import opened_of
-from veltrix.payments.online.records import OnlineRefund, PaymentRecord, RefundReason, Stage
+from veltrix.payments.online.records import OnlineRefund, PaymentMode, PaymentRecord, RefundReason, Stage
 from veltrix.payments.online.webhook_monitor import PAYMENT_ID, WebhookMonitor
 from veltrix.payments.operations import check_refunded_seat
 from veltrix.ports.access import Scope
@@ -136,6 +139,7 @@ class PaymentShown(msgspec.Struct):
     respond_by: str | UnsetType = UNSET
     withdrawn_minor: int | UnsetType = UNSET
     source: MoneySource = MoneySource.PROVIDER
+    mode: PaymentMode | UnsetType = UNSET
 
     @property
     def is_contested(self) -> bool:
@@ -177,7 +181,9 @@ class OnlinePaymentOperations:
         webhooks: WebhookMonitor,
         websites: WebsiteOperations,
         gateway: CommandGateway,
+        checks: AccountChecks,
     ) -> None:
+        self._checks = checks
         self._gateway = gateway
         self._queries = queries
         self._vault = vault
@@ -408,7 +414,7 @@ class OnlinePaymentOperations:
         ORGANIZER,
         "The payment is listed again if a new problem occurs.",
         scope=Scope.WRITE,
-        replay="_replay_dismissal",
+        replay="_replay_payment",
         example={"returned": True},
         body_required=False,
         returns="The payment",
@@ -424,7 +430,43 @@ class OnlinePaymentOperations:
             raise Problem("unavailable").retry_after(1)
         return await self._out(changed)
 
-    async def _replay_dismissal(self, organizer: str, payment_id: str) -> PaymentShown:
+    @Operation(
+        "POST",
+        "/v1/events/{event}/online-payments/{payment}/mark-as-test",
+        "markTestPayment",
+        "Mark an earlier payment as a test",
+        ORGANIZER,
+        "For a paid payment whose `mode` is `unknown`. It is reversed in the open month, and its invoice "
+        "gets a credit note. The tickets stay valid. This cannot be undone.",
+        scope=Scope.ADMIN,
+        replay="_replay_payment",
+        returns="The payment",
+        problems=("unknown_event", "unknown_payment", "real_payment"),
+    )
+    async def mark_as_test(self, payment_id: str, event: Event) -> PaymentShown:
+        """The provider's evidence outranks the organizer's confirmation."""
+        record = await self._load(event.organizer, payment_id)
+        value, accounts = deepcopy(record.value), self._payments.accounts
+        if record.document.event != event.id or value.stage is not Stage.PAID:
+            raise Problem("unknown_payment")
+        if value.mode is PaymentMode.UNKNOWN:
+            if account := await accounts.of(event.organizer):
+                with suppress(Rejected):
+                    key = account.at(value.account_id).opened
+                    value.set_mode(
+                        is_test=(
+                            await accounts.providers[value.provider].look(key, value.provider_id)
+                        ).is_test
+                    )
+            value.set_mode(is_test=True)
+        changed = await self._payments.records.change(record, value, due_ms=self._clock.now_ms())
+        if changed is None:
+            raise Problem("unavailable").retry_after(1)
+        if value.mode is PaymentMode.LIVE:
+            raise Problem("real_payment")
+        return await self._out(await self._payments.advance(changed))
+
+    async def _replay_payment(self, organizer: str, payment_id: str) -> PaymentShown:
         record = await self._load(organizer, payment_id)
         return await self._out(record)
 
@@ -463,21 +505,15 @@ class OnlinePaymentOperations:
     async def notice(self, request: HttpRequest) -> HttpResponse:
         """Make the payment due that a webhook names. Its state is then fetched from the provider."""
         body = await request.body(limits.PROVIDER_NOTICE_MAX_BYTES)
-        organizer, account = (
-            request.params["organizer"],
-            await self._payments.accounts.of(request.params["organizer"]),
-        )
-        if account is None or request.params["provider"] not in (account.provider, *account.former):
+        organizer = request.params["organizer"]
+        stored = await self._payments.accounts.of(organizer)
+        accounts = stored.all_at(request.params["provider"]) if stored else []
+        if not accounts:
             self._webhooks.junk()
             raise Problem("not_found")
-        account = account.at(request.params["provider"])
-        provider, now_ms = (
-            self._payments.accounts.providers[account.provider],
-            self._clock.now_ms(),
-        )
+        account = accounts[0]
         try:
-            payment = await self._payment_in_url(request, body) if account.provider == "mollie" else None
-            payment = payment or await provider.noticed(account.opened, request.headers, body, now_ms)
+            account, payment = await self._verify(request, body, accounts)
         except Rejected as error:
             lacks_webhook = partial(self._payments.lacks_webhook, account)
             if await self._webhooks.rejected(organizer, body, str(error), lacks_webhook):
@@ -485,11 +521,31 @@ class OnlinePaymentOperations:
             raise Problem("not_found") from None
         self._webhooks.accepted()
         if payment is not None:
-            await self._payments.due_now(organizer, payment)
+            if payment.startswith(CHECK_PAYMENT):
+                await self._checks.note_webhook(organizer, payment)
+            else:
+                await self._payments.due_now(organizer, payment)
             if account.notice_secret and account.notice_secret_check is SecretCheck.NOT_CHECKED:
                 await self._webhooks.forget_refusals(organizer)  # they were those of the previous secret
             await self._payments.accounts.record_check(organizer, account, SecretCheck.ACCEPTED)
         return HttpResponse(200)
+
+    async def _verify(
+        self, request: HttpRequest, body: bytes, accounts: Sequence[StoredProviderAccount]
+    ) -> tuple[StoredProviderAccount, str | None]:
+        """The account that sent a webhook, and the payment that it is about. Raises `Rejected`."""
+        account, *earlier = accounts
+        if account.provider == "mollie" and (payment := await self._payment_in_url(request, body)):
+            return account, payment
+        provider = self._payments.accounts.providers[account.provider]
+        try:
+            return account, await provider.noticed(
+                account.opened, request.headers, body, self._clock.now_ms()
+            )
+        except Rejected:
+            if not earlier:
+                raise
+        return await self._verify(request, body, earlier)
 
     async def _payment_in_url(self, request: HttpRequest, body: bytes) -> str | None:
         """The payment that the URL of an unsigned webhook names, if the body has the provider's id for it.
@@ -527,6 +583,7 @@ def payment_out(record: Record[PaymentRecord]) -> PaymentShown:
         dispute_status=value.dispute_status or UNSET,
         respond_by=format_timestamp(value.respond_by_ms) if value.respond_by_ms else UNSET,
         withdrawn_minor=value.withdrawn_minor or UNSET,
+        mode=value.mode,
     )
 
 

@@ -6,6 +6,7 @@ from __future__ import annotations
 from collections.abc import Iterable
 from typing import Final, NamedTuple
 
+from veltrix.domain.currencies import MINOR_DIGITS
 from veltrix.domain.money.refunds import coin_minor
 from veltrix.formatting.formatter import Formatter
 from veltrix.texts import texts
@@ -62,6 +63,13 @@ def refused_price(provider: str, prices: Iterable[tuple[int, str]]) -> Unpayable
         if price_minor % coin:
             return UnpayablePrice("coin", price_minor, currency, coin)
     return None
+
+
+def trial_price_minor(currency: str) -> int:
+    """A round price that is above the providers' minimum, also in a currency with small units."""
+    if least_minor := _LEAST_MINOR[_STRIPE].get(currency):
+        return 20 * least_minor
+    return (500 if currency in _TAKEN["mollie"] else 50_000) * int(10 ** MINOR_DIGITS[currency])
 
 
 def describe_refusal(provider: str, refusal: UnpayablePrice, fmt: Formatter) -> str:

@@ -8,6 +8,7 @@ command. The commands are idempotent, so they can be repeated after a crash.
 from __future__ import annotations
 
 from collections.abc import Sequence
+from dataclasses import replace
 from typing import Final, NamedTuple
 
 from msgspec import UNSET
@@ -157,6 +158,8 @@ class Purchases:
                 moved=is_announced or UNSET,
                 payer=record.value.orders.get(registration.id, UNSET),
             )
+            if record.value.is_test and await self.can_decide(registration.event, replace(body, test=True)):
+                body = replace(body, test=True)
             decided = await self.submit(record, body, _named("paid", record, registration.id))
             if decided is None:
                 return None

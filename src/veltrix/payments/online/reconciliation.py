@@ -107,7 +107,7 @@ class Reconciliation:
         """Pages of differences, each with the number of payments compared. Raises `Problem`."""
         words = texts(language, "console")["payment_differences"]
         for compared in (account, *await self._former_accounts(scope, account)):
-            async for differences, count in self._compare(scope, compared):
+            async for differences, count in self._compare(scope, compared, account):
                 for item in differences:
                     item.said, item.remedy = words[item.difference], words[f"{item.difference}_remedy"]
                 yield differences, count
@@ -116,21 +116,25 @@ class Reconciliation:
         self, scope: ComparedScope, account: StoredProviderAccount
     ) -> list[StoredProviderAccount]:
         """Only those with payments in the scope, because the key of an older one may be revoked."""
-        if not account.former:
+        if len(account.by_id) == 1:
             return []
         used = set[str]()
         async for page in paid_records(self._records, scope.organizer, scope.event):
             used.update(
-                record.value.provider
+                account.at(record.value.account_id).id
                 for record in page
                 if scope.since_ms <= record.document.created_ms <= scope.until_ms
             )
             if page and page[-1].document.created_ms < scope.since_ms:
                 break
-        return [former for name, former in account.former.items() if name in used and name in self._providers]
+        return [
+            former
+            for former in account.by_id.values()
+            if former.id in used - {account.id} and former.provider in self._providers
+        ]
 
     async def _compare(
-        self, scope: ComparedScope, account: StoredProviderAccount
+        self, scope: ComparedScope, account: StoredProviderAccount, current: StoredProviderAccount
     ) -> AsyncIterator[tuple[list[DifferenceOut], int]]:
         """First all that the provider knows, then those that only we know. Only the ids of payments are kept
         meanwhile."""
@@ -158,7 +162,8 @@ class Reconciliation:
                 for record in ours
                 if since_ms <= record.document.created_ms < until_ms - limits.COMPARED_LATER_MS
                 and record.value.provider_id not in seen
-                and record.value.provider == account.provider
+                and current.at(record.value.account_id).id == account.id
+                and (account.test or not record.value.is_test)
             ]
             yield lost, len(lost)
             if ours and ours[-1].document.created_ms < since_ms:

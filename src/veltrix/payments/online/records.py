@@ -26,6 +26,8 @@ from veltrix.ports.system import Entropy
 from veltrix.records.store import Record, RecordStore
 
 PAYMENT: Final = "pay_"
+TEST_SUFFIX: Final = "-test"
+"""Ends the id of an account with a test key."""
 DISPUTE: Final = "dispute"
 LOST_DISPUTE: Final = "lost_dispute"
 PART: Final = "."
@@ -44,6 +46,14 @@ class Stage(StrEnum):
     OPEN = "open"
     PAID = "paid"
     CLOSED = "closed"
+
+
+class PaymentMode(StrEnum):
+    """Whether real money was paid. Earlier releases did not store that, so it can be `unknown`."""
+
+    LIVE = "live"
+    TEST = "test"
+    UNKNOWN = "unknown"
 
 
 class RefundReason(StrEnum):
@@ -178,6 +188,38 @@ class PaymentRecord(msgspec.Struct):
     announced_status: DisputeStatus | None = None
     is_old_dispute: bool = False
     has_unpaid_tickets: bool = False
+    account: str = ""
+    """The id of the organizer's account at the provider; empty in records of 0.9.0 and earlier."""
+    needs_reversal: bool = False
+    """It is test money, and the books may still have it."""
+
+    @property
+    def account_id(self) -> str:
+        return self.account or self.provider
+
+    @property
+    def is_test(self) -> bool:
+        return self.account.endswith(TEST_SUFFIX)
+
+    @property
+    def mode(self) -> PaymentMode:
+        if self.is_test or self.practice:
+            return PaymentMode.TEST
+        return (
+            PaymentMode.LIVE
+            if self.account or self.provider_id.startswith("cs_live_")
+            else PaymentMode.UNKNOWN
+        )
+
+    @property
+    def has_test_id(self) -> bool:
+        """Stripe names the mode in the id of a checkout."""
+        return self.provider_id.startswith("cs_test_")
+
+    def set_mode(self, *, is_test: bool | None) -> None:
+        """Note the provider's evidence or the organizer's confirmation, unless the mode is known."""
+        if is_test is not None and not self.account:
+            self.account, self.needs_reversal = self.provider + TEST_SUFFIX * is_test, is_test
 
     @property
     def practice(self) -> bool | UnsetType:
@@ -284,6 +326,7 @@ class PaymentRecord(msgspec.Struct):
     def update_from(self, status: ProviderPayment, now_ms: int) -> None:
         """Take what the provider says about the paid payment."""
         self.looked_ms = now_ms
+        self.set_mode(is_test=status.is_test)
         if status.refunded_minor is not None:  # otherwise the key may not read the charge
             self._update_dispute(status)
         self.fee_minor = self.fee_minor if status.fee_minor is None else status.fee_minor

@@ -214,6 +214,7 @@ class RefundTakeover:
         item = Unaccounted(
             kind, draft.id, value.provider, refund.provider_id, *amount, refund.at_ms, refund.registration
         )
+        item.account = value.account
         if not refund.recorded:
             item.book("refund", -refund.amount_minor, now_ms)
         await self._unaccounted.add(draft.document.organizer, refund.id, item, now_ms, event)

@@ -161,7 +161,7 @@ class OnlineRefundProcessor:
         if not value.looked_ms or any(refund.is_unannounced for refund in value.refunds):
             return now_ms + _SOON_MS  # this step began before a webhook, or lost a race with one
         pause_ms = now_ms - max([value.paid_ms, *(refund.at_ms for refund in value.refunds)])
-        is_unsettled = value.waiting_minor or value.has_open_dispute
+        is_unsettled = value.waiting_minor or value.has_open_dispute or value.needs_reversal
         if pause_ms > limits.PAYMENT_FOLLOWED_DAYS * limits.DAY_MS and not is_unsettled:
             return 0
         if is_unsettled:

@@ -95,19 +95,19 @@ class PaymentTakeover:
         value = Comparison(since_ms, now_ms + limits.COMPARED_LATER_MS)
         for account in await self._payments.accounts.records.due(now_ms, limits.ORGANIZERS_CHECKED_MAX):
             organizer = account.document.organizer
-            for provider in sorted({account.value.provider, *account.value.former} - {PRACTICE}):
-                await comparisons.update(organizer, provider, lambda _: value, now_ms, due_ms=now_ms)
+            for account_id in sorted(account.value.by_id.keys() - {PRACTICE}):
+                await comparisons.update(organizer, account_id, lambda _: value, now_ms, due_ms=now_ms)
 
     async def compare_page(self, record: Record[Comparison]) -> Record[Comparison] | None:
         """Compare the next page. None once nothing is left to do."""
         organizer, value = record.document.organizer, record.value
         account = await self._payments.accounts.of(organizer)
-        if account is None or record.id not in (account.provider, *account.former):
+        if account is None or not account.all_at(account.at(record.id).provider):
             return await self._end(record)
         try:
             after = await self._compare(organizer, account.at(record.id), value)
         except (PortError, Problem) as error:
-            if isinstance(error, Rejected) and record.id != account.provider:
+            if isinstance(error, Rejected) and account.at(record.id) is not account:
                 return await self._end(record)  # the organizer has left this provider, and closed the account
             if str(error) != value.problem:
                 failed = replace(value, problem=str(error))
@@ -122,14 +122,16 @@ class PaymentTakeover:
             due_ms += max(limits.COMPARED_AGAIN_MIN_S * 1000, now_ms - value.until_ms)
         return await self._store.comparisons.change(record, value, due_ms=due_ms) or record
 
-    async def adopt(self, organizer: str, provider: str, listed: KnownPayment, origin: Origin) -> None:
+    async def adopt(
+        self, organizer: str, account: StoredProviderAccount, listed: KnownPayment, origin: Origin
+    ) -> None:
         """Record a payment with a registration. Raises `Problem` if that must be repeated."""
         record = await record_of(self._payments.records, organizer, listed)
         if record is None:
             registration = await self._queries.registration(origin.registration)
             assert registration is not None, "registrations are never deleted"
             occurrences = await self._occurrences(registration)
-            record = await self._new_record(organizer, provider, listed, origin, occurrences)
+            record = await self._new_record(organizer, account, listed, origin, occurrences)
         with suppress(Problem):  # a worker has been faster, and takes over the refunds
             await self._take_over(record)
         latest = await self._payments.records.get(organizer, record.id)
@@ -152,7 +154,7 @@ class PaymentTakeover:
             if not listed.payment.startswith(PAYMENT):
                 continue  # of another shop
             if (record := await record_of(self._payments.records, organizer, listed)) is None:
-                await self._take_over_unknown(organizer, account.provider, listed, is_late=value.is_complete)
+                await self._take_over_unknown(organizer, account, listed, is_late=value.is_complete)
             elif await self._differs(record, listed):
                 await self._take_over(record)
             self.counts["payments"] += 1
@@ -176,7 +178,7 @@ class PaymentTakeover:
         self.counts["refunds_taken_over"] += len(_refund_ids(after) - _refund_ids(record.value))
 
     async def _take_over_unknown(
-        self, organizer: str, provider: str, listed: KnownPayment, *, is_late: bool
+        self, organizer: str, account: StoredProviderAccount, listed: KnownPayment, *, is_late: bool
     ) -> None:
         origin = _origin(self._signer, listed.return_url)
         if (origin is None and listed.return_url) or await self._store.get(organizer, derived_id(listed.id)):
@@ -187,16 +189,19 @@ class PaymentTakeover:
             if occurrences[0].event.organizer != organizer:
                 return  # they share the account
             if await self._is_expected(listed, origin, occurrences):
-                await self._take_over(
-                    await self._new_record(organizer, provider, listed, origin, occurrences)
-                )
+                await self._take_over(await self._new_record(organizer, account, listed, origin, occurrences))
                 return
         now_ms, amount = self._clock.now_ms(), (listed.paid_minor, listed.currency)
         item = Unaccounted(
-            UnaccountedKind.UNKNOWN_PAYMENT, listed.payment, provider, listed.id, *amount, listed.at_ms
+            UnaccountedKind.UNKNOWN_PAYMENT,
+            listed.payment,
+            account.provider,
+            listed.id,
+            *amount,
+            listed.at_ms,
         )
         item.listed, item.registration = listed, "" if registration is None else registration.id
-        item.reference = listed.reference
+        item.reference, item.account = listed.reference, account.id
         item.book("payment", listed.paid_minor, now_ms)
         item.book("refund", -(listed.refunded_minor or 0), now_ms)
         if not item.left_minor:
@@ -230,7 +235,7 @@ class PaymentTakeover:
     async def _new_record(
         self,
         organizer: str,
-        provider: str,
+        account: StoredProviderAccount,
         listed: KnownPayment,
         origin: Origin,
         occurrences: Sequence[BookedOccurrence],
@@ -250,7 +255,10 @@ class PaymentTakeover:
         unlogged = [claim for claim in claims if claim[0] not in shares]
         shares |= dict(in_turn(max(0, listed.paid_minor - sum(shares.values())), unlogged))
         language = origin.language or occurrences[0].event.spec.title.default
-        value = PaymentRecord(own.id, provider, language, 0, Stage.OPEN, listed.paid_minor, listed.currency)
+        value = PaymentRecord(
+            own.id, account.provider, language, 0, Stage.OPEN, listed.paid_minor, listed.currency
+        )
+        value.account = account.id
         value.provider_id, value.at_door, value.on_page = listed.id, origin.at_door, bool(origin.language)
         if own.holder == origin.holder:
             value.payer, value.person = own.box, own.person

@@ -14,7 +14,7 @@ from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.registration import SEATED, Registration
 from veltrix.domain.statement import statement_of
-from veltrix.payments.online.records import PAYMENT, PaymentRecord, Stage
+from veltrix.payments.online.records import PAYMENT, TEST_SUFFIX, PaymentRecord, Stage
 from veltrix.ports.documents import Documents
 from veltrix.ports.payment_books import KnownPayment
 from veltrix.ports.queries import Queries
@@ -79,6 +79,7 @@ class Unaccounted(msgspec.Struct):
     attempt: int = 1
     detail: str = ""
     reference: str = ""
+    account: str = ""
 
     @property
     def shown_id(self) -> str:
@@ -134,7 +135,7 @@ def has_refunded_ticket(event: Event, registration: Registration) -> bool:
 
 class UnaccountedStore:
     """Records of `current` and `comparisons` are always due at some time, so that those of all organizers can
-    be listed. Comparisons have the provider's name as their id. Settled items have no personal data."""
+    be listed. Comparisons have the id of their account. Settled items have no personal data."""
 
     def __init__(self, documents: Documents, queries: Queries, signer: Signer, entropy: Entropy) -> None:
         self._queries = queries
@@ -198,9 +199,10 @@ class UnaccountedStore:
         return [record for record in records if not record.value.is_complete]
 
     async def for_books(self, organizer: str) -> list[Unaccounted]:
-        """Everything, settled or not."""
+        """All real money, settled or not."""
         records = [*await self.all_current(organizer), *await self._settled.load_all(organizer)]
-        return list({record.id: record.value for record in records}.values())
+        items = {record.id: record.value for record in records}.values()
+        return [item for item in items if not item.account.endswith(TEST_SUFFIX)]
 
     async def is_compared(self, organizer: str, now_ms: int) -> bool:
         """Whether no comparison is due, half done or failing."""

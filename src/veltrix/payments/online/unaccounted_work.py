@@ -54,10 +54,11 @@ class UnaccountedWork:
             if value.state in (UnaccountedState.REFUNDING, UnaccountedState.ASSIGNING):
                 raise Problem("no_payment_account")
             return await self._save(record, value, is_over=value.state is UnaccountedState.REFUNDED)
+        account = account.at(value.account or value.provider)
         if value.state is UnaccountedState.ASSIGNING:
-            return await self._assign(record, value)
+            return await self._assign(record, value, account)
         try:
-            await self._sync(organizer, account.at(value.provider), value)
+            await self._sync(organizer, account, value)
         except OutcomeUnknown:
             value.attempt += 1
             await self._store.current.change(record, value, due_ms=self._clock.now_ms())
@@ -69,11 +70,13 @@ class UnaccountedWork:
         """What is refunded if the payment is assigned to this registration."""
         return max(0, value.left_minor - await self._takeover.claim_minor(target))
 
-    async def _assign(self, record: Record[Unaccounted], value: Unaccounted) -> Record[Unaccounted]:
+    async def _assign(
+        self, record: Record[Unaccounted], value: Unaccounted, account: StoredProviderAccount
+    ) -> Record[Unaccounted]:
         target = await self._queries.registration(value.target)
         assert target is not None and value.listed is not None, "the operation has checked both"
         origin = Origin(target.id, target.holder)
-        await self._takeover.adopt(record.document.organizer, value.provider, value.listed, origin)
+        await self._takeover.adopt(record.document.organizer, account, value.listed, origin)
         value.state = UnaccountedState.ASSIGNED
         value.book("assigned", -value.left_minor, self._clock.now_ms())
         return await self._save(record, value, is_over=True)

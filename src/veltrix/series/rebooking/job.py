@@ -223,6 +223,7 @@ class RebookingJob:
                 command,
                 discounts=tuple(_moved_discount(seat, source, target) for seat in _seats_by_ticket(old)),
                 terms=moved_terms(source.event, old, target.event.spec, new) if old.payment else UNSET,
+                test_payments=old.account.test_payments or UNSET,
             )
         decision = await self._submit(context, new, command, f"join-{progress.refused_joins}")
         if decision.outcome is Outcome.ACCEPTED:

@@ -60,6 +60,7 @@ from veltrix.payments.lists import PaymentListOperations
 from veltrix.payments.online.accounting import OnlineAccountingOperations
 from veltrix.payments.online.accounting_exports import OnlineAccountingExports
 from veltrix.payments.online.accounts import ProviderAccounts
+from veltrix.payments.online.check.operations import AccountChecks
 from veltrix.payments.online.operations import OnlinePaymentOperations
 from veltrix.payments.online.reconciliation import Reconciliation, ReconciliationOperations
 from veltrix.payments.online.unaccounted_operations import UnaccountedOperations
@@ -514,6 +515,7 @@ def _jobs(base: Foundation, features: Features) -> list[object]:
 
 def _online_payments(base: Foundation, features: Features) -> list[object]:
     payments = features.online_payments
+    checks = AccountChecks(base.ports, base.links, payments.accounts)
     online = OnlinePaymentOperations(
         base.ports.queries,
         base.ports.vault,
@@ -523,9 +525,11 @@ def _online_payments(base: Foundation, features: Features) -> list[object]:
         WebhookMonitor(base.ports.documents, base.ports.clock, base.stores.payments, base.meters),
         features.websites,
         base.submitter.gateway,
+        checks,
     )
     books = OnlineAccountingOperations(base.event_cache, payments)
     return [
+        checks,
         ProviderAccounts(
             base.ports.clock, base.settings, base.stores.payment_accounts, payments.practice_tickets
         ),

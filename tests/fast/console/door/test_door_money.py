@@ -106,7 +106,7 @@ async def test_a_guest_pays_by_phone_at_the_door():
     provider = SimulatedProvider()
     async with a_console(payment_providers={"stripe": provider}) as (house, _, browser_):
         await house.adopted()
-        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_test_1"})
+        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"})
         event = await house.open_event(payment={"online": {}, "at_door": True}, **MANY)
         made = (await house.register(event, person("Adalind", payment="at_door"))).json()
         registration = made["registration"]["id"]

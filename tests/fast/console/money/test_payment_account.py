@@ -39,11 +39,9 @@ async def test_a_test_key_does_not_end_a_sale_by_mistake():
     async with a_console(payment_providers={"stripe": provider}) as (house, _, browser):
         await house.adopted()
         owner, page = await browser(), "/console/payment-account"
-        provider.live = True
         live = {"provider": "stripe", "secret": "rk_live_1"}
         assert not (await house.organizer.put("/v1/payment-account", json=live)).json()["test"]
         await house.open_event(payment={"online": {}})
-        provider.live = False
         await owner.open(page)
         test = {"provider": "stripe", "secret": "rk_test_1"}
         text = await owner.send(test)

@@ -164,7 +164,7 @@ async def test_money_that_was_paid_online_goes_back_from_a_persons_page():
     provider.refunds_arrive = False
     async with a_console(payment_providers={"stripe": provider}) as (house, _, browser):
         await house.adopted()
-        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_test_1"})
+        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"})
         event = await house.open_event(payment={"online": {}})
         made = (await house.register(event, person("Ada"))).json()
         registration, link = made["registration"]["id"], made["link"]
@@ -207,7 +207,7 @@ async def test_a_date_that_was_paid_with_others_was_not_passed_on():
     provider = SimulatedProvider()
     async with a_console(payment_providers={"stripe": provider}) as (house, _, browser):
         await house.adopted()
-        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_test_1"})
+        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"})
         events = [await house.open_event(slug=slug, payment={"online": {}}) for slug in ("one", "two")]
         links = [
             each["link"] for each in (await book(house, booking(events, payment="online"))).json()["dates"]
@@ -226,7 +226,7 @@ async def test_a_dispute_and_a_failed_refund_wait_on_the_overview():
     provider = SimulatedProvider()
     async with a_console(payment_providers={"stripe": provider}) as (house, _, browser):
         await house.adopted()
-        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_test_1"})
+        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"})
         event = await house.open_event(payment={"online": {}})
         made = (await house.register(event, person("Ada"))).json()
         answer = await house.public.post(
@@ -267,7 +267,7 @@ async def test_what_a_bank_took_back_does_not_go_back_again():
     provider = SimulatedProvider()
     async with a_console(payment_providers={"stripe": provider}) as (house, _, browser):
         await house.adopted()
-        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_test_1"})
+        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"})
         event = await house.open_event(payment={"online": {}}, **STEPS)
         registration, link, payment = await paid(house, provider, event)
         page, path = provider.page_of(payment), f"/v1/registrations/{registration}"
@@ -311,7 +311,7 @@ async def test_the_question_names_the_sum_that_goes_back():
     provider = SimulatedProvider()
     async with a_console(payment_providers={"stripe": provider}) as (house, _, browser):
         await house.adopted()
-        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_test_1"})
+        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"})
         event = await house.open_event(payment={"online": {}}, pools=[{"key": "main", "capacity": 9}])
         path, owner = f"/v1/events/{event}", await browser()
         (_, _, good), (_, _, disputed), (cy, _, closed) = [
@@ -400,7 +400,7 @@ async def test_a_failed_refund_is_owed_to_who_paid(action, rules):
     provider = SimulatedProvider()
     async with a_console(payment_providers={"stripe": provider}, rules_version=rules) as (house, _, browser):
         await house.adopted()
-        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_test_1"})
+        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"})
         event = await house.open_event(payment={"online": {}})
         registration, _, payment = await paid(house, provider, event)
         path = f"/v1/registrations/{registration}"
@@ -434,7 +434,7 @@ async def test_who_got_money_back_need_not_pay_it_again():
     provider = SimulatedProvider()
     async with a_console(payment_providers={"stripe": provider}) as (house, _, browser):
         await house.adopted()
-        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_test_1"})
+        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"})
         event = await house.open_event(payment={"online": {}})
         made = (await house.register(event, person("Ada"))).json()
         registration, link = made["registration"]["id"], made["link"]
@@ -532,7 +532,7 @@ async def test_an_organizer_gives_money_back_online_with_one_button():
     provider = SimulatedProvider()
     async with a_console(payment_providers={"stripe": provider}) as (house, _, browser):
         await house.adopted()
-        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_test_1"})
+        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"})
         event = await house.open_event(payment={"online": {}}, returning=True)
         buyer, link = await bought(house, event)
         payment = (await begun(house, link))["id"]
@@ -563,7 +563,7 @@ async def test_a_provider_that_refuses_payments_is_no_secret(monkeypatch):
     provider = SimulatedProvider()
     async with a_console(payment_providers={"stripe": provider}) as (house, _, browser):
         await house.adopted()
-        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_test_1"})
+        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"})
         event = await house.open_event(payment={"online": {}})
         _, link = await bought(house, event)
         monkeypatch.setattr(provider, "open", _refused)
@@ -588,7 +588,7 @@ async def test_an_amount_that_cannot_go_back_is_refused_before_any_question():
     provider = SimulatedProvider()
     async with a_console(payment_providers={"stripe": provider}) as (house, _, browser):
         await house.adopted()
-        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_test_1"})
+        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"})
         event = await house.open_event(payment={"online": {}})
         buyer, link = await bought(house, event)
         payment = (await begun(house, link))["id"]
@@ -608,7 +608,7 @@ async def test_a_cancelled_event_says_what_becomes_of_the_money():
     provider = SimulatedProvider()
     async with a_console(payment_providers={"stripe": provider}) as (house, _, _):
         await house.adopted()
-        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_test_1"})
+        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"})
         event = await house.open_event(payment={"online": {}})
         buyer, link = await bought(house, event)
         provider.pay((await begun(house, link))["id"])
@@ -688,7 +688,7 @@ async def test_the_console_says_what_was_promised_back():
     provider = SimulatedProvider()
     async with a_console(payment_providers={"stripe": provider}) as (house, _, browser):
         await house.adopted()
-        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_test_1"})
+        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"})
         event = await house.open_event(payment={"online": {}})
         made = [await bought(house, event, name) for name in ("Ada", "Bo")]
         payments = [(await begun(house, link))["id"] for _, link in made]

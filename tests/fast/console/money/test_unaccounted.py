@@ -16,7 +16,7 @@ async def test_unknown_payments_are_settled_on_a_page():
     provider = SimulatedProvider()
     async with a_console(payment_providers={"stripe": provider}) as (house, _, browser):
         await house.adopted()
-        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_test_1"})
+        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"})
         event = await house.open_event(**TERMS)
         opening = provider.page_of((await paid(house, provider, event))[2]).opening
         for number, name in enumerate(("bo", "cleo", "dan")):

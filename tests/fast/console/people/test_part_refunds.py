@@ -93,7 +93,7 @@ async def test_an_online_refund_lowers_the_chosen_ticket_whichever_payment_it_ta
     provider = SimulatedProvider()
     async with a_console(payment_providers={"stripe": provider}) as (house, _, browser):
         await house.adopted()
-        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_test_1"})
+        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"})
         event = await house.open_event(payment={"online": {}})
         made = (await house.register(event, person(seats=2))).json()
         api, link = f"/v1/registrations/{made['registration']['id']}", made["link"]

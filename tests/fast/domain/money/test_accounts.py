@@ -4,6 +4,7 @@ from collections import Counter
 from random import Random
 
 import pytest
+from msgspec import UNSET
 
 from tests.support.domain.account_laws import JournalSums
 from tests.support.domain.conference import TRANSFER
@@ -168,9 +169,12 @@ class Walk:
         seats = tuple(seat.number for seat in (*tickets, *addons))
         if not self.send(old, ask.LeaveOccurrence(old.id, old.person, new.id, seats), Actor.SYSTEM):
             return
-        handover = self.partition.registration(old.id).account.rebooked
+        account = self.partition.registration(old.id).account
         seats = tuple(seat.number for seat in new.seats)
-        assert self.send(new, ask.JoinOccurrence(new.id, new.person, seats, handover, True), Actor.SYSTEM)
+        join = ask.JoinOccurrence(
+            new.id, new.person, seats, account.rebooked, True, test_payments=account.test_payments or UNSET
+        )
+        assert self.send(new, join, Actor.SYSTEM)
         all_seated = all(seat.has_place for seat in (*addons, *new.seats)) and new.status != "waitlisted"
         if all_seated and self.partition.event(old.event).status != "cancelled":
             assert self.totals() == before, "a rebooking changes no sum"
@@ -197,3 +201,27 @@ def walk(seed, pinned_steps, steps=150):
 def test_money_is_neither_lost_nor_counted_twice(seed, pinned_steps):
     """The rows of each registration add up to its account, and all accounts to what was paid and refunded."""
     walk(seed * 100 + pinned_steps, pinned_steps)
+
+
+@pytest.mark.parametrize("seed", range(6))
+def test_a_test_payment_leaves_the_journal_wherever_its_money_goes(seed):
+    """Online payments are marked at random times, before or after transfers, rebookings and refunds."""
+    state, marked = Walk(seed, NEWEST_RULES), set()
+    for _ in range(150):
+        state.step()
+        accounts = state.journal.accounts
+        online = {
+            paid.id
+            for account in accounts.values()
+            for paid in account.payments
+            if paid.source is MoneySource.PROVIDER
+        }
+        assert online.isdisjoint(marked)
+        if online and state.random.random() < 0.2:
+            marked.add(payment := min(online))
+            for identity in state.ids:
+                state.send(
+                    state.partition.registration(identity), ask.SettleAccount(identity, payment), Actor.SYSTEM
+                )
+        state.check()
+    assert marked

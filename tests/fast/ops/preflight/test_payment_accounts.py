@@ -131,7 +131,7 @@ async def test_a_payouts_token_that_mollie_refuses_is_found(monkeypatch):
             assert (await save(mollie.BOOKS_KEY)).is_success
             assert (await states())[1:] == [State.OK]
             double.token_permissions = frozenset()
-            assert (await states())[1:] == [State.WARNING]
+            assert (await states())[1:] == [State.WARNING, State.WARNING]  # the balance and payouts
             assert (await save("")).is_success
             await providers["mollie"].close_connections()
 
@@ -141,11 +141,12 @@ async def test_an_account_that_works(double, monkeypatch):
     found = await examined(double, monkeypatch, lambda house: sell(house, double))
     assert {state for state, _ in found.values()} == {State.OK}
     assert list(found) == ["Stripe account of acme", "webhook of acme", "notices for acme"]
-    assert "for tests" in found["Stripe account of acme"][1]
+    assert "for real payments" in found["Stripe account of acme"][1]
 
 
 async def test_what_is_wrong_is_named(double, monkeypatch):
     """A webhook that is disabled, or leads elsewhere, and a secret that is missing."""
+    double.read_only_resources = ("webhook_endpoints",)
     double.endpoint_status = "disabled"
     found = await examined(double, monkeypatch, notice_secret="")
     assert (found["webhook of acme"][0], found["notices for acme"][0]) == (State.FAILED, State.FAILED)

@@ -45,7 +45,7 @@ OF_ORGANIZERS = "is about organizers, their members, or what they offer"
 IN_LEDGER = "is encrypted with the keys that an erasure destroys, and exported from the ledger"
 WITHOUT_ATTENDEES_DATA = {
     ONLY_IDS: """
-        provider_row provider_statement
+        provider_row provider_statement account_check payment_account_ids
         another_date answers-deleted booking card_visit closed_month door_conflict event_settlement
         file-erasures invoice_check job-people job-report payment-answer payment_problem practice_payment
         invitation-quota invitation-review mail_catch_up waiting_refund
@@ -271,7 +271,7 @@ async def test_all_data_of_a_person_is_exported_and_erased():
         await house.adopted()
         await succeeded(house.organizer.put("/v1/invoice-details", json=SELLER))
         await succeeded(
-            house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_test_1"})
+            house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"})
         )
         terms = TERMS["payment"] | {"online": {"minutes": 30}}
         event = await house.open_event(payment=terms, pools=[{"key": "main", "capacity": 9}], passing_on=True)

@@ -210,7 +210,7 @@ async def test_a_transfer_after_an_online_payment_can_go_back(provider):
     """Nobody recorded it by hand. The organizer records it, also if the ticket was for practice."""
     async with a_house(payment_providers={"stripe": (stripe := SimulatedProvider())}) as house:
         await house.adopted()
-        account = {"provider": provider} | ({"secret": "rk_test_1"} if provider == "stripe" else {})
+        account = {"provider": provider} | ({"secret": "rk_live_1"} if provider == "stripe" else {})
         await house.organizer.put("/v1/payment-account", json=account)
         desk = Desk(house, await house.open_event(payment=TERMS["payment"] | {"online": {}}))
         registration, link = await bought(house, desk.event)

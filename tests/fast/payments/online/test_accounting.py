@@ -55,7 +55,7 @@ async def a_shop(**fields):
     provider = SimulatedProvider()
     async with a_house(payment_providers={"stripe": provider}) as house:
         await house.adopted()
-        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_test_1"})
+        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"})
         yield Shop(house, provider, await house.open_event(payment={"online": {}}, **fields))
 
 

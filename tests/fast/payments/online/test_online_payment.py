@@ -347,7 +347,7 @@ async def test_what_was_paid_at_an_earlier_provider_goes_back_there(monkeypatch)
     async with a_house(payment_providers={"stripe": first, "mollie": second}) as house:
         await house.adopted()
         event = await house.open_event(**TERMS)
-        for provider, secret in (("stripe", "rk_test_1"), ("mollie", "test_1")):
+        for provider, secret in (("stripe", "rk_live_1"), ("mollie", "live_1")):
             account = {"provider": provider, "secret": secret}
             assert (await house.organizer.put("/v1/payment-account", json=account)).status_code == 200
             if provider == "stripe":
@@ -364,7 +364,7 @@ async def test_what_was_paid_at_an_earlier_provider_goes_back_there(monkeypatch)
             return first.page_of(payment).refunded_minor
 
         assert await eventually(returned) == 500
-        assert set(keys) == {"rk_test_1"}
+        assert set(keys) == {"rk_live_1"}
         _, link = await bought(house, event, "Bo")
         assert second.page_of((await begun(house, link))["id"])
         monkeypatch.setattr(limits, "COMPARED_LATER_MS", -60_000)
@@ -418,7 +418,7 @@ async def test_an_event_says_that_payment_is_only_for_practice(provider, practis
         event = await house.open_event(payment={"online": {}, "at_door": True})
         words = "Test mode: online payments are simulated, and their tickets aren’t valid. Other orders"
         assert words not in (await house.public.get(f"/e/{event}")).text
-        account = {"provider": provider, "secret": "rk_test_1"}
+        account = {"provider": provider, "secret": "rk_live_1"}
         assert (await house.organizer.put("/v1/payment-account", json=account)).is_success
         for path in ("e", "embed"):
             assert (words in (await house.public.get(f"/{path}/{event}")).text) is practises
@@ -465,7 +465,7 @@ async def test_practice_tickets_are_gone_when_the_organizer_sells_in_earnest(aft
         )
         assert scanned.json()["type"].endswith("practice_ticket"), scanned.text
         if after == "real":
-            account = {"provider": "stripe", "secret": "rk_test_1"}
+            account = {"provider": "stripe", "secret": "rk_live_1"}
             assert (await house.organizer.put("/v1/payment-account", json=account)).status_code == 200
         else:
             assert (await house.organizer.delete("/v1/payment-account")).status_code == 204

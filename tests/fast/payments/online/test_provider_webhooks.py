@@ -77,7 +77,7 @@ async def test_the_url_identifies_only_mollies_own_webhook(name, suffix, checks)
     """Any other id is looked up at the provider, and no signature check is skipped."""
     provider = SimulatedProvider()
     async with a_house(payment_providers={name: provider}) as house:
-        secret = {"mollie": "test_1", "stripe": "rk_test_1"}[name]
+        secret = {"mollie": "live_1", "stripe": "rk_live_1"}[name]
         await house.organizer.put("/v1/payment-account", json={"provider": name, "secret": secret})
         registration, link = await bought(house, await house.open_event(**TERMS))
         payment = (await begun(house, link))["id"]

@@ -90,7 +90,7 @@ async def test_a_buyer_who_has_paid_does_not_wait_behind_checkouts():
     """The buyer returns to a ticket while many checkouts are still waiting."""
     provider = SimulatedProvider()
     async with a_simulated_house(payment_providers={"stripe": provider}) as house:
-        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_test_1"})
+        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"})
         event = await house.open_event(**TERMS | {"pools": [{"key": "main", "capacity": 200}]})
         (first, link), *others = [await bought(house, event, f"Buyer{number}") for number in range(150)]
         payment = (await begun(house, link))["id"]
@@ -157,7 +157,7 @@ async def test_simultaneous_buyers_need_one_request_each():
         return await open_at_once(account, opening)
 
     async with a_simulated_house(payment_providers={"stripe": provider}) as house:
-        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_test_1"})
+        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"})
         event = await house.open_event(**TERMS | {"pools": [{"key": "main", "capacity": 200}]})
         links = [(await bought(house, event, f"Buyer{number}"))[1] for number in range(100)]
         provider.open = open_slowly

@@ -41,7 +41,7 @@ def test_the_payment_is_requested_once_if_it_is_missing_after_some_minutes(pays_
 
     async def scenario(platform):
         house = platform.house
-        account = {"provider": "stripe", "secret": "rk_test_1"}
+        account = {"provider": "stripe", "secret": "rk_live_1"}
         assert (await house.organizer.put("/v1/payment-account", json=account)).is_success
         events = await open_dates(house, [1] * 3, **(PRICED | {"payment": {"online": {"minutes": 30}}}))
         first = (await book(house, booking(events, payment="online"))).json()["dates"][0]

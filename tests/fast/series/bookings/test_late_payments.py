@@ -25,7 +25,7 @@ full_occurrences = pytest.mark.parametrize("full", [None, 0, 2])
 async def held_booking(house):
     """The events of three occurrences with one seat each, and the link of the first registration."""
     assert (
-        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_test_1"})
+        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"})
     ).is_success
     terms = PRICED | {"payment": PRICED["payment"] | {"online": {"minutes": 30}}}
     events = await open_dates(house, [1] * 3, **terms)

@@ -106,7 +106,7 @@ MUTANTS = (
         r"the provider has \+",
         Patch(
             "veltrix.payments.online.takeover",
-            "await self._take_over_unknown(organizer, account.provider, listed, is_late=value.is_complete)",
+            "await self._take_over_unknown(organizer, account, listed, is_late=value.is_complete)",
             "pass",
         ),
     ),

@@ -227,7 +227,7 @@ async def test_the_longest_names_stay_on_the_screen(tab):
     provider = SimulatedProvider()
     async with a_console(payment_providers={"stripe": provider}) as (house, _, _b), served(house) as url:
         await house.adopted()
-        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_test_1"})
+        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"})
         price = {"amount_minor": limits.PRICE_MAX_MINOR, "currency": "EUR"}
         event = await house.open_event(
             title=long,

@@ -3,11 +3,14 @@
 from __future__ import annotations
 
 import json
+from contextlib import closing
 
+from tests.payment_doubles.stripe import StripeDouble
 from tests.support.browser import browser
 from tests.support.console.in_browser import a_site, look
 from tests.support.payments.questions import Treasurer, statement
 from tests.support.payments.transfers import TERMS, paid_by_transfer
+from veltrix.adapters.payment_providers.stripe import Stripe
 
 DROP = """{{
   const files = new DataTransfer(), field = document.querySelector("[type=file]");
@@ -46,3 +49,24 @@ async def test_a_dropped_bank_file_is_checked_recorded_and_its_question_answered
             for path in ("finances?month=2026-04", f"events/{event}/payments", "invoices", "payment-account"):
                 await tab.open(f"{url}/console/{path}")
                 await look(tab)
+
+
+async def test_an_account_is_checked_on_a_phone(tmp_path):
+    """A failed step and a waiting one fit the screen, and axe finds nothing."""
+    with closing(StripeDouble()) as double, browser(tmp_path) as tab:
+        double.secret, double.unreadable_resources = "rk_test_1", ("balance",)
+        stripe = Stripe(double.url)
+        async with a_site(payment_providers={"stripe": stripe}) as (house, url, link):
+            await house.organizer.put("/v1/payment-account", json=double.account | {"notice_secret": ""})
+            await tab.look(width=320, language="en")
+            await tab.open(link)
+            await tab.follow("Sign in")
+            await tab.open(f"{url}/console/payment-account")
+            await tab.follow("Check this account")
+            double.pay([*double.payments][-1])
+            await tab.follow("Continue")
+            await tab.until("document.body.textContent.includes('4000 0000 0000 0259')")
+            await look(tab)
+            await tab.open(f"{url}/console/payment-account")
+            await look(tab)
+        await stripe.close_connections()

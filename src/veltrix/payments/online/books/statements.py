@@ -1,4 +1,4 @@
-"""Copies a provider's statement into the journal, daily and before an accounting export.
+"""Copies the statement of each live account into the journal, daily and before an accounting export.
 
 A reading takes the balances, and then goes back through the transactions until it meets the previous reading.
 Each step reads one page and may be repeated, so any process can continue.
@@ -7,11 +7,12 @@ Each step reads one page and may be repeated, so any process can continue.
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Iterator
+from collections.abc import Awaitable, Callable
 from contextlib import nullcontext, suppress
 from copy import deepcopy
 from dataclasses import replace
 from itertools import takewhile
+from typing import Final
 
 import msgspec
 
@@ -23,13 +24,15 @@ from veltrix.jobs.due_work import DueWork, Retries
 from veltrix.jobs.stalls import WorkKind
 from veltrix.journal.provider_rows import ProviderRow, ProviderRows
 from veltrix.payments.online.accounts import AccountStore
-from veltrix.payments.online.practice_provider import PRACTICE
-from veltrix.payments.online.records import PaymentRecord, payment_records
+from veltrix.payments.online.records import PaymentMode, PaymentRecord, Stage, payment_records
 from veltrix.ports.errors import PortError, Rejected, Unavailable
 from veltrix.ports.paging import all_events
 from veltrix.ports.payment_provider import DisputeStatus, Movement, MovementKind, ProviderPayment
+from veltrix.ports.payment_setup import Send
 from veltrix.ports.registration import Ports
 from veltrix.records.store import Record, RecordStore
+
+_REVERSED: Final = "-reversed"
 
 
 class _Reading(msgspec.Struct):
@@ -38,11 +41,13 @@ class _Reading(msgspec.Struct):
     at_ms: int = 0
     balances: dict[str, int] = {}
     newest: str = ""
+    newest_ms: int = 0
 
 
 class _Progress(msgspec.Struct):
     """The `current` reading goes on at the page `after`; its pages so far add up to `listed`. `zone` is the
-    time zone for money that belongs to no event."""
+    time zone for money that belongs to no event. `is_balanced`: the stored rows are known to add up to the
+    `previous` balances. `is_searched`: earlier payments were searched for test money."""
 
     since_ms: int = 0
     zone: str = "UTC"
@@ -51,12 +56,21 @@ class _Progress(msgspec.Struct):
     after: str = ""
     listed: dict[str, int] = {}
     refused_ms: int = 0
+    is_balanced: bool = False
+    is_searched: bool = False
 
 
 class ProviderStatements:
     def __init__(
-        self, ports: Ports, signer: Signer, event_cache: EventCache, accounts: AccountStore, retries: Retries
+        self,
+        ports: Ports,
+        signer: Signer,
+        event_cache: EventCache,
+        accounts: AccountStore,
+        retries: Retries,
+        throttle: Callable[[str], Awaitable[None]],
     ) -> None:
+        self._throttle = throttle
         self._clock = ports.clock
         self._queries = ports.queries
         self._event_cache = event_cache
@@ -68,42 +82,88 @@ class ProviderStatements:
 
     async def add_payment(self, record: Record[PaymentRecord], status: ProviderPayment) -> None:
         """Store the transactions that came with a paid payment, so that its fees need no statement."""
-        organizer, provider, now_ms = record.document.organizer, record.value.provider, self._clock.now_ms()
-        if provider == PRACTICE:
+        organizer, account_id, now_ms = (
+            record.document.organizer,
+            record.value.account_id,
+            self._clock.now_ms(),
+        )
+        if record.value.mode is PaymentMode.TEST or status.is_test:
             return
         rows = []
         for number, item in enumerate(status.movements):
             movement = replace(
                 item, id=item.id or f"{status.id}-{number}", at_ms=item.at_ms or now_ms, payment=record.id
             )
-            rows.append(await self._row(provider, movement, record.document.event))
+            rows.append(await self._row(account_id, movement, record.document.event))
         await self.rows.append(organizer, rows)
-        await self._load(organizer, provider)
+        await self._load(organizer, account_id)
         if status.dispute_status is DisputeStatus.UNKNOWN:
-            await self._accounts.check_dispute_permission(organizer)
+            await self._accounts.check_permissions(organizer)
 
-    async def read_now(self, organizer: str, *, required: bool) -> dict[str, bool]:
-        """Whether each of the organizer's providers has shown its statement up to now. An outage raises a
-        `PortError` if the statement is `required`."""
-        account, now_ms, results = await self._accounts.of(organizer), self._clock.now_ms(), {}
-        for provider in sorted({account.provider, *account.former} - {PRACTICE}) if account else ():
-            record = await self._load(organizer, provider)
+    async def reverse(self, payment: Record[PaymentRecord]) -> None:
+        """Cancel the rows of a test payment by opposite rows of today."""
+        organizer, now_ms, reversals = payment.document.organizer, self._clock.now_ms(), []
+        async for record in self.rows.records.scan(organizer):
+            row, item = record.value, record.value.movement
+            if item.payment == payment.id and not item.id.endswith(_REVERSED):
+                opposite = replace(
+                    item,
+                    id=item.id + _REVERSED,
+                    amount_minor=-item.amount_minor,
+                    fee_minor=-item.fee_minor,
+                    at_ms=now_ms,
+                )
+                reversals.append(await self._row(row.account_id, opposite, row.event))
+        await self.rows.append(organizer, reversals)
+        await self._progress.update(
+            organizer,
+            payment.value.provider,
+            lambda progress: progress and msgspec.structs.replace(progress, is_balanced=False),
+            now_ms,
+        )
+
+    async def read_until(self, organizer: str, until_ms: int, *, required: bool) -> dict[str, bool]:
+        """Whether each live account has shown its statement up to this time. An outage raises a `PortError`
+        if the statement is `required`."""
+        stored, now_ms = await self._accounts.of(organizer), self._clock.now_ms()
+        live_ids = (
+            sorted(account.id for account in stored.by_id.values() if not account.test) if stored else []
+        )
+        for account_id in live_ids:
+            record = await self._load(organizer, account_id)
             with nullcontext() if required else suppress(PortError):
-                while max(record.value.previous.at_ms, record.value.refused_ms) < now_ms:
-                    record = await self._step(record) or await self._load(organizer, provider)
-            results[provider] = record.value.previous.at_ms >= now_ms
-        return results
+                while record.value.previous.at_ms < until_ms and record.value.refused_ms < now_ms:
+                    record = await self._step(record) or await self._load(organizer, account_id)
+        return {
+            record.id: is_read
+            async for record in self._progress.scan(organizer)
+            if (is_read := record.value.previous.at_ms >= until_ms) or record.id in live_ids
+        }
 
-    async def _load(self, organizer: str, provider: str) -> Record[_Progress]:
+    async def _load(self, organizer: str, account_id: str) -> Record[_Progress]:
         now_ms = self._clock.now_ms()
-        while (record := await self._progress.get(organizer, provider)) is None:
+        while (record := await self._progress.get(organizer, account_id)) is None:
             await self._progress.put(
-                organizer, provider, None, _Progress(), now_ms, due_ms=now_ms + limits.DAY_MS
+                organizer, account_id, None, _Progress(), now_ms, due_ms=now_ms + limits.DAY_MS
             )
         return record
 
+    async def _poll_suspected_tests(self, organizer: str) -> None:
+        """Have the provider asked about payments of earlier releases that may be test money."""
+        account, now_ms = await self._accounts.of(organizer), self._clock.now_ms()
+        async for record in self._payments.scan(organizer):
+            payment = record.value
+            is_suspect = payment.has_test_id or (account and account.at(payment.account_id).test)
+            if is_suspect and payment.stage is Stage.PAID and payment.mode is PaymentMode.UNKNOWN:
+                await self._payments.change(
+                    record, msgspec.structs.replace(payment, looked_ms=0), due_ms=now_ms
+                )
+
     async def _step(self, record: Record[_Progress]) -> Record[_Progress] | None:
         organizer, progress, now_ms = record.document.organizer, deepcopy(record.value), self._clock.now_ms()
+        if not progress.is_searched:
+            await self._poll_suspected_tests(organizer)
+            progress.is_searched = True
         if not progress.since_ms:
             events = [
                 (view.event.created_ms, view.event.spec.time_zone)
@@ -116,15 +176,23 @@ class ProviderStatements:
         except Rejected:  # the workbook says so
             progress.after, progress.refused_ms = "", now_ms
         if not progress.after:
-            await self._accounts.check_dispute_permission(organizer)
+            await self._accounts.check_permissions(
+                organizer, "" if progress.refused_ms == now_ms else record.id
+            )
         return await self._progress.change(
             record, progress, due_ms=now_ms + (0 if progress.after else limits.DAY_MS)
         )
 
-    async def _read_page(self, organizer: str, name: str, progress: _Progress) -> None:
-        if (stored := await self._accounts.of(organizer)) is None:
+    async def _read_page(self, organizer: str, account_id: str, progress: _Progress) -> None:
+        current = await self._accounts.of(organizer)
+        if current is None or (stored := current.by_id.get(account_id)) is None:
             raise Rejected("the account was removed")
-        provider, account = self._accounts.providers[name], stored.at(name).opened
+
+        async def throttled(_request: str, send: Send) -> tuple[int, bytes]:
+            await self._throttle(organizer)
+            return await send()
+
+        provider, account = self._accounts.providers[stored.provider].intercepted(throttled), stored.opened
         if not progress.after:
             progress.current, progress.listed = (
                 _Reading(self._clock.now_ms(), await provider.balances(account)),
@@ -134,39 +202,50 @@ class ProviderStatements:
         if not progress.after:
             if await provider.balances(account) != progress.current.balances:
                 raise Unavailable("money moved while the statement was read")
-            progress.current.newest = page.items[0].id if page.items else ""
+            if page.items:
+                progress.current.newest, progress.current.newest_ms = page.items[0].id, page.items[0].at_ms
         rows = []
         for movement in takewhile(lambda item: item.id != progress.previous.newest, page.items):
             payment = await self._payments.get(organizer, movement.payment) if movement.payment else None
             rows.append(
-                await self._row(name, movement, payment.document.event if payment else "", progress.zone)
+                await self._row(
+                    account_id, movement, payment.document.event if payment else "", progress.zone
+                )
             )
             progress.listed[movement.currency] = (
                 progress.listed.get(movement.currency, 0) + movement.net_minor
             )
         progress.after = page.after if len(rows) == len(page.items) else ""
+        await self.rows.append(organizer, rows)
         if not progress.after:
-            rows += self._adjustments(name, progress)
+            await self._adjust(organizer, account_id, progress)
             progress.previous = progress.current
             progress.since_ms = progress.current.at_ms - limits.STATEMENT_OVERLAP_MS
-        await self.rows.append(organizer, rows)
 
-    def _adjustments(self, provider: str, progress: _Progress) -> Iterator[ProviderRow]:
-        unlisted = Counter(progress.current.balances)
-        unlisted.subtract(progress.previous.balances)
-        unlisted.subtract(progress.listed)
-        at_ms = progress.current.at_ms if progress.previous.at_ms else progress.since_ms
-        day = local_day(at_ms, progress.zone).isoformat()
+    async def _adjust(self, organizer: str, account_id: str, progress: _Progress) -> None:
+        """Store what the rows lack of the balances. Until both agree, each reading adds up all rows."""
+        reading = progress.current
+        unlisted = Counter(reading.balances)
+        if progress.is_balanced:
+            unlisted.subtract(progress.previous.balances)
+            unlisted.subtract(progress.listed)
+        else:
+            async for record in self.rows.records.scan(organizer):
+                row = record.value
+                is_included = row.recorded_ms <= reading.at_ms or row.movement.at_ms <= reading.newest_ms
+                if row.account_id == account_id and is_included:
+                    unlisted[row.movement.currency] -= row.movement.net_minor
+        progress.is_balanced = not any(unlisted.values())
+        at_ms = reading.at_ms if progress.previous.at_ms else progress.since_ms
         for currency, amount_minor in unlisted.items():
             if amount_minor:
-                movement = Movement(
-                    f"{currency}-{progress.since_ms}", MovementKind.OTHER, amount_minor, 0, currency, at_ms
-                )
-                yield ProviderRow(provider, movement, day, self._clock.now_ms(), is_adjustment=True)
+                name = f"{account_id}-{currency}-{progress.since_ms}"
+                movement = Movement(name, MovementKind.OTHER, amount_minor, 0, currency, at_ms)
+                row = await self._row(account_id, movement, "", progress.zone)
+                await self.rows.append(organizer, [msgspec.structs.replace(row, is_adjustment=True)])
 
-    async def _row(self, provider: str, movement: Movement, event: str, zone: str = "UTC") -> ProviderRow:
+    async def _row(self, account_id: str, movement: Movement, event: str, zone: str = "UTC") -> ProviderRow:
         if event:
             zone = (await self._event_cache.find(event)).event.spec.time_zone
-        return ProviderRow(
-            provider, movement, local_day(movement.at_ms, zone).isoformat(), self._clock.now_ms(), event
-        )
+        provider, day = account_id.partition("-")[0], local_day(movement.at_ms, zone).isoformat()
+        return ProviderRow(provider, movement, day, self._clock.now_ms(), event, account=account_id)

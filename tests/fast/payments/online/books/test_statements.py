@@ -1,27 +1,16 @@
 """The month's workbook, Finances and the event's list agree with the provider, or show the difference."""
 
-import asyncio
+from decimal import Decimal
 
 import pytest
 from msgspec.structs import replace
 
 from tests.support.console.browsing import signed_in
 from tests.support.outages import in_simulated_time
-from tests.support.payments.restores import a_restored_shop
+from tests.support.payments.restores import a_restored_shop, balance
 from veltrix.journal.closed_months import ClosingStore
 
 MARCH, APRIL = "2031-03", "2031-04"
-
-
-async def skip_days(shop, days):
-    asyncio.get_running_loop().now_s += days * 86_400
-    await shop.settle()
-
-
-def balance(books):
-    return {
-        name.split()[0].strip(",:"): amount for name, _, amount in books.sheet("Provider balance") if amount
-    }
 
 
 @pytest.mark.parametrize(("provider", "fees"), [("stripe", 16), ("mollie", 0.02)])
@@ -36,9 +25,9 @@ async def test_the_workbook_leads_from_opening_to_closing_balance(provider, fees
         await shop.cancel(ada)
         double.dispute(bo.page)
         await shop.settle()
-        await skip_days(shop, 2)
+        await shop.skip_days(2)
         double.move("charge", double.units(1200), double.units(100))
-        await skip_days(shop, 30)
+        await shop.skip_days(30)
         double.pay_out("EUR")
         march, closing = await shop.books(MARCH), 116 - fees
         assert balance(march) == {
@@ -64,18 +53,26 @@ async def test_the_workbook_leads_from_opening_to_closing_balance(provider, fees
 
 @in_simulated_time
 async def test_a_balance_that_cannot_be_read_is_not_invented():
-    """What is read later counts in the next open month."""
+    """A task and the export say so, and the closed month gets its statement later."""
     async with a_restored_shop() as shop:
         shop.double.unreadable_resources = ("balance",)
         await shop.buy("Ada")
         shop.double.pay_out("EUR")
-        await skip_days(shop, 30)
+        await shop.skip_days(30)
         march = await shop.books(MARCH)
         assert balance(march) == {"Payments": 25, "Fees": -0.5}
         assert "Stripe did not show its balance" in march.sheet("Provider balance")[-1][0]
+        assert march.job["missing_statements"] == ["stripe"]
+        assert "balance_unreadable" in await shop.tasks()
         shop.double.unreadable_resources = ()
-        assert balance(await shop.books(APRIL)) == {"Opening": 24.5, "Payouts": -24.5}
-        assert (await shop.books(MARCH)).parts() == march.parts()
+        await shop.skip_days(30)
+        assert balance(await shop.books(APRIL)) == {}
+        completed = await shop.books(MARCH)
+        assert balance(completed) == {"Payments": 25, "Fees": -0.5, "Payouts": -24.5}
+        assert completed.job["taxes_together"] == march.job["taxes_together"]
+        assert "missing_statements" not in completed.job
+        await shop.house.organizer.delete("/v1/payment-account")
+        assert (await shop.books(MARCH)).parts() == completed.parts()
 
 
 @in_simulated_time
@@ -108,7 +105,7 @@ async def test_finances_explains_money_that_came_after_the_closing():
     """In the month of its day, and in the month whose books have it."""
     async with a_restored_shop() as shop:
         ada = await shop.order("Ada")
-        await skip_days(shop, 30)
+        await shop.skip_days(30)
         await shop.books(MARCH)
         await shop.post(f"/v1/registrations/{ada.id}/payments", amount_minor=2500, day="2031-03-31")
         owner = await signed_in(shop.house, shop._members)
@@ -123,7 +120,7 @@ async def test_a_month_that_an_earlier_release_closed_keeps_its_sheets():
     """Its money at the provider is part of the next opening balance."""
     async with a_restored_shop() as shop:
         await shop.buy("Ada")
-        await skip_days(shop, 30)
+        await shop.skip_days(30)
         await shop.books(MARCH)
         records = ClosingStore(shop.house.documents, shop.house.signer, shop.house.entropy)._records
         await records.update("acme", "1", lambda closing: replace(closing, closed_ms=0, statements={}), 0)
@@ -136,8 +133,8 @@ async def test_money_for_an_expired_reservation_is_no_negative_receivable():
     """It arrives in March, and the ticket is restored only when it is recorded in April."""
     async with a_restored_shop() as shop:
         ada = await shop.order("Ada")
-        await skip_days(shop, 2)
-        await skip_days(shop, 28)
+        await shop.skip_days(2)
+        await shop.skip_days(28)
         await shop.post(f"/v1/registrations/{ada.id}/payments", amount_minor=2500, day="2031-03-31")
         assert await shop.balance(ada) == ("confirmed", 2500)
         assert [tuple(row[-2:]) for row in (await shop.books(MARCH)).sheet("Owed at month end")] == [(0, 25)]
@@ -152,10 +149,74 @@ async def test_a_dispute_is_listed_while_it_is_open_at_month_end():
         shop.double.dispute(ada.page)
         shop.double.dispute(bo.page)
         await shop.settle()
-        await skip_days(shop, 30)
+        await shop.skip_days(30)
         shop.double.lose_dispute(ada.page)
         shop.double.win_dispute(bo.page)
         await shop.settle()
         for month, owed in ((MARCH, [("Ada", 25, 0, 0), ("Bo", 25, 0, 0)]), (APRIL, [("Ada", 0, 25, 0)])):
             rows = (await shop.books(month)).sheet("Owed at month end")
             assert [(row[1].split()[0], *row[-3:]) for row in rows] == owed
+
+
+@in_simulated_time
+async def test_the_console_asks_before_it_closes_a_month_without_its_statement():
+    """Mollie's token may read payouts, but not the balance."""
+    async with a_restored_shop("mollie") as shop:
+        shop.double.token_permissions -= {"balances.read"}
+        assert not (await shop.save_account())["reads_balance"]
+        await shop.skip_days(30)
+        owner = await signed_in(shop.house, shop._members)
+        await owner.open("/console/finances/books")
+        await owner.send({"month": MARCH, "action": "workbook"})
+        assert owner.asked.startswith("Close the month without its statement? Mollie")
+
+
+@in_simulated_time
+async def test_a_reserve_is_no_fee():
+    """Mollie withholds it from a payment, and releases it in the next month."""
+    async with a_restored_shop("mollie") as shop:
+        await shop.buy("Ada")
+        shop.double.moved[0].reserve = Decimal(10)
+        await shop.skip_days(30)
+        shop.double.move("reserve_release", Decimal(10))
+        assert balance(await shop.books(MARCH)) == {
+            "Payments": 25,
+            "Fees": -0.01,
+            "Reserves": -10,
+            "Closing": 14.99,
+        }
+        assert balance(await shop.books(APRIL)) == {"Opening": 14.99, "Reserves": 10, "Closing": 24.99}
+
+
+@in_simulated_time
+async def test_paypal_at_mollie_bypasses_the_balance():
+    """A card payment that the statement lacks is still a difference."""
+    async with a_restored_shop("mollie") as shop:
+        shop.double.pay((await shop.check_out(await shop.order("Ada", 2))).page, "paypal")
+        await shop.buy("Bo")
+        shop.double.moved.clear()
+        assert balance(await shop.books(MARCH)) == {"Payments": 75, "Bypassed": -50, "Difference": -25}
+
+
+@pytest.mark.parametrize(("provider", "currency", "fee"), [("mollie", "CHF", 0.01), ("stripe", "BGN", 0.5)])
+@in_simulated_time
+async def test_a_conversion_leaves_one_currency_and_enters_the_other(provider, currency, fee):
+    """So does its refund. BGN is a retired currency."""
+    async with a_restored_shop(provider) as shop:
+        shop.double.account_currency, shop.double.exchange_rate = currency, Decimal(2)
+        await shop.cancel(await shop.buy("Ada"))
+        books = await shop.books(MARCH)
+        assert balance(books) == {"Payments": 25, "Refunds": -20, "Converted": -5}
+        assert balance(books, currency) == {"Fees": -fee, "Converted": 10, "Closing": 10 - fee}
+
+
+@in_simulated_time
+async def test_a_long_statement_stays_within_the_providers_rate():
+    """The requests for single payments count too."""
+    async with a_restored_shop("mollie") as shop:
+        for _ in range(60):
+            shop.double.sell_in_other_shop("order")
+        times = []
+        shop.double.on_step = lambda _asked, step: step == "before" and times.append(shop.clock.now_s())
+        await shop.books(MARCH)
+        assert min(later - earlier for earlier, later in zip(times, times[30:], strict=False)) >= 1

@@ -1,0 +1,70 @@
+"""Numbers an organizer's live accounts at one provider, so that a new key continues the right books."""
+
+from __future__ import annotations
+
+from contextlib import suppress
+
+from veltrix.domain import limits
+from veltrix.domain.credentials import Signer
+from veltrix.payments.online.records import payment_records
+from veltrix.ports.documents import Documents
+from veltrix.ports.errors import Rejected, Unavailable
+from veltrix.ports.payment_provider import PaymentProvider, ProviderAccount
+from veltrix.ports.system import Entropy
+from veltrix.records.store import RecordStore
+
+
+def live_account_id(provider: str, number: int) -> str:
+    """The first account also has all money of releases that knew only providers."""
+    return provider if number == 1 else f"{provider}-{number}"
+
+
+class AccountNumbers:
+    """Keeps the provider's id for each number, also after an account is removed; empty if it is unknown."""
+
+    def __init__(self, documents: Documents, signer: Signer, entropy: Entropy) -> None:
+        self._ids = RecordStore(documents, signer, entropy, "payment_account_ids", list[str])
+        self._payments = payment_records(documents, signer, entropy)
+
+    async def assign(
+        self,
+        organizer: str,
+        name: str,
+        provider: PaymentProvider,
+        key: ProviderAccount,
+        provider_id: str,
+        now_ms: int,
+    ) -> int:
+        """The number of the key's account. Without ids to compare, its payments identify an account."""
+        record = await self._ids.get(organizer, name)
+        ids = [*record.value] if record else [""]
+        if provider_id and provider_id in ids:
+            return ids.index(provider_id) + 1
+        number = 1
+        for known_id in ids:
+            account_id = live_account_id(name, number)
+            if not (known_id and provider_id) and await self._may_own(organizer, account_id, provider, key):
+                ids[number - 1] = known_id or provider_id
+                break
+            number += 1
+        else:
+            ids.append(provider_id)
+        if not await self._ids.put(organizer, name, record, ids, now_ms):
+            raise Unavailable("another key is being saved")
+        return number
+
+    async def _may_own(
+        self, organizer: str, account_id: str, provider: PaymentProvider, key: ProviderAccount
+    ) -> bool:
+        """Whether the key can read one of the account's newest payments, or there is none."""
+        refusals = 0
+        async for record in self._payments.scan(organizer):
+            payment = record.value
+            if payment.account_id == account_id and payment.provider_id and not payment.has_test_id:
+                with suppress(Rejected):
+                    await provider.look(key, payment.provider_id)
+                    return True
+                refusals += 1
+                if refusals == limits.ACCOUNT_PAYMENTS_TRIED:
+                    break
+        return not refusals

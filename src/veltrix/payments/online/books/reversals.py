@@ -1,0 +1,30 @@
+"""Takes test money out of the books that have recorded it as real. Each step may be repeated."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+
+from veltrix.domain.commands import SettleAccount
+from veltrix.payments.online.books.statements import ProviderStatements
+from veltrix.payments.online.holdings import Holding
+from veltrix.payments.online.purchases import Purchases
+from veltrix.payments.online.records import PaymentRecord
+from veltrix.ports.errors import Unavailable
+from veltrix.records.store import Record
+
+
+async def reverse_test_payment(
+    record: Record[PaymentRecord],
+    holdings: Mapping[str, Holding],
+    purchases: Purchases,
+    statements: ProviderStatements,
+) -> bool:
+    """Reverse the payment's entries, invoices and fees as of today. False while the rules are pinned."""
+    for registration_id, holding in holdings.items():
+        command = SettleAccount(registration_id, record.id)
+        if not await purchases.can_decide(holding.event.id, command):
+            return False
+        if await purchases.submit(record, command, f"test/{registration_id}") is None:
+            raise Unavailable("the test payment is not reversed yet")
+    await statements.reverse(record)
+    return True

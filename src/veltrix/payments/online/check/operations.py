@@ -1,0 +1,193 @@
+"""The API of the account check. Each organizer's last check is stored, and ends when the account is saved."""
+
+from __future__ import annotations
+
+from typing import Annotated, Final
+
+import msgspec
+from msgspec import Meta
+from msgspec.structs import replace
+
+from veltrix.payments.online.accounts import AccountStore, StoredProviderAccount
+from veltrix.payments.online.check.steps import CHECK_PAYMENT, Check, CheckRun, CheckState, Step
+from veltrix.payments.online.check.transcript import ProviderExchange
+from veltrix.payments.online.practice_provider import PRACTICE
+from veltrix.ports.access import Scope
+from veltrix.ports.paging import all_events
+from veltrix.ports.registration import Ports
+from veltrix.records.store import RecordStore
+from veltrix.schemas.registration_responses import format_timestamp
+from veltrix.texts import texts
+from veltrix.web.links import Links
+from veltrix.web.operations import ORGANIZER, Operation
+from veltrix.web.problems import Problem
+from veltrix.web.requests import HttpRequest
+
+_ID: Final = "check"
+_STRIPE_PERMISSIONS: Final = {
+    step: permissions
+    for steps, permissions in {
+        "checkouts method test_payment": "Checkout Sessions (Write)",
+        "payments": "Payment Intents (Read), Charges (Read)",
+        "refunds test_refund": "Refunds (Write)",
+        "disputes test_dispute": "Disputes (Read)",
+        "balance test_balance": "Balance (Read), Balance transaction sources (Read)",
+        "payouts": "Payouts (Read), Balance (Read)",
+        "webhook": "Webhook Endpoints (Write)",
+    }.items()
+    for step in steps.split()
+}
+
+
+class CheckStepOut(msgspec.Struct):
+    """One step of an account check."""
+
+    name: Annotated[str, Meta(description="What was checked", examples=["balance"])]
+    title: Annotated[str, Meta(description="The name in the client's language", examples=["Balance"])]
+    state: CheckState
+    reason: Annotated[
+        str, Meta(description="Why the step has not passed, as a code", examples=["permission"])
+    ]
+    advice: Annotated[str, Meta(description="The reason and its fix in the client's language", examples=[""])]
+    detail: Annotated[str, Meta(description="What the provider said", examples=[""])]
+    url: Annotated[str, Meta(description="The provider's page that a waiting step needs", examples=[""])]
+
+
+class AccountCheckOut(msgspec.Struct):
+    """The result of an account check. `state` is the worst of the tested steps."""
+
+    id: Annotated[str, Meta(description="Begins the references of the check's payments", examples=["chk_1a"])]
+    provider: str
+    test: bool
+    currency: Annotated[str, Meta(description="That of the checkouts: the newest event's", examples=["EUR"])]
+    notice_url: Annotated[str, Meta(description="The URL for the provider's webhook")]
+    started_at: Annotated[
+        str, Meta(description="When the check began", examples=["2031-03-01T10:00:00.000Z"])
+    ]
+    state: CheckState
+    steps: Annotated[list[CheckStepOut], Meta(description="The steps so far")]
+    transcript: Annotated[list[ProviderExchange], Meta(description="The requests, for a bug report")]
+
+
+class AccountChecks:
+    def __init__(self, ports: Ports, links: Links, accounts: AccountStore) -> None:
+        self._ports = ports
+        self._links = links
+        self._accounts = accounts
+        self._checks = RecordStore(ports.documents, links.signer, ports.entropy, "account_check", Check)
+
+    @Operation(
+        "GET",
+        "/v1/payment-account/check",
+        "getAccountCheck",
+        "Read the last check of your payment account",
+        ORGANIZER,
+        scope=Scope.ADMIN,
+        returns="The check",
+        problems=("no_payment_account", "not_found"),
+    )
+    async def read(self, request: HttpRequest, organizer: str) -> AccountCheckOut:
+        account, check = await self._load(organizer)
+        steps = check.steps.values()
+        return AccountCheckOut(
+            check.id,
+            account.provider,
+            account.test,
+            check.currency,
+            check.notice_url,
+            format_timestamp(check.started_ms),
+            min((step.state for step in steps), key=list(CheckState).index),
+            [_step_out(step, account.provider, request.language) for step in steps],
+            check.transcript,
+        )
+
+    @Operation(
+        "POST",
+        "/v1/payment-account/check",
+        "checkPaymentAccount",
+        "Check your payment account",
+        ORGANIZER,
+        "Tries each permission, and opens and abandons a checkout for each method. No money moves, and "
+        "nothing enters your books. With a test key, the check then waits for two test payments.",
+        scope=Scope.ADMIN,
+        replay="read",
+        returns="The check",
+        problems=("no_payment_account", "not_found"),
+    )
+    async def start(self, request: HttpRequest, organizer: str) -> AccountCheckOut:
+        account, now_ms = await self._account(organizer), self._ports.clock.now_ms()
+        check = Check(
+            CHECK_PAYMENT + self._ports.entropy.token(8).hex(),
+            account.checked_ms,
+            now_ms,
+            await self._currency(organizer),
+            self._links.provider_webhook(account.provider, organizer),
+            f"{self._links.base_url}/console/payment-account/check",
+        )
+        await CheckRun(self._accounts.providers[account.provider], account, check, now_ms).start()
+        await self._checks.update(organizer, _ID, lambda _: check, now_ms)
+        if check.steps["key"].state is CheckState.PASSED:
+            await self._accounts.check_permissions(organizer)
+        return await self.read(request, organizer)
+
+    @Operation(
+        "POST",
+        "/v1/payment-account/check/continue",
+        "continueAccountCheck",
+        "Continue the check of a test key",
+        ORGANIZER,
+        "Call it after each test payment, and until no step is `waiting`.",
+        scope=Scope.ADMIN,
+        replay="read",
+        returns="The check",
+        problems=("no_payment_account", "not_found"),
+    )
+    async def advance(self, request: HttpRequest, organizer: str) -> AccountCheckOut:
+        (account, check), now_ms = await self._load(organizer), self._ports.clock.now_ms()
+        await CheckRun(self._accounts.providers[account.provider], account, check, now_ms).advance()
+
+        def with_new_webhooks(stored: Check | None) -> Check | None:
+            return replace(check, webhooks=stored.webhooks) if stored and stored.id == check.id else None
+
+        await self._checks.update(organizer, _ID, with_new_webhooks, now_ms)
+        return await self.read(request, organizer)
+
+    async def note_webhook(self, organizer: str, payment: str) -> None:
+        def noted(check: Check | None) -> Check | None:
+            if check is None or not payment.startswith(check.id):
+                return None
+            return replace(check, webhooks=check.webhooks | {payment})
+
+        await self._checks.update(organizer, _ID, noted, self._ports.clock.now_ms())
+
+    async def _account(self, organizer: str) -> StoredProviderAccount:
+        account = await self._accounts.of(organizer)
+        if account is None or account.provider == PRACTICE:
+            raise Problem("no_payment_account")
+        return account
+
+    async def _load(self, organizer: str) -> tuple[StoredProviderAccount, Check]:
+        account, record = await self._account(organizer), await self._checks.get(organizer, _ID)
+        if record is None or record.value.account_ms != account.checked_ms:
+            raise Problem("not_found")
+        return account, record.value
+
+    async def _currency(self, organizer: str) -> str:
+        prices = [
+            (view.event.created_ms, category.currency)
+            async for view in all_events(self._ports.queries, organizer)
+            for category in view.event.spec.categories
+            if category.may_cost
+        ]
+        return max(prices)[1] if prices else "EUR"
+
+
+def _step_out(step: Step, provider: str, language: str) -> CheckStepOut:
+    words, (kind, _, method) = texts(language, "console"), step.name.partition("/")
+    title = (
+        words["payment_account"]["method_names"].get(method, method) or words["account_check"]["steps"][kind]
+    )
+    advice = step.reason and words["account_check"]["advice"][step.reason].format(
+        provider=provider.capitalize(), permissions=_STRIPE_PERMISSIONS.get(kind)
+    )
+    return CheckStepOut(step.name, title, step.state, step.reason, advice, step.detail, step.url)

@@ -1,0 +1,263 @@
+"""The steps of an account check. With any key, they read and open checkouts that nobody pays. With a test
+key, the organizer then pays twice: the first payment is refunded, and the second is disputed."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Awaitable, Callable
+from enum import StrEnum
+from functools import partial
+from itertools import takewhile
+from typing import Final
+
+import msgspec
+
+from veltrix.domain import limits
+from veltrix.payments.online.accounts import SecretCheck, StoredProviderAccount
+from veltrix.payments.online.check.transcript import ProviderExchange, record
+from veltrix.payments.online.provider_limits import trial_price_minor
+from veltrix.ports.errors import OutcomeUnknown, Rejected, Unavailable
+from veltrix.ports.payment_books import BookedProvider
+from veltrix.ports.payment_provider import (
+    NotPermitted,
+    Opening,
+    ProviderPayment,
+    ProviderPaymentState,
+    RefundOrder,
+    RefundState,
+)
+from veltrix.ports.payment_setup import ONLY_CURRENCY, Permission
+
+_Action = Callable[[], Awaitable[object]]
+CHECK_PAYMENT: Final = "chk_"
+"""Begins the ids of a check's payments, which the books and comparisons therefore take for another shop's."""
+
+
+class CheckState(StrEnum):
+    """`waiting`: continue the check later, or after visiting `url`. `untested`: the key cannot show it."""
+
+    FAILED = "failed"
+    WAITING = "waiting"
+    PASSED = "passed"
+    UNTESTED = "untested"
+
+
+class Step(msgspec.Struct):
+    """`reason` names the text that says why the step has not passed. `detail` is the provider's."""
+
+    name: str
+    state: CheckState = CheckState.PASSED
+    reason: str = ""
+    detail: str = ""
+    url: str = ""
+
+
+class Check(msgspec.Struct):
+    """`account_ms` is when the checked account was saved. `checkouts` has the provider's ids of the test
+    payments, and `webhooks` our ids of those that were announced. `balances` are those before the first, as
+    of the transaction `newest`. `waiting_ms` is when each step began to wait for the provider."""
+
+    id: str
+    account_ms: int
+    started_ms: int
+    currency: str
+    notice_url: str
+    return_url: str
+    steps: dict[str, Step] = {}
+    transcript: list[ProviderExchange] = []
+    checkouts: dict[str, str] = {}
+    webhooks: set[str] = set()
+    balances: dict[str, int] = {}
+    newest: str = ""
+    waiting_ms: dict[str, int] = {}
+
+
+class _NotPassed(Exception):
+    def __init__(
+        self, reason: str, state: CheckState = CheckState.FAILED, detail: str = "", url: str = ""
+    ) -> None:
+        self.outcome = state, reason, detail, url
+
+
+class CheckRun:
+    """Runs steps now, and writes their results and the transcript into the `Check`."""
+
+    def __init__(
+        self, provider: BookedProvider, account: StoredProviderAccount, check: Check, now_ms: int
+    ) -> None:
+        self._provider = provider.intercepted(partial(record, check.transcript))
+        self._account, self._key = account, account.opened
+        self._check = check
+        self._now_ms = now_ms
+        self._is_mollie = account.provider == "mollie"
+        self._cards = "creditcard" if self._is_mollie else "card"
+
+    async def start(self) -> None:
+        steps: list[tuple[str, _Action]] = [
+            (permission.value, partial(self._use, permission)) for permission in Permission
+        ]
+        steps += [("webhook", self._webhook)]
+        steps += [
+            (f"method/{name}", partial(self._method, name)) for name in self._key.methods or [self._cards]
+        ]
+        for name, action in steps:
+            step = await self._run(name, action)
+            if step.reason in ("key", "unreachable"):
+                return
+        await self.advance()
+
+    async def advance(self) -> None:
+        """Go on with the test payments, until a step waits or a payment fails."""
+        if not self._account.test:
+            return
+        for name, action in (
+            ("test_payment", partial(self._paid, "refunded", "pay")),
+            ("test_refund", self._refund),
+            ("test_dispute", self._dispute),
+            ("test_webhook", self._delivery),
+            ("test_balance", self._balance),
+        ):
+            step = self._check.steps.get(name)
+            if step is None or step.state is not CheckState.PASSED:
+                step = await self._run(name, action)
+            if step.state is CheckState.WAITING or (step.reason and name == "test_payment"):
+                return
+
+    async def _run(self, name: str, action: _Action) -> Step:
+        step = Step(name)
+        try:
+            await action()
+        except _NotPassed as stop:
+            step = Step(name, *stop.outcome)
+        except (Rejected, Unavailable, OutcomeUnknown) as error:
+            step = Step(name, CheckState.FAILED, self._reason(name, error), str(error))
+        self._check.steps[name] = step
+        return step
+
+    def _reason(self, step: str, error: Exception) -> str:
+        if not isinstance(error, Rejected):
+            return "unreachable" if isinstance(error, Unavailable) else "unexpected"
+        if self._is_mollie and step in ("balance", "payouts", "test_balance"):
+            return "token"
+        if step == "key":
+            return "key"
+        if isinstance(error, NotPermitted) and not self._is_mollie:
+            return "permission"
+        return "method" if step.startswith("method/") else "unexpected"
+
+    async def _use(self, permission: Permission) -> None:
+        """Probe a permission, and decode the lists that need it."""
+        provider, key, check = self._provider, self._key, self._check
+        await provider.probe(key, permission)
+        if permission is Permission.CHECKOUTS:
+            await provider.payments(key, self._now_ms - limits.DAY_MS, self._now_ms)
+        elif permission is Permission.BALANCE:
+            check.balances = await provider.balances(key)
+            page = await provider.transactions(key, self._now_ms - limits.DAY_MS)
+            check.newest = page.items[0].id if page.items else ""
+        elif permission is Permission.PAYOUTS:
+            for payout in (await provider.payouts(key)).items[:1]:
+                if (await provider.payout(key, payout.id)).is_itemized:
+                    await provider.movements(key, payout.id)
+
+    async def _webhook(self) -> None:
+        account = self._account
+        if account.provider == "stripe" and not account.notice_secret:
+            raise _NotPassed("no_webhook")
+        if account.notice_secret_check is SecretCheck.REFUSED:
+            raise _NotPassed("signing_secret")
+        try:
+            endpoint = await self._provider.endpoint(self._key, self._check.notice_url)
+        except NotPermitted:
+            raise _NotPassed("permission", CheckState.UNTESTED) from None
+        if endpoint is None:
+            raise _NotPassed("private_url" if self._is_mollie else "no_webhook")
+        if not endpoint.enabled:
+            raise _NotPassed("webhook_disabled")
+        if endpoint.missing_events:
+            raise _NotPassed("webhook_events", detail=", ".join(endpoint.missing_events))
+
+    async def _open(self, name: str, method: str) -> ProviderPayment:
+        check, currency = self._check, ONLY_CURRENCY.get(method, self._check.currency)
+        opening = Opening(
+            id=f"{check.id}-{name}",
+            attempt=1,
+            amount_minor=trial_price_minor(currency),
+            currency=currency,
+            title="Veltrix account check",
+            email="",
+            language="",
+            success_url=check.return_url,
+            cancel_url=check.return_url,
+            notice_url=check.notice_url,
+            closes_ms=self._now_ms + limits.PROVIDER_PAGE_MINUTES * 60_000,
+            only_method=method,
+        )
+        return await self._provider.open(self._key, opening)
+
+    async def _method(self, method: str) -> None:
+        checkout = await self._open(method, method)
+        await self._provider.close(self._key, checkout.id)
+        await self._provider.look(self._key, checkout.id)
+
+    async def _paid(self, name: str, instruction: str = "") -> ProviderPayment:
+        """The test payment of this name, once the organizer has made it."""
+        checkouts = self._check.checkouts
+        payment = await self._provider.look(self._key, checkouts[name]) if name in checkouts else None
+        if payment is None or payment.state is ProviderPaymentState.CLOSED:
+            payment = await self._open(name, self._cards)
+            checkouts[name] = payment.id
+        if payment.state is not ProviderPaymentState.PAID:
+            raise _NotPassed(
+                "pay_at_mollie" if self._is_mollie else instruction, CheckState.WAITING, url=payment.url
+            )
+        return payment
+
+    def _not_yet(self, reason: str) -> _NotPassed:
+        """Wait for the provider, and fail with this reason if that takes too long."""
+        waited_ms = self._now_ms - self._check.waiting_ms.setdefault(reason, self._now_ms)
+        is_late = waited_ms >= limits.ACCOUNT_CHECK_PATIENCE_MS
+        return _NotPassed(reason) if is_late else _NotPassed("wait", CheckState.WAITING)
+
+    async def _refund(self) -> None:
+        payment, check = await self._paid("refunded"), self._check
+        price_minor = trial_price_minor(check.currency)
+        order = RefundOrder(
+            f"{check.id}-refund", 1, f"{check.id}-refunded", payment.reference, price_minor, check.currency
+        )
+        await self._provider.refund(self._key, order)
+        refunds = await self._provider.refunds(self._key, payment.reference, check.currency)
+        sent = [
+            (refund.order, refund.amount_minor)
+            for refund in refunds
+            if refund.state is not RefundState.FAILED
+        ]
+        if sent != [(order.id, payment.paid_minor)]:
+            raise _NotPassed("unexpected", detail=", ".join(refund.detail for refund in refunds))
+
+    async def _dispute(self) -> None:
+        payment = await self._paid("disputed", "pay_disputed")
+        if payment.test_url and not payment.disputed:
+            raise _NotPassed("charge_back", CheckState.WAITING, url=payment.test_url)
+        if not payment.withdrawn_minor:
+            raise self._not_yet("no_dispute")
+
+    async def _delivery(self) -> None:
+        if not self._check.webhooks & {f"{self._check.id}-{name}" for name in self._check.checkouts}:
+            raise self._not_yet("no_delivery")
+
+    async def _balance(self) -> None:
+        """The transactions since the start include the test payment, and explain the new balance."""
+        check, after, payments = self._check, "", set[str]()
+        unexplained = Counter(await self._provider.balances(self._key))
+        unexplained.subtract(check.balances)
+        for _ in range(limits.PAYOUT_PAGES_MAX):
+            page = await self._provider.transactions(self._key, check.started_ms - limits.DAY_MS, after)
+            new = list(takewhile(lambda movement: movement.id != check.newest, page.items))
+            for movement in new:
+                unexplained[movement.currency] -= movement.net_minor
+                payments.add(movement.payment)
+            if new != page.items or not (after := page.after):
+                break
+        if any(unexplained.values()) or f"{check.id}-refunded" not in payments:
+            raise self._not_yet("unbalanced")

@@ -1,0 +1,75 @@
+"""Setting up and checking an account at a payment provider. Errors are those of `PaymentProvider`."""
+
+from __future__ import annotations
+
+from collections.abc import Awaitable, Callable
+from contextlib import suppress
+from enum import StrEnum
+from typing import Final, Protocol, Self
+
+from veltrix.ports.errors import OutcomeUnknown, Rejected, Unavailable
+from veltrix.ports.payment_provider import ProviderAccount
+
+ONLY_CURRENCY: Final = {
+    "bancontact": "EUR",
+    "blik": "PLN",
+    "eps": "EUR",
+    "ideal": "EUR",
+    "swish": "SEK",
+    "twint": "CHF",
+}
+"""The methods that take one currency. Stripe and Mollie use the same names for them."""
+
+Send = Callable[[], Awaitable[tuple[int, bytes]]]
+"""Sends one request, and returns the response's status and body."""
+Interceptor = Callable[[str, Send], Awaitable[tuple[int, bytes]]]
+"""Wraps a request, which is named by method and path."""
+
+
+class Permission(StrEnum):
+    """What a key must be allowed. `key` only requires that the provider knows it."""
+
+    KEY = "key"
+    CHECKOUTS = "checkouts"
+    PAYMENTS = "payments"
+    REFUNDS = "refunds"
+    DISPUTES = "disputes"
+    BALANCE = "balance"
+    PAYOUTS = "payouts"
+
+
+class PaymentSetup(Protocol):
+    async def probe(self, account: ProviderAccount, permission: Permission) -> None:
+        """Raises `Rejected` if the permission is missing. Nothing changes at the provider."""
+        ...
+
+    async def register_webhook(self, account: ProviderAccount, url: str) -> str:
+        """The new webhook's signing secret. Empty if the provider needs none, or has one for this URL."""
+        ...
+
+    def intercepted(self, interceptor: Interceptor) -> Self:
+        """The same provider and connections, with all requests passing through the interceptor."""
+        ...
+
+
+class WithoutSetup:
+    """`PaymentSetup` for a provider that is not reached over HTTP."""
+
+    async def probe(self, account: ProviderAccount, permission: Permission) -> None:
+        """Every key has every permission."""
+
+    async def register_webhook(self, account: ProviderAccount, url: str) -> str:
+        return ""
+
+    def intercepted(self, interceptor: Interceptor) -> Self:
+        return self
+
+
+async def is_permitted(provider: PaymentSetup, account: ProviderAccount, permission: Permission) -> bool:
+    """Only a refusal speaks against the key, not an outage."""
+    try:
+        with suppress(Unavailable, OutcomeUnknown):
+            await provider.probe(account, permission)
+    except Rejected:
+        return False
+    return True

@@ -1,0 +1,157 @@
+"""Test money stays out of books, invoices and overviews, or is reversed if an earlier release booked it."""
+
+import pytest
+from msgspec.structs import replace
+
+from tests.support.console.browsing import signed_in
+from tests.support.house import strong_key
+from tests.support.outages import in_simulated_time
+from tests.support.payments.restores import a_restored_shop, balance
+
+MARCH, APRIL = "2031-03", "2031-04"
+SELLER = {
+    "name": "Acme",
+    "street": "Quay 1",
+    "postal_code": "20457",
+    "city": "Hamburg",
+    "country": "DE",
+    "vat_id": "DE123456788",
+}
+
+
+async def invoice(shop, buyer):
+    await shop.house.organizer.put("/v1/invoice-details", json=SELLER)
+    response = await shop.house.public.post(f"/v1/registrations/{buyer.link}/invoices", json={})
+    assert response.status_code == 200, response.text
+    return response.json()["items"][-1]["number"]
+
+
+async def cash_minor(shop):
+    """What the journal has, which the event's overview must agree with."""
+    (totals,) = (await shop.get("/v1/journal/totals"))["items"]
+    net_minor = totals["received_minor"] - totals["returned_minor"] - totals["withdrawn_minor"]
+    assert (totals["due_minor"], totals["refund_minor"]) == (0, 0)
+    assert (await shop.get(f"/v1/events/{shop.event}/summary"))["payments"]["paid_minor"] == net_minor
+    return net_minor
+
+
+async def store_without_mode(shop, buyer, provider_id):
+    """As 0.9.0 stored payments."""
+    payments = shop.house.service.base.stores.payments
+    await payments.update(
+        "acme", buyer.payment, lambda value: replace(value, account="", provider_id=provider_id), 0
+    )
+
+
+@pytest.mark.parametrize(
+    ("provider", "key", "fee"), [("stripe", "rk_test_1", 0.5), ("mollie", "test_1", 0.01)]
+)
+@in_simulated_time
+async def test_purchases_with_a_test_key_leave_no_trace_in_the_books(provider, key, fee):
+    """Their tickets stay valid, and can be refunded after the live key is saved."""
+    async with a_restored_shop(provider) as shop:
+        live = await shop.connect(key)
+        kept, refunded = await shop.buy("Kept"), await shop.buy("Refunded")
+        assert (await invoice(shop, refunded)).startswith("PRACTICE")
+        test, shop.double = shop.double, live
+        await shop.save_account()
+        await shop.cancel(refunded)
+        assert test.payments[refunded.page].refunded == test.units(2000)
+        assert (await invoice(shop, await shop.buy("Ada"))).endswith("0001")
+        books = await shop.books(MARCH)
+        assert balance(books) == {"Payments": 25, "Fees": -fee, "Closing": 25 - fee}
+        assert (
+            [tax["total_minor"] for tax in books.job["taxes_together"]] == [await cash_minor(shop)] == [2500]
+        )
+        assert await shop.movements() == [("payment", 2500)]
+        ticket = (await shop.house.public.get(f"/v1/registrations/{kept.link}")).json()["registration"][
+            "seats"
+        ][0]["ticket"]
+        door = shop.house.client(await shop.house.new_key("check-in"))
+        assert (
+            await door.post(
+                f"/v1/events/{shop.event}/check-ins", json={"ticket": ticket, "scan_id": strong_key()}
+            )
+        ).is_success
+
+
+@in_simulated_time
+async def test_real_money_in_a_test_order_is_booked_and_invoiced():
+    """Only the part that test money pays for is free."""
+    async with a_restored_shop() as shop:
+        await shop.connect("rk_test_1")
+        ada = await shop.buy("Ada")
+        await shop.refund(ada, 1000)
+        await shop.post(f"/v1/registrations/{ada.id}/payments", amount_minor=1000)
+        assert (await invoice(shop, ada)).endswith("0001")
+        assert (
+            [tax["total_minor"] for tax in (await shop.books(MARCH)).job["taxes"]]
+            == [await cash_minor(shop)]
+            == [1000]
+        )
+
+
+@pytest.mark.parametrize("history", ["paid", "refunded", "disputed", "lost"])
+@in_simulated_time
+async def test_stored_test_money_is_reversed_in_the_open_month_on_stripes_evidence(history):
+    """The closed month stays as it was, and the invoice gets a credit note."""
+    async with a_restored_shop() as shop:
+        trial = await shop.buy("Trial")
+        await invoice(shop, trial)
+        if history == "refunded":
+            await shop.cancel(trial)
+        elif history != "paid":
+            shop.double.dispute(trial.page)
+        if history == "lost":
+            shop.double.lose_dispute(trial.page)
+            await shop.settle()
+            await shop.post(f"/v1/registrations/{trial.id}/cancel")
+        await shop.settle()
+        await shop.skip_days(30)
+        march = await shop.books(MARCH)
+        await store_without_mode(shop, trial, "cs_test_1")
+        shop.double.moved.clear()
+        progress = shop.house.service.features.online_payments.statements._progress
+        await progress.update("acme", "stripe", lambda value: replace(value, is_searched=False), 0)
+        await shop.skip_days(1)
+        await shop.buy("Ada")
+        april = await shop.books(APRIL)
+        assert (balance(april)["Closing"], balance(april).get("Difference"), await cash_minor(shop)) == (
+            24.5,
+            None,
+            2500,
+        )
+        assert sum(tax["total_minor"] for books in (march, april) for tax in books.job["taxes"]) == 0
+        assert (await shop.books(MARCH)).parts() == march.parts()
+
+
+@in_simulated_time
+async def test_a_payment_without_evidence_is_reversed_only_on_confirmation():
+    """Mollie's ids have no mode. A payment that Mollie shows as live cannot be marked."""
+    async with a_restored_shop("mollie") as shop:
+        trial, real = await shop.buy("Trial"), await shop.buy("Ada")
+        await store_without_mode(shop, trial, "tr_unknown")
+        await shop.skip_days(5)
+        await store_without_mode(shop, real, real.page)
+        path = f"/v1/events/{shop.event}/online-payments/{real.payment}/mark-as-test"
+        assert (await shop.house.organizer.post(path)).json()["type"].endswith("real_payment")
+        assert await cash_minor(shop) == 5000
+        owner = await signed_in(shop.house, shop._members)
+        assert (await owner.open(f"/console/events/{shop.event}/payments/online")).count("Mark as test") == 1
+        await owner.send({})
+        assert "The payment of €25 is reversed" in owner.asked
+        await shop.settle()
+        assert (await cash_minor(shop), await shop.balance(trial)) == (2500, ("confirmed", 2500))
+
+
+@in_simulated_time
+async def test_a_test_key_sells_under_pinned_rules_and_is_reversed_afterwards():
+    """Rules 12 know no test money."""
+    async with a_restored_shop(rules_version=12) as shop:
+        await shop.connect("rk_test_1")
+        assert await shop.balance(await shop.buy("Trial")) == ("confirmed", 2500)
+        await shop.stop()
+        shop._rules_version = 13
+        await shop.start_again()
+        await shop.skip_days(5)
+        assert await cash_minor(shop) == 0

@@ -1,0 +1,93 @@
+"""Money stays with the account at which it was paid."""
+
+import pytest
+
+from tests.support.outages import in_simulated_time
+from tests.support.payments.restores import a_restored_shop, balance
+
+MARCH, APRIL = "2031-03", "2031-04"
+
+
+@pytest.mark.parametrize("unreadable", [(), ("account",)])
+@in_simulated_time
+async def test_a_second_account_has_its_own_balance_and_refunds(unreadable):
+    """If the key may not read the account's id, the earlier payments tell the accounts apart."""
+    async with a_restored_shop() as shop:
+        ada = await shop.buy("Ada")
+        await shop.skip_days(30)
+        await shop.books(MARCH)
+        first = await shop.connect("rk_live_2", unreadable_resources=unreadable)
+        shop.double.move("charge", 10_000)
+        shop.double.moved[0].at_s = 1
+        await shop.buy("Bo", 2)
+        await shop.cancel(ada)
+        first.refund_in_dashboard(ada.page, 100)
+        shop.double.notices += first.notices
+        await shop.settle()
+        books = await shop.books(APRIL)
+        assert balance(books) == {
+            "Opening": 24.5, "Payments": 50, "Refunds": -21, "Fees": -1, "Earlier": 100, "Closing": 152.5,
+            "Of": 149,
+        }  # fmt: skip
+        assert [row[2] * 100 for row in books.sheet("Provider balance")[-2:]] == [
+            first.balance,
+            shop.double.balance,
+        ]
+        assert await shop.differences() == []
+
+
+@pytest.mark.parametrize("unreadable", [(), ("account",)])
+@in_simulated_time
+async def test_a_new_key_of_the_same_account_continues_its_books(unreadable):
+    """The old key is revoked, and the account was removed in between."""
+    async with a_restored_shop() as shop:
+        ada = await shop.buy("Ada")
+        await shop.books(MARCH)
+        await shop.house.organizer.delete("/v1/payment-account")
+        shop.double.secret, shop.double.unreadable_resources = "rk_live_2", unreadable
+        await shop.save_account()
+        await shop.cancel(ada)
+        assert balance(await shop.books(MARCH)) == {
+            "Payments": 25,
+            "Refunds": -20,
+            "Fees": -0.5,
+            "Closing": 4.5,
+        }
+
+
+@in_simulated_time
+async def test_money_at_a_removed_account_is_no_difference():
+    """The closing balance is that of the new account."""
+    async with a_restored_shop() as shop:
+        await shop.buy("Ada")
+        await shop.house.organizer.delete("/v1/payment-account")
+        await shop.connect("rk_live_2")
+        await shop.buy("Bo")
+        assert balance(await shop.books(MARCH)) == {"Payments": 50, "Fees": -1, "At": -24.5, "Closing": 24.5}
+
+
+@pytest.mark.parametrize("may_register", [True, False])
+@in_simulated_time
+async def test_saving_a_stripe_key_registers_the_webhook_once(may_register):
+    """Without the permission, the key is saved all the same."""
+    async with a_restored_shop() as shop:
+        await shop.house.organizer.delete("/v1/payment-account")
+        shop.double.read_only_resources = () if may_register else ("webhook_endpoints",)
+        for _ in range(2):
+            account = await shop.save_account(notice_secret="")
+        assert account["notice_secret_set"] == (shop.double.endpoint == account["notice_url"]) == may_register
+        if may_register:
+            assert sum("url" in request.sent for request in shop.double.asked) == 1
+            await shop.buy("Ada")
+            assert (await shop.get("/v1/payment-account"))["notice_secret_check"] == "accepted"
+
+
+@in_simulated_time
+async def test_two_profiles_of_a_mollie_organization_have_one_balance():
+    """The new key cannot read the earlier payments."""
+    async with a_restored_shop("mollie") as shop:
+        await shop.buy("Ada")
+        before = balance(await shop.books(MARCH))
+        shop.double.secret, shop.double.payments = "live_2", {}
+        await shop.save_account(books_secret="")
+        assert balance(await shop.books(MARCH)) == before

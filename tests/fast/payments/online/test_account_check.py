@@ -1,0 +1,161 @@
+"""The account check names each fault of an account, and touches neither money nor books."""
+
+import json
+
+import pytest
+
+from tests.payment_doubles import mollie, stripe
+from tests.support.console.browsing import signed_in
+from tests.support.outages import in_simulated_time
+from tests.support.payments.account_checks import replay
+from tests.support.payments.restores import a_restored_shop
+
+CHECK = "/v1/payment-account/check"
+TOKEN = mollie.MollieDouble.token_permissions
+TEST_KEYS = {"stripe": "rk_test_1", "mollie": "test_1"}
+FAULTS = [
+    ("stripe", {"secret": "rk_live_rolled"}, "key", "Create a new one"),
+    ("stripe", {"read_only_resources": ["refunds"]}, "refunds", "Refunds (Write)"),
+    (
+        "stripe",
+        {"read_only_resources": ["checkout"]},
+        "checkouts method/card method/paypal",
+        "Sessions (Write)",
+    ),
+    ("stripe", {"unreadable_resources": ["charges"]}, "payments", "Charges (Read)"),
+    ("stripe", {"unreadable_resources": ["disputes"]}, "disputes", "Disputes (Read)"),
+    ("stripe", {"unreadable_resources": ["balance"]}, "balance", "Balance (Read)"),
+    ("stripe", {"unreadable_resources": ["payouts"]}, "payouts", "Payouts (Read)"),
+    ("stripe", {"activated": {"card": stripe.DIGITS}}, "method/paypal", "Activate it"),
+    ("stripe", {"endpoint": ""}, "webhook", "not set up"),
+    ("stripe", {"endpoint_status": "disabled"}, "webhook", "Enable it"),
+    ("stripe", {"endpoint_events": ["checkout.session.completed"]}, "webhook", "lacks the following events"),
+    ("mollie", {"token_permissions": TOKEN - {"balances.read"}}, "balance", "balances.read"),
+    ("mollie", {"token_permissions": TOKEN - {"refunds.read"}}, "payouts", "refunds.read"),
+    ("mollie", {"activated": {"paypal": mollie.DIGITS}}, "method/creditcard", "Activate it"),
+]
+
+
+async def set_up(shop):
+    cards = "card" if shop.provider == "stripe" else "creditcard"
+    await shop.save_account(notice_secret="", methods=[cards, "paypal"])
+
+
+def states(report):
+    return {step["name"]: step["state"] for step in report["steps"]}
+
+
+def unpassed(report):
+    return {step["name"]: step["reason"] for step in report["steps"] if step["state"] != "passed"}
+
+
+async def follow_instructions(shop):
+    """Run the check of a test key as an organizer would."""
+    report = await shop.post(CHECK)
+    for _ in range(8):
+        for step in report["steps"]:
+            page = step["url"].rpartition("/")[2]
+            if step["reason"].startswith("pay"):
+                shop.double.pay(page)
+            if step["reason"] in ("pay_disputed", "charge_back"):
+                shop.double.dispute(page)
+        await shop.settle()
+        report = await shop.post(f"{CHECK}/continue")
+        if "waiting" not in states(report).values():
+            break
+    return report
+
+
+@pytest.mark.parametrize(("provider", "fault", "failed", "fix"), FAULTS)
+@in_simulated_time
+async def test_a_planted_fault_is_named_with_its_fix(provider, fault, failed, fix):
+    """No other step fails, and the report replays to the same result."""
+    async with a_restored_shop(provider) as shop:
+        await set_up(shop)
+        vars(shop.double).update(fault)
+        report = await shop.post(CHECK)
+        assert (report["state"], list(unpassed(report))) == ("failed", failed.split())
+        assert all(fix in step["advice"] for step in report["steps"] if step["reason"])
+        assert await replay(report) == states(report)
+
+
+@pytest.mark.parametrize("provider", TEST_KEYS)
+@in_simulated_time
+async def test_a_live_check_moves_nothing_and_reports_no_secret_or_person(provider):
+    """The account has a buyer's payment and a payout, which the check reads."""
+    async with a_restored_shop(provider) as shop:
+        await set_up(shop)
+        ada = await shop.buy("Ada")
+        if provider == "mollie":
+            shop.double.sell_in_other_shop({"id": "ada@example.org", "Ada": 1})
+        shop.double.pay_out("EUR")
+        before = (
+            list(shop.double.moved),
+            await shop.get("/v1/journal"),
+            await shop.get("/v1/journal/provider"),
+        )
+        await shop.post(CHECK)
+        report = await shop.post(f"{CHECK}/continue")
+        assert (report["state"], unpassed(report)) == ("passed", {})
+        assert (
+            shop.double.moved,
+            await shop.get("/v1/journal"),
+            await shop.get("/v1/journal/provider"),
+        ) == before
+        text = json.dumps(report)
+        assert ada.page in text
+        private = (shop.secret, mollie.BOOKS_KEY, "whsec", ada.link, "Ada", "@", "Card Holder", "+31")
+        assert [value for value in private if value in text] == []
+        assert await replay(report) == states(report)
+
+
+@pytest.mark.parametrize("provider", TEST_KEYS)
+@in_simulated_time
+async def test_a_test_key_goes_through_payment_refund_dispute_and_balance(provider):
+    """Neither the books nor a comparison see these payments."""
+    async with a_restored_shop(provider) as shop:
+        await shop.connect(TEST_KEYS[provider], listed=2)
+        await set_up(shop)
+        report = await follow_instructions(shop)
+        assert (unpassed(report), report["steps"][-1]["name"]) == ({}, "test_balance")
+        assert [moved.kind for moved in shop.double.moved] == ["charge", "refund", "charge", "dispute"]
+        assert (
+            (await shop.get("/v1/journal"))["items"]
+            == (await shop.get("/v1/journal/provider"))["items"]
+            == []
+        )
+        assert await shop.differences() == []
+        assert await replay(report) == states(report)
+
+
+@in_simulated_time
+async def test_test_payments_reveal_a_wrong_signing_secret_and_an_unlisted_fee(monkeypatch):
+    """Reading the account shows neither."""
+    async with a_restored_shop() as shop:
+        await shop.connect("rk_test_1")
+        await set_up(shop)
+        shop.double.signing_secret = "whsec_rolled"
+        listed = shop.double._moved
+        monkeypatch.setattr(shop.double, "_moved", lambda *arguments: listed(*arguments) | {"fee": 0})
+        assert unpassed(await follow_instructions(shop)) == {
+            "test_webhook": "no_delivery",
+            "test_balance": "unbalanced",
+        }
+
+
+@in_simulated_time
+async def test_the_console_shows_the_check_until_the_account_changes():
+    """An outage is not blamed on the key."""
+    async with a_restored_shop() as shop:
+        await set_up(shop)
+        owner, page = await signed_in(shop.house, shop._members), "/console/payment-account"
+        assert "Check this account" in await owner.open(page)
+        shop.reachable = False
+        assert "cannot be reached" in await owner.send({}, f"{page}/check")
+        shop.reachable = True
+        assert "found no problem" in await owner.send({}, f"{page}/check")
+        assert (await owner.client.get(f"{page}/check/file")).json() == await shop.get(CHECK)
+        assert "found no problem" in await owner.open(page)
+        await shop.settle()
+        await set_up(shop)
+        assert "found no problem" not in await owner.open(page)

@@ -1,0 +1,45 @@
+"""Runs the account check without a platform, and replays the report of one."""
+
+import time
+from collections import defaultdict, deque
+from datetime import datetime
+
+from veltrix.adapters.payment_providers.mollie import Mollie
+from veltrix.adapters.payment_providers.stripe import Stripe
+from veltrix.payments.online.accounts import StoredProviderAccount
+from veltrix.payments.online.check.steps import Check, CheckRun
+
+NOTICE_URL = "https://tickets.example.org/payment-notices/some/acme"
+
+
+def a_check(check_id="chk_1", currency="EUR", notice_url=NOTICE_URL):
+    return Check(check_id, 0, round(time.time() * 1000), currency, notice_url, "https://tickets.example.org/")
+
+
+async def replay(report):
+    """The state of each step, if the present adapter gets the responses of a downloaded report."""
+    responses = defaultdict(deque)
+    for exchange in report["transcript"]:
+        responses[exchange["request"]].append((exchange["status"], exchange["response"].encode()))
+
+    async def send(method, url, _headers, _body):
+        queue = responses[f"{method} {url.partition('?')[0]}"]
+        return queue.popleft() if len(queue) > 1 else queue[0]
+
+    provider = {"stripe": Stripe, "mollie": Mollie}[report["provider"]]("")
+    provider._http._transport.send = send
+    states = {step["name"]: step["state"] for step in report["steps"]}
+    methods = [name.removeprefix("method/") for name in states if name.startswith("method/")]
+    account = StoredProviderAccount(
+        report["provider"], "test_1" if report["test"] else "live_1", "whsec_1", methods, test=report["test"]
+    )
+    account.books_secret = "access_1" if "GET /v2/balances/primary" in responses else ""
+    check = a_check(report["id"], report["currency"], report["notice_url"])
+    check.started_ms = round(datetime.fromisoformat(report["started_at"]).timestamp() * 1000)
+    check.webhooks = {f"{check.id}-refunded"} if states.get("test_webhook") == "passed" else set()
+    run = CheckRun(provider, account, check, check.started_ms)
+    await run.start()
+    for _ in report["transcript"]:
+        if len(check.transcript) < len(report["transcript"]):
+            await run.advance()
+    return {name: step.state for name, step in check.steps.items()}
