@@ -12,7 +12,7 @@ from contextlib import AsyncExitStack, asynccontextmanager, closing, contextmana
 from dataclasses import dataclass
 from pathlib import Path
 
-import httpx
+import httpx2
 from aiosmtpd.smtp import SMTP, AuthResult
 
 from tests.support.cluster.machines import PROVIDERS, Machines
@@ -57,7 +57,7 @@ def install_programs(image, tools):
     (drop_ins / "shared-cores.conf").write_text(SMALL_JVM)
 
 
-class AddressRecords(httpx.AsyncHTTPTransport):
+class AddressRecords(httpx2.AsyncHTTPTransport):
     """Connects to the machines in turn, as a name with three address records does."""
 
     def __init__(self, machines, tls):
@@ -71,7 +71,7 @@ class AddressRecords(httpx.AsyncHTTPTransport):
         response = await super().handle_async_request(request)
         if response.status_code in (502, 504):
             await response.aclose()
-            raise httpx.ReadError("the load balancer lost its connection")
+            raise httpx2.ReadError("the load balancer lost its connection")
         return response
 
 
@@ -87,7 +87,7 @@ class Mailbox:
 @dataclass
 class Site:
     machines: Machines
-    client: httpx.AsyncClient
+    client: httpx2.AsyncClient
     provider: Provider
     mailbox: Mailbox
 
@@ -131,7 +131,7 @@ async def a_site(directory, image):
         mailbox = Mailbox()
         await stack.enter_async_context(_mail_server(mailbox, machines.gateway, tls))
         client = await stack.enter_async_context(
-            httpx.AsyncClient(transport=AddressRecords(machines, tls), trust_env=False)
+            httpx2.AsyncClient(transport=AddressRecords(machines, tls), trust_env=False)
         )
         webhook_url = f"{PUBLIC_URL}/payment-notices/stripe/acme"
         provider = await stack.enter_async_context(running_provider(machines.gateway, client, webhook_url))
@@ -181,5 +181,5 @@ def _s3(directory, address, tls):
     with running(command, directory / "log") as server:
         server.wait_until(lambda: listens(address, 443), "SeaweedFS")
         first_file = f"http://127.0.0.1:{ports['filer.port']}/buckets/backups/first"
-        httpx.put(first_file, content=b"creates the bucket", trust_env=False, timeout=60).raise_for_status()
+        httpx2.put(first_file, content=b"creates the bucket", trust_env=False, timeout=60).raise_for_status()
         yield

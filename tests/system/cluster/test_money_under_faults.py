@@ -12,7 +12,7 @@ from contextlib import closing
 from dataclasses import replace
 from pathlib import Path
 
-import httpx
+import httpx2
 import pytest
 
 from tests.payment_doubles import stripe
@@ -75,7 +75,7 @@ async def selling(cluster, double, key):
     """Afterwards the audit must pass."""
     urls = [f"http://{node.endpoint('http')}" for node in cluster.plan.of(Kind.REGISTRATION)]
     double.endpoint = f"{urls[0]}/payment-notices/stripe/acme"
-    async with httpx.AsyncClient(trust_env=False) as client:
+    async with httpx2.AsyncClient(trust_env=False) as client:
         made = Selling(cluster, double, Shop(client, urls, key, PATIENCE_S))
         await made.shop.connect_stripe(stripe.KEY, double.signing_secret)
         yield made
@@ -238,7 +238,7 @@ async def test_each_trouble_fires_an_alert_within_five_minutes(selling, key, rec
     def stall_a_job():
         cluster.kill(cluster.plan.of(Kind.PROCESSING))
         path = f"{url}/v1/registrations/{course[0]}/dates/cancel"
-        assert httpx.post(path, timeout=75, trust_env=False).status_code == 503
+        assert httpx2.post(path, timeout=75, trust_env=False).status_code == 503
 
     with closing(TroubledShop(url, key, selling.double)) as troubled:
         troubled.sell_normally()

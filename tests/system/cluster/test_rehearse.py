@@ -16,7 +16,7 @@ from collections.abc import Iterator
 from dataclasses import replace
 from pathlib import Path
 
-import httpx
+import httpx2
 import pytest
 from confluent_kafka.admin import AdminClient
 
@@ -89,7 +89,7 @@ def test_buyers_get_their_tickets_and_refunds(cluster: LocalCluster, name: str):
 def ready(cluster: LocalCluster) -> tuple[int, str]:
     """The status of registration's `/readyz`, and the problems that it names."""
     (node,) = cluster.plan.of(Kind.REGISTRATION)
-    answer = httpx.get(f"http://{node.endpoint('http')}/readyz", trust_env=False, timeout=20)
+    answer = httpx2.get(f"http://{node.endpoint('http')}/readyz", trust_env=False, timeout=20)
     return answer.status_code, " ".join(each["problem"] for each in answer.json().get("problems", []))
 
 

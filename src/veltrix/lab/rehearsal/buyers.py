@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from itertools import count
 from typing import Final
 
-import httpx
+import httpx2
 
 from veltrix.lab.load.client import ClientError
 from veltrix.lab.rehearsal.provider import Provider
@@ -109,7 +109,7 @@ class Buyers:
             await self._provider.pay(buyer.page_url)
             return
         action = "cancel" if len(buyer.links) == 1 else "dates/cancel"
-        with suppress(httpx.TimeoutException):
+        with suppress(httpx2.TimeoutException):
             await self._shop.send("POST", f"/v1/registrations/{buyer.links[0]}/{action}", public=True)
 
     async def _violation(self, buyer: Buyer) -> str:

@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 from urllib.parse import parse_qsl
 
-import httpx
+import httpx2
 import uvicorn
 from starlette.requests import Request
 from starlette.responses import JSONResponse
@@ -66,7 +66,7 @@ class Provider:
     """The stand-in, as an ASGI application. While it `is_down`, its API answers 503 and it sends no webhooks,
     but people can still pay on pages that are open."""
 
-    def __init__(self, url: str, client: httpx.AsyncClient, webhook_url: str) -> None:
+    def __init__(self, url: str, client: httpx2.AsyncClient, webhook_url: str) -> None:
         self.url = url
         self.is_down = False
         self.checkouts: dict[str, Checkout] = {}
@@ -91,7 +91,7 @@ class Provider:
         headers = {"stripe-signature": signature(SIGNING_SECRET, body, round(time.time()))}
         try:
             response = await self._client.post(self._webhook_url, content=body, headers=headers)
-        except httpx.TransportError:
+        except httpx2.TransportError:
             return False
         return not response.is_server_error
 
@@ -151,7 +151,7 @@ class _Server(uvicorn.Server):
 
 @asynccontextmanager
 async def running_provider(
-    address: str, client: httpx.AsyncClient, webhook_url: str
+    address: str, client: httpx2.AsyncClient, webhook_url: str
 ) -> AsyncIterator[Provider]:
     """Serve a stand-in on a free port of this address."""
     with socket.create_server((address, 0)) as listener:

@@ -11,7 +11,7 @@ from http import HTTPStatus
 from itertools import cycle
 from typing import Any, Final, TypeVar
 
-import httpx
+import httpx2
 
 from veltrix.lab.load.client import ClientError
 
@@ -38,7 +38,7 @@ class Shop:
     """Requests are sent as the organizer, unless they are `public`. Methods raise `ClientError` if a request
     is refused, or has no result within `patience_s`."""
 
-    def __init__(self, client: httpx.AsyncClient, urls: Sequence[str], key: str, patience_s: float) -> None:
+    def __init__(self, client: httpx2.AsyncClient, urls: Sequence[str], key: str, patience_s: float) -> None:
         self._client = client
         self._urls = cycle(urls)
         self._key = key
@@ -46,7 +46,7 @@ class Shop:
 
     async def send(
         self, method: str, path: str, body: Json | None = None, *, public: bool = False, key: str = ""
-    ) -> httpx.Response:
+    ) -> httpx2.Response:
         """Send a request once. `key` is its Idempotency-Key."""
         headers = {} if public else {"authorization": f"Bearer {self._key}"}
         if method != "GET":
@@ -56,14 +56,14 @@ class Shop:
 
     async def decided(
         self, method: str, path: str, body: Json | None = None, *, public: bool = False, key: str = ""
-    ) -> httpx.Response:
+    ) -> httpx2.Response:
         """Retry a request under one key until it is accepted or refused."""
         key = key or secrets.token_hex(16)
 
-        async def attempt() -> httpx.Response | None:
+        async def attempt() -> httpx2.Response | None:
             try:
                 response = await self.send(method, path, body, public=public, key=key)
-            except httpx.TransportError:
+            except httpx2.TransportError:
                 return None
             is_pending = response.status_code in _RETRIED or b'"state":"taking"' in response.content
             return None if is_pending else response
@@ -127,7 +127,7 @@ class Shop:
 
         return await self.until(open_events, "the series did not open")
 
-    async def request_order(self, events: Sequence[str], email: str, **options: object) -> httpx.Response:
+    async def request_order(self, events: Sequence[str], email: str, **options: object) -> httpx2.Response:
         """Ask for one ticket of each event: a registration for one, and a booking for several."""
         body: Json = {"contact": {"name": "Buyer", "email": email}, "payment": "online", **options}
         seats = [{"category": "ticket"}]

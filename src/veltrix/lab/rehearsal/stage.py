@@ -9,7 +9,7 @@ from contextlib import AsyncExitStack, asynccontextmanager, contextmanager
 from dataclasses import dataclass, replace
 from typing import Final
 
-import httpx
+import httpx2
 
 from veltrix.lab.cluster.local import STOP_S, ClusterError, LocalCluster
 from veltrix.lab.cluster.plan import LOOPBACK, free_ports
@@ -33,7 +33,7 @@ class Stage:
     url: str
     key: str
     provider: Provider
-    client: httpx.AsyncClient
+    client: httpx2.AsyncClient
 
     def shop(self, patience_s: float = PATIENCE_S) -> Shop:
         return Shop(self.client, [self.url], self.key, patience_s)
@@ -45,7 +45,7 @@ async def staged(cluster: LocalCluster) -> AsyncIterator[Stage]:
     nodes = cluster.plan.of(Kind.REGISTRATION)
     async with AsyncExitStack() as stack:
         url = stack.enter_context(_load_balancer(cluster))
-        client = await stack.enter_async_context(httpx.AsyncClient(trust_env=False))
+        client = await stack.enter_async_context(httpx2.AsyncClient(trust_env=False))
         provider = await stack.enter_async_context(
             running_provider(cluster.plan.gateway, client, f"{url}/payment-notices/stripe/{ORGANIZER}")
         )
