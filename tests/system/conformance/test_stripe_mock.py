@@ -54,7 +54,7 @@ def mock(tmp_path, program):
 async def test_stripe_takes_our_requests(mock):
     """Those of the account check, and of later pages. The mock's sessions have no currency and are never
     paid, so their responses are completed. Steps that need the mock to remember something cannot pass."""
-    it, check, statuses = Stripe(mock), a_check(), set()
+    it, check, refusals = Stripe(mock), a_check(), set()
     stored = StoredProviderAccount("stripe", "sk_test_1", "whsec_1", ["card", "paypal"], test=True)
     account, send = stored.opened, it._http._transport.send
     paid = {"currency": "eur", "status": "complete", "payment_status": "paid"}
@@ -62,8 +62,9 @@ async def test_stripe_takes_our_requests(mock):
 
     async def completing(*request):
         status, body = await send(*request)
-        statuses.add(status)
         response = json.loads(body)
+        if status != 200:
+            refusals.add((request[1].removeprefix(mock), response["error"]["message"]))
         return status, json.dumps(
             response | paid if response.get("object") == "checkout.session" else response
         ).encode()
@@ -87,7 +88,7 @@ async def test_stripe_takes_our_requests(mock):
     await it.register_webhook(account, NOTICE_URL)
     assert (await it.check(account)).test is True
     await it.close_connections()
-    assert statuses == {200}
+    assert not refusals, refusals
 
 
 def misfits(value, schema, schemas, path):

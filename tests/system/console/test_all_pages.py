@@ -71,6 +71,8 @@ NOT_LINKED = {
     "/console/events/{event}/privacy": "its address in release 0.7; it is in the settings now",
     "/console/finances/unaccounted": "needs a payment that a restored backup lacks",
     "/console/legal": "a draft leads there while something about the seller is missing",
+    "/console/payment-account/check": "needs an account at a provider; test_money_pages.py opens it",
+    "/console/payment-account/check/file": "needs a checked account at a provider",
     "/console/restore": "needs a restored backup",
     "/console/sign-in/openid": "the identity provider leads there",
     "/docs/{part}": "the manual is in English only; test_manual_pages.py follows its links",

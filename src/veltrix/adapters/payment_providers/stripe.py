@@ -330,7 +330,7 @@ class Stripe(HttpProvider):
         """Expire the session. Stripe refuses that once it is complete."""
         path = f"/v1/checkout/sessions/{payment}/expire"
         try:
-            return _payment(await self._http.ask("POST", path, account.secret, _Session))
+            return _payment(await self._http.ask("POST", path, account.secret, _Session, form={}))
         except Rejected:
             return await self.look(account, payment)
 

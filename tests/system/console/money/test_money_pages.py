@@ -58,7 +58,7 @@ async def test_an_account_is_checked_on_a_phone(tmp_path):
         stripe = Stripe(double.url)
         async with a_site(payment_providers={"stripe": stripe}) as (house, url, link):
             await house.organizer.put("/v1/payment-account", json=double.account | {"notice_secret": ""})
-            await tab.look(width=320, language="en")
+            await tab.look(width=320, dark=False, language="en")
             await tab.open(link)
             await tab.follow("Sign in")
             await tab.open(f"{url}/console/payment-account")
