@@ -34,6 +34,8 @@ NOT_PLAYED = {
         "createKey revokeKey createDoorLink removeDoor changeMember removeMember revokeInvitation "
         "removePaymentAccount"
     ),
+    "check an account outside the books": "checkPaymentAccount continueAccountCheck",
+    "need a payment of an earlier release": "markTestPayment",
     "stop work": "stopJob stopMessage",
     "configure later mails": (
         "saveTemplate removeTemplate suppress unsuppress reportBounce changePreferences liftMailLimit "

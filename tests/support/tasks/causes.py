@@ -447,6 +447,7 @@ async def practice(shop):
 
 
 async def test_account(shop):
+    """The organizer saves a test key."""
     await shop.connect("rk_test_1")
     yield
     await _send(shop, "DELETE", "/v1/payment-account")

@@ -47,7 +47,7 @@ from veltrix.payments.online.payer_mails import PayerRefundMails
 from veltrix.payments.online.practice_provider import PRACTICE
 from veltrix.payments.online.practice_tickets import PracticeTicketCleanup
 from veltrix.payments.online.problems import PaymentProblemIndex
-from veltrix.payments.online.purchases import Purchases, RecordedPaymentResult, opened_of
+from veltrix.payments.online.purchases import Purchases, RecordedPaymentResult, closing_periods, opened_of
 from veltrix.payments.online.records import (
     PaymentRecord,
     RefundReason,
@@ -82,8 +82,6 @@ _PATIENCE_S: Final = 2.0
 """How long a person's request waits for the throttle."""
 _JUST_LOOKED_MS: Final = 5_000
 _PAGE_LEAST_MS: Final = 31 * 60_000
-_RETRIES_PER_WAIT: Final = 2
-_RETRY_MAX_S: Final = 60
 _TAKEOVER_ROUNDS: Final = 8
 """More than the steps from a withdrawn refund to a booked one."""
 _UNDECIDED_MS: Final = 60_000
@@ -396,7 +394,7 @@ class OnlinePayments:
                     registration.version
                 )
                 self.work.wake()
-            if _closing_periods(numbered):
+            if closing_periods(numbered):
                 self._unclosed[registration.id] = numbered
         elif fact.kind is FactKind.RULES_ADOPTED:
             self._checks_failures = True
@@ -484,7 +482,7 @@ class OnlinePayments:
         if registration is None or checkout is None or await self.records.get(organizer, checkout.id):
             return
         now_ms = self._ports.clock.now_ms()
-        if _closing_periods(numbered) == 1:
+        if closing_periods(numbered) == 1:
             await self._unaccounted.compare_again(organizer, now_ms)
         elif await self._unaccounted.is_compared(organizer, now_ms):
             await self.purchases.close_lost(registration, checkout.id)
@@ -788,23 +786,5 @@ def _is_due_or_leased(record: Record[PaymentRecord], now_ms: int) -> bool:
     return record.document.due_ms <= now_ms + limits.WORK_LEASE_S * 1000
 
 
-def _closing_periods(numbered: NumberedFact) -> int:
-    """For how many whole `PAYMENT_CLOSING_S` a hold that this fact extends has waited for its checkout."""
-    registration = numbered.fact.registration
-    if registration is None or numbered.fact.kind is not FactKind.REGISTRATION_HOLD_EXTENDED:
-        return 0
-    checkout = opened_of(registration)
-    if checkout is None or checkout.closing_until_ms is UNSET:
-        return 0
-    since_ms = checkout.closing_until_ms - limits.PAYMENT_CLOSING_DAYS_MAX * _DAY_MS
-    return max(0, numbered.log_time_ms - since_ms) // (limits.PAYMENT_CLOSING_S * 1000)
-
-
 def _work_kind(payment: PaymentRecord) -> WorkKind:
     return WorkKind.REFUND if payment.refunds else WorkKind.PAYMENT
-
-
-def ask_again_s(wait_s: float) -> int:
-    """When a client should retry while its checkout waits this long. Otherwise thousands of waiting clients
-    would slow registrations down."""
-    return round(min(max(wait_s / _RETRIES_PER_WAIT, _SOON_MS / 1000), _RETRY_MAX_S))

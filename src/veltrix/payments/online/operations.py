@@ -24,10 +24,11 @@ from veltrix.payments.online.check.operations import AccountChecks
 from veltrix.payments.online.check.steps import CHECK_PAYMENT
 from veltrix.payments.online.failed_refunds import FailedRefund
 from veltrix.payments.online.holdings import holding_of
-from veltrix.payments.online.lifecycle import OnlinePayments, ask_again_s
+from veltrix.payments.online.lifecycle import OnlinePayments
 from veltrix.payments.online.payer import payer_of
 from veltrix.payments.online.purchases import opened_of
 from veltrix.payments.online.records import OnlineRefund, PaymentMode, PaymentRecord, RefundReason, Stage
+from veltrix.payments.online.throttle import ask_again_s
 from veltrix.payments.online.webhook_monitor import PAYMENT_ID, WebhookMonitor
 from veltrix.payments.operations import check_refunded_seat
 from veltrix.ports.access import Scope

@@ -22,6 +22,7 @@ from veltrix.commands.feature_interfaces import OnlineSales
 from veltrix.commands.gateway import DecidedCommand
 from veltrix.domain import limits
 from veltrix.domain.commands import ClosePayment, Command, OpenPayment, RecordPayment
+from veltrix.domain.facts import FactKind, NumberedFact
 from veltrix.domain.money.bookings import awaits_payment, is_held_until_paid, is_incomplete
 from veltrix.domain.outcomes import Outcome
 from veltrix.domain.registration import MoneySource, OpenedPayment, Registration, RegistrationStatus
@@ -252,6 +253,18 @@ def opened_of(registration: Registration) -> OpenedPayment | None:
     """The payment that can still be made for a registration."""
     payment = registration.payment
     return None if payment is UNSET or payment.opened is UNSET else payment.opened
+
+
+def closing_periods(numbered: NumberedFact) -> int:
+    """For how many whole `PAYMENT_CLOSING_S` a hold that this fact extends has waited for its checkout."""
+    registration = numbered.fact.registration
+    if registration is None or numbered.fact.kind is not FactKind.REGISTRATION_HOLD_EXTENDED:
+        return 0
+    checkout = opened_of(registration)
+    if checkout is None or checkout.closing_until_ms is UNSET:
+        return 0
+    since_ms = checkout.closing_until_ms - limits.PAYMENT_CLOSING_DAYS_MAX * limits.DAY_MS
+    return max(0, numbered.log_time_ms - since_ms) // (limits.PAYMENT_CLOSING_S * 1000)
 
 
 def _opened_id(registration: Registration) -> str:

@@ -24,6 +24,9 @@ _SHARE_MIN: Final = 0.05
 _SHARE_GROWTH_PER_S: Final = 0.01
 _SLOWDOWN: Final = 0.75
 _GROUPS_PER_S: Final = 5
+_RETRIES_PER_WAIT: Final = 2
+_RETRY_MIN_S: Final = 2
+_RETRY_MAX_S: Final = 60
 _REMEMBERED, _ENOUGH = 50, 10
 
 
@@ -167,3 +170,9 @@ class ProviderThrottle:
     async def _take_total(self) -> None:
         async with self._total.lock:
             await self._total.take(self.limit.total * self._share)
+
+
+def ask_again_s(wait_s: float) -> int:
+    """When a client should retry while its checkout waits this long. Otherwise thousands of waiting clients
+    would slow registrations down."""
+    return round(min(max(wait_s / _RETRIES_PER_WAIT, _RETRY_MIN_S), _RETRY_MAX_S))

@@ -9,9 +9,10 @@ from veltrix.commands.submitter import RequestIdentity
 from veltrix.domain import limits
 from veltrix.domain.commands import OpenPayment
 from veltrix.domain.identifiers import PAYMENT, is_id
-from veltrix.payments.online.lifecycle import OnlinePayments, ask_again_s
+from veltrix.payments.online.lifecycle import OnlinePayments
 from veltrix.payments.online.practice_provider import PracticePayment, PracticeProvider
 from veltrix.payments.online.records import PaymentRecord, Stage
+from veltrix.payments.online.throttle import ask_again_s
 from veltrix.ports.errors import Rejected
 from veltrix.ports.payment_provider import ProviderPaymentState
 from veltrix.ports.system import Clock
