@@ -13,6 +13,7 @@ from veltrix.web.operations import Operation
 TAG_DESCRIPTIONS: Final = {
     "Events": "Events, and their free seats.",
     "Ticket types, codes and questions": "Parts of an event, changed one at a time.",
+    "Drafts and previews": "Unfinished event forms, and previews of events.",
     "Registrations": "Create and manage a single registration.",
     "Organizing": "All registrations of an event, for its organizer.",
     "Payments": "Online payments, payments that you record, and your provider's payouts.",
@@ -46,6 +47,7 @@ _PATH_PARTS: Final = {
     "Bank statements": "/bank-statements /payment-questions /payments/uploads",
     "Time slots": "/slots",
     "Ticket types, codes and questions": "/categories /access-codes /questions",
+    "Drafts and previews": "/drafts /v1/preview /{event}/preview",
     "Files": "/answer-file /answer-files /answer-archive",
     "Series": "/series /bookings /dates /other-dates /visits /card /withdraw",
     "Payments": "/payments /online-payments /online-payment-problems /unaccounted-payments /payment-account"
