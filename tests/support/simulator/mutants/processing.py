@@ -210,7 +210,7 @@ MUTANTS = (
         (
             Patch(
                 _TICKER,
-                '                grant = await self.coordinator.acquire("ticker")\n',
+                "                grant = await self._acquire()\n",
                 "                from veltrix.ports.coordinator import Grant\n"
                 "                from veltrix.ports.ledger import Term\n"
                 '                grant = Grant("ticker", Term(0, 0), "me")\n',
