@@ -9,13 +9,13 @@ from msgspec.structs import replace
 
 from veltrix.domain import limits
 from veltrix.domain.outcomes import Decision, Outcome
+from veltrix.encoding.requested_files import files_by_id
 from veltrix.jobs.due_work import DueWork, Retries
 from veltrix.jobs.stalls import WorkKind
 from veltrix.ports.registration import Ports
 from veltrix.records.answer_files import AnswerFile, AnswerFileStore
 from veltrix.records.store import Record
 from veltrix.schemas.personal_data import decrypt_registrations
-from veltrix.schemas.requested_files import files_by_id
 
 
 class AnswerFileCleanup:

@@ -12,8 +12,9 @@ import msgspec
 
 from veltrix.domain import limits
 from veltrix.domain.event import Event
-from veltrix.domain.registration import ACTIVE
+from veltrix.domain.registration import ACTIVE, RegistrationStatus
 from veltrix.encoding.file_answers import file_name, safe_name
+from veltrix.encoding.requested_files import RequestedFile, requested_files
 from veltrix.jobs.files import ArchiveBuffer
 from veltrix.ports.access import Scope
 from veltrix.ports.paging import registration_pages
@@ -22,7 +23,6 @@ from veltrix.ports.registration import Ports
 from veltrix.records.answer_files import AnswerFileStore
 from veltrix.registrations.actions import RegistrationAccess
 from veltrix.schemas.personal_data import decrypt_registrations
-from veltrix.schemas.requested_files import RequestedFile, requested_files
 from veltrix.web.authorization import Audience
 from veltrix.web.operations import BY_REF, ORGANIZER, PUBLIC, BodySchema, Operation, QueryParam
 from veltrix.web.problems import Problem, invalid_query
@@ -78,7 +78,7 @@ class AnswerDownloads:
         for file in filter(access.may_read, requested_files(event.spec.form, access.registration, data)):
             is_wanted = (file.question.key, str(file.seat or "")) == wanted
             if is_wanted and (content := await self._files.read(event.organizer, file.answer)):
-                return HttpResponse(200, content, _download_headers(file_name(file.answer)), _BINARY.encode())
+                return HttpResponse(200, content, download_headers(file_name(file.answer)), _BINARY.encode())
         raise Problem("not_found")
 
     @Operation(
@@ -94,7 +94,7 @@ class AnswerDownloads:
     )
     async def summary(self, event: Event) -> AnswerFileSummary:
         summary = AnswerFileSummary(0, 0, [])
-        async for registration, file in self._active_files(event):
+        async for registration, file in active_files(self._ports, event):
             summary.requested += 1
             if file.answer:
                 summary.received += 1
@@ -114,13 +114,13 @@ class AnswerDownloads:
         problems=("unknown_event",),
     )
     async def download_all(self, event: Event) -> StreamingResponse:
-        headers = _download_headers(f"{event.spec.slug}-files.zip")
+        headers = download_headers(f"{event.spec.slug}-files.zip")
         return StreamingResponse(lambda: self._archive(event), _ZIP.encode(), headers)
 
     async def _archive(self, event: Event) -> AsyncGenerator[bytes, None]:
         buffer, names = ArchiveBuffer(), Counter[str]()
         with zipfile.ZipFile(buffer, "w") as archive:
-            async for _, file in self._active_files(event):
+            async for _, file in active_files(self._ports, event):
                 if file.answer and (content := await self._files.read(event.organizer, file.answer)):
                     name = f"{file.question.key}/{safe_name(file.person)}"
                     names[name.casefold()] += 1
@@ -129,16 +129,19 @@ class AnswerDownloads:
                     yield buffer.taken()
         yield buffer.taken()
 
-    async def _active_files(self, event: Event) -> AsyncIterator[tuple[str, RequestedFile]]:
-        async for page in registration_pages(self._ports.queries, Filter(event.id, ACTIVE)):
-            for order, data in zip(page, await decrypt_registrations(self._ports.vault, page), strict=True):
-                active = {None, *(seat.number for seat in order.tickets())}
-                for file in requested_files(event.spec.form, order, data):
-                    if file.seat in active:
-                        yield order.id, file
+
+async def active_files(
+    ports: Ports, event: Event, statuses: frozenset[RegistrationStatus] = ACTIVE
+) -> AsyncIterator[tuple[str, RequestedFile]]:
+    async for page in registration_pages(ports.queries, Filter(event.id, statuses)):
+        for order, data in zip(page, await decrypt_registrations(ports.vault, page), strict=True):
+            active = {None, *(seat.number for seat in order.tickets())}
+            for file in requested_files(event.spec.form, order, data):
+                if file.seat in active:
+                    yield order.id, file
 
 
-def _download_headers(name: str) -> Headers:
+def download_headers(name: str) -> Headers:
     """RFC 6266. A browser must never show a stranger's file on our origin."""
     return [
         (b"content-disposition", f"attachment; filename*=UTF-8''{quote(name)}".encode()),

@@ -4,13 +4,13 @@ from __future__ import annotations
 
 from veltrix.domain import limits
 from veltrix.encoding.file_answers import file_name, shown_answer
+from veltrix.encoding.requested_files import files_by_id
 from veltrix.organizers.privacy.data_subject import DataSubject
 from veltrix.organizers.privacy.export_schemas import KeptFile, PersonExport
 from veltrix.organizers.privacy.stores import PersonalDataStore
 from veltrix.ports.vault import Vault
 from veltrix.records.answer_files import AnswerFileStore
 from veltrix.schemas.personal_data import decrypt_registrations
-from veltrix.schemas.requested_files import files_by_id
 
 
 class AnswerFileData(PersonalDataStore):

@@ -324,8 +324,9 @@ def _check_condition(name: str, question: Question, earlier: tuple[Question, ...
 def _check_question_options(name: str, question: Question) -> Iterator[Fault]:
     if question.help is not None:
         yield from _check_text(f"{name}.help", question.help, limits.QUESTION_HELP_MAX_CHARS)
-    if question.allow_later and question.kind is not QuestionKind.FILE:
-        yield Fault(f"{name}.allow_later", "option_of_kind", {"expected": QuestionKind.FILE.value})
+    for option in ("allow_later", "blank_form"):
+        if getattr(question, option) and question.kind is not QuestionKind.FILE:
+            yield Fault(f"{name}.{option}", "option_of_kind", {"expected": QuestionKind.FILE.value})
     for kind, *options in (
         (QuestionKind.NUMBER, "minimum", "maximum"),
         (QuestionKind.DATE, "min_age", "max_age"),

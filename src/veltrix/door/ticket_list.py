@@ -25,12 +25,13 @@ from veltrix.domain.facts import FactKind, NumberedFact
 from veltrix.domain.registration import ACTIVE, SEATED, Registration, RegistrationStatus, Seat
 from veltrix.domain.rules.lookup import addon_seats
 from veltrix.domain.statement import statement_of
+from veltrix.encoding.encryption import PersonalData
 from veltrix.ports.access import Scope
 from veltrix.ports.queries import Filter, Queries
 from veltrix.ports.system import Clock
 from veltrix.ports.vault import Vault
 from veltrix.registrations.live.fact_position import RecentFactsCache
-from veltrix.schemas.personal_data import PersonalData, decrypt_registrations
+from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.schemas.registration_responses import CheckInsOut, attendee_out, check_ins_out, format_timestamp
 from veltrix.web.cursors import encode_cursor, page_size, parse_cursor
 from veltrix.web.operations import CURSOR, LIMIT, ORGANIZER, Operation

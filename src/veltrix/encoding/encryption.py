@@ -9,6 +9,7 @@ HMAC-SHA256 under a key of the event, with a prefix for each purpose: 128 bits i
 from __future__ import annotations
 
 import unicodedata
+from dataclasses import dataclass, field
 from hashlib import blake2b
 from typing import Final
 
@@ -110,6 +111,16 @@ class Person(msgspec.Struct, omit_defaults=True):
         if self.instead_of is not None and not self.instead_of.booked:
             return False
         return bool(registration.booking) and not registration.is_passed_on
+
+
+@dataclass(slots=True)
+class PersonalData:
+    """The personal data of a registration; None where it was erased. `person` is the contact; `seats` has the
+    holders of seats with a payload of their own, by seat number."""
+
+    person: Person | None
+    form_version: int
+    seats: dict[int, Person | None] = field(default_factory=dict)
 
 
 _encoder = msgspec.json.Encoder()

@@ -50,6 +50,7 @@ from veltrix.domain.registration import ACTIVE, FormerHolder, Registration, Regi
 from veltrix.domain.rules.bridge.versions import HELD_TRANSFER_RULES, TICKETING_RULES
 from veltrix.domain.rules.transfers import splits_off
 from veltrix.encoding.encryption import NONCE_BYTES, Person, encrypt_person
+from veltrix.encoding.requested_files import RequestedFile, missing_answers
 from veltrix.formatting.email_addresses import canonical_email, cleaned_email
 from veltrix.formatting.venues import join_url_for
 from veltrix.ports.access import ApiKey, Scope
@@ -88,7 +89,6 @@ from veltrix.schemas.registration_responses import (
     row_out,
     view_out,
 )
-from veltrix.schemas.requested_files import RequestedFile, missing_answers
 from veltrix.web.authentication import require_scope
 from veltrix.web.authorization import Audience
 from veltrix.web.headers import etag, preferred_locale

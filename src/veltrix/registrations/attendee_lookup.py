@@ -15,10 +15,11 @@ from msgspec import UNSET
 from veltrix.commands.registration_scan import scan_registrations
 from veltrix.domain import limits
 from veltrix.domain.registration import Registration
+from veltrix.encoding.encryption import PersonalData
 from veltrix.formatting.email_addresses import stored_email_forms
 from veltrix.ports.queries import Filter, Queries
 from veltrix.ports.vault import Vault
-from veltrix.schemas.personal_data import PersonalData, decrypt_registrations
+from veltrix.schemas.personal_data import decrypt_registrations
 
 _BATCH_SIZE: Final = 100
 """Registrations decrypted without a pause: a few milliseconds of work."""

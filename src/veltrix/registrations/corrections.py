@@ -21,13 +21,14 @@ from veltrix.commands.submitter import CommandSubmitter, RequestIdentity
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, ChangeAnswers, Command, Transfer
 from veltrix.domain.event import Form, QuestionScope
-from veltrix.domain.events.questions import skipped_questions
+from veltrix.domain.events.questions import is_asked, skipped_questions
 from veltrix.domain.languages import tag_of
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import EncryptedPayload, Registration
 from veltrix.domain.rules.bridge.versions import GUEST_ADDRESS_RULES, TICKET_CLAIM_RULES
-from veltrix.encoding.encryption import NONCE_BYTES, Attendee, Person, encrypt_person
+from veltrix.encoding.encryption import NONCE_BYTES, Attendee, Person, PersonalData, encrypt_person
 from veltrix.encoding.encryption import Answer as FormAnswer
+from veltrix.encoding.requested_files import requested_files
 from veltrix.formatting.email_addresses import canonical_email, cleaned_email, mailbox_of, same_email
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.system import Clock
@@ -35,7 +36,7 @@ from veltrix.ports.vault import Vault
 from veltrix.records.answer_files import AnswerFileStore
 from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
 from veltrix.registrations.consents import record_permissions
-from veltrix.schemas.personal_data import PersonalData, decrypt_payloads, decrypt_registrations
+from veltrix.schemas.personal_data import decrypt_payloads, decrypt_registrations
 from veltrix.schemas.registration_requests import (
     NOT_ASKED,
     UNANSWERED,
@@ -58,10 +59,8 @@ from veltrix.schemas.registration_requests import (
     check_name_and_locale,
     check_texts,
     consents_of,
-    is_asked,
 )
 from veltrix.schemas.registration_responses import Changed, RegistrationOut, format_timestamp
-from veltrix.schemas.requested_files import requested_files
 from veltrix.web.authorization import Audience
 from veltrix.web.operations import BY_REF_CHANGING, PUBLIC, BodySchema, Idempotency, Operation
 from veltrix.web.problems import FieldFault, Problem, invalid_body

@@ -28,7 +28,7 @@ from veltrix.domain.money.payment_reference import payment_references
 from veltrix.domain.registration import ACTIVE, SEATED, PaymentState, Registration, RegistrationStatus
 from veltrix.domain.spots.hall import TABLE_MARK
 from veltrix.domain.statement import Statement, statement_of, without_test_money
-from veltrix.encoding.encryption import Answer, Person
+from veltrix.encoding.encryption import Answer, Person, PersonalData
 from veltrix.encoding.file_answers import file_name
 from veltrix.formatting.email_addresses import mailbox_of
 from veltrix.formatting.name_matching import fold_name, search_key, search_words
@@ -50,7 +50,7 @@ from veltrix.records.notes import NoteStore
 from veltrix.registrations.event_totals import EventTotals, payment_movements
 from veltrix.registrations.report_totals import ReportAnswers, ReportTotals, report_answers_of
 from veltrix.registrations.suspicious_holds import suspicious_groups
-from veltrix.schemas.personal_data import PersonalData, decrypt_registrations
+from veltrix.schemas.personal_data import decrypt_registrations
 
 _BATCH_SIZE: Final = 100
 _FACTS_PER_PAGE: Final = 1_000

@@ -25,11 +25,10 @@ from veltrix.domain.registration import (
     RegistrationStatus,
     Seat,
 )
-from veltrix.encoding.encryption import Answer
+from veltrix.encoding.encryption import Answer, PersonalData
 from veltrix.encoding.file_answers import shown_answers
 from veltrix.formatting.number_parsing import answer_number
 from veltrix.ports.people_search import Answered, Counts, ReportQuery, Sales, Standing
-from veltrix.schemas.personal_data import PersonalData
 
 _QUARTER_S: Final = 900
 """Days begin at full quarters of an hour in all time zones."""

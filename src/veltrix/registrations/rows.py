@@ -15,9 +15,10 @@ from veltrix.domain.events.programme import seat_kind
 from veltrix.domain.registration import ACTIVE, Registration, RegistrationStatus, Seat
 from veltrix.domain.slots.timetable import find_slot
 from veltrix.encoding.encryption import Answer as FormAnswer
+from veltrix.encoding.encryption import PersonalData
 from veltrix.ports.vault import Vault
 from veltrix.records.notes import NoteStore
-from veltrix.schemas.personal_data import PersonalData, decrypt_registrations
+from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.schemas.registration_responses import (
     RegistrationOut,
     add_details,

@@ -361,4 +361,5 @@ def _parse_question(
         body.min_age,
         body.max_age,
         body.allow_later,
+        body.blank_form,
     )

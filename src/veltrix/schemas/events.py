@@ -169,6 +169,9 @@ class QuestionIn(msgspec.Struct, forbid_unknown_fields=True, omit_defaults=True)
     min_age: Age | None = None
     max_age: Age | None = None
     allow_later: bool = False
+    blank_form: (
+        Annotated[str, Meta(pattern=r"^/forms/[^/]+/[0-9a-f]{32}$", max_length=limits.TEXT_MAX_CHARS)] | None
+    ) = None
 
 
 class FormIn(msgspec.Struct, forbid_unknown_fields=True):
@@ -399,6 +402,7 @@ class QuestionOut(msgspec.Struct, omit_defaults=True):
     min_age: Age | None = None
     max_age: Age | None = None
     allow_later: bool = False
+    blank_form: str | None = None
 
 
 class FormOut(msgspec.Struct):
@@ -722,6 +726,7 @@ def _form_out(spec: EventSpec) -> FormOut:
             question.min_age,
             question.max_age,
             question.allow_later,
+            question.blank_form,
         )
         for question in spec.form.questions
     ]

@@ -4,24 +4,13 @@ their data then reads as None."""
 from __future__ import annotations
 
 from collections.abc import Sequence
-from dataclasses import dataclass, field
 
 from veltrix.domain.registration import EncryptedPayload, Registration
-from veltrix.encoding.encryption import DecryptionError, Person, decrypt_payload
+from veltrix.encoding.encryption import DecryptionError, Person, PersonalData, decrypt_payload
 from veltrix.observability.logging import get_logger
 from veltrix.ports.vault import Vault
 
 _log = get_logger("registration")
-
-
-@dataclass(slots=True)
-class PersonalData:
-    """The personal data of a registration; None where it was erased. `person` is the contact; `seats` has the
-    holders of seats with a payload of their own, by seat number."""
-
-    person: Person | None
-    form_version: int
-    seats: dict[int, Person | None] = field(default_factory=dict)
 
 
 async def decrypt_registrations(vault: Vault, registrations: Sequence[Registration]) -> list[PersonalData]:

@@ -21,7 +21,7 @@ from msgspec import UNSET, Meta, UnsetType
 from veltrix.domain import limits
 from veltrix.domain.countries import COUNTRIES
 from veltrix.domain.event import EventSpec, Form, Question, QuestionKind, QuestionScope
-from veltrix.domain.events.questions import CHECKBOXES, YES_OR_NO, skipped_questions
+from veltrix.domain.events.questions import CHECKBOXES, YES_OR_NO, is_asked, skipped_questions
 from veltrix.domain.languages import tag_of
 from veltrix.domain.registration import Arrangement, PaymentMethod
 from veltrix.encoding.encryption import Answer, Attendee, Consent, Person
@@ -356,11 +356,6 @@ def check_transferred_answers(spec: EventSpec, answers: Mapping[str, Answer]) ->
 def _age(birthday: str, local_time: str) -> int:
     born, day = date.fromisoformat(birthday), datetime.fromisoformat(local_time)
     return day.year - born.year - ((day.month, day.day) < (born.month, born.day))
-
-
-def is_asked(question: Question, categories: Collection[str]) -> bool:
-    """Whether the question applies to a seat with these categories, add-ons included. A donation has none."""
-    return any(not question.asked_with or key in question.asked_with for key in categories)
 
 
 def _check_scope(

@@ -17,7 +17,7 @@ from msgspec import UNSET, UnsetType
 from veltrix.domain.credentials import Signer
 from veltrix.domain.draw_protocol import entry_id
 from veltrix.domain.event import Event, EventSpec, QuestionScope
-from veltrix.domain.events.questions import skipped_questions
+from veltrix.domain.events.questions import is_asked, skipped_questions
 from veltrix.domain.identifiers import split_arrival
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.money.payment_reference import payment_reference
@@ -27,11 +27,9 @@ from veltrix.domain.passes import cards_of, valid_until_ms, visits_left, visits_
 from veltrix.domain.registration import AddOnStatus, Arrangement, Registration, RegistrationStatus, Seat
 from veltrix.domain.spots.hall import hall_of
 from veltrix.domain.statement import PaymentLine, Statement, holder_statement, recorded_amounts, statement_of
-from veltrix.encoding.encryption import Answer, Person
+from veltrix.encoding.encryption import Answer, Person, PersonalData
 from veltrix.encoding.file_answers import shown_answers
 from veltrix.encoding.wire import rfc3339
-from veltrix.schemas.personal_data import PersonalData
-from veltrix.schemas.registration_requests import is_asked
 from veltrix.web.problems import DecisionRef
 
 format_timestamp = lru_cache(maxsize=4_096)(rfc3339)

@@ -32,7 +32,7 @@ from veltrix.domain.money.orders import buyer_link
 from veltrix.domain.notices import paying_previous_holders
 from veltrix.domain.registration import ACTIVE, Registration, RegistrationStatus
 from veltrix.domain.slots.spanning import spanning
-from veltrix.encoding.encryption import KeyedHashes, Person
+from veltrix.encoding.encryption import KeyedHashes, Person, PersonalData
 from veltrix.events.copies import copy_request_body, shift_event
 from veltrix.formatting.sanitizing import sanitize_line
 from veltrix.formatting.venues import join_url_for, may_join
@@ -45,7 +45,7 @@ from veltrix.ports.system import Clock
 from veltrix.ports.vault import Vault
 from veltrix.schemas.event_parsing import parse_event_spec
 from veltrix.schemas.events import EventIn, editable_fields, event_out
-from veltrix.schemas.personal_data import PersonalData, decrypt_payloads, decrypt_registrations
+from veltrix.schemas.personal_data import decrypt_payloads, decrypt_registrations
 from veltrix.schemas.recurrence import truncate_recurrence
 from veltrix.schemas.registration_responses import format_timestamp
 from veltrix.series.occurrence_generator import (

@@ -5,11 +5,12 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Sequence
 from dataclasses import dataclass
 
+from veltrix.answer_files.downloads import active_files
 from veltrix.domain import limits
 from veltrix.domain.account import MoneySource
 from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.money.transfer_calendar import grace_end_ms
-from veltrix.domain.registration import PaymentState, RegistrationStatus
+from veltrix.domain.registration import SEATED, PaymentState, RegistrationStatus
 from veltrix.domain.statement import statement_of
 from veltrix.invitations.answers import answer_of
 from veltrix.invitations.delivery import deliveries_of
@@ -74,11 +75,17 @@ class EventCauses:
                     Task.of(TaskKind.SHORTFALLS, event.id, underpaid.registrations, event.spec.starts_ms()),
                     Task(TaskKind.SUSPICIOUS, event.id, sum(group.seats for group in totals.suspicious)),
                 ]
+        if event.status in UPCOMING and event.spec.form.file_keys:
+            tasks.append(await self._missing_files(event))
         if event.status is EventStatus.CANCELLED and not event.spec.archived:
             tasks.append(Task(TaskKind.MONEY_KEPT, event.id, money.get("payers", 0)))
         practice = totals.counted["practice"]
         paid_minor = money.get("paid", 0) - practice.get("paid", 0)
         return [task for task in tasks if task.count], paid_minor, practice.get("tickets", 0), expiries_ms
+
+    async def _missing_files(self, event: Event) -> Task:
+        orders = {order: None async for order, file in active_files(self.ports, event, SEATED) if file.is_due}
+        return Task.of(TaskKind.MISSING_FILES, event.id, [*reversed(orders)], event.spec.starts_ms())
 
     async def _overdue_transfers(self, event: Event, index: PeopleSearch) -> Task:
         """The deadline is that of the oldest order."""

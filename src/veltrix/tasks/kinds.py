@@ -106,6 +106,7 @@ class TaskKind(StrEnum):
     UNSELLABLE_SEATS = "unsellable_seats", TaskSpec("/seating")
     SUSPICIOUS = "suspicious", TaskSpec("/people?suspicious=true")
     TURNED_AWAY = "turned_away", TaskSpec("/settings/unpaid")
+    MISSING_FILES = "missing_files", TaskSpec("/answer-files")
     UPLOADS_FULL = "uploads_full", TaskSpec("/answer-files", urgent=True)
     BEACON_OVERDUE = "beacon_overdue", TaskSpec("/give-up-beacon", urgent=True)
     NO_RELAYS = "no_relays", TaskSpec("", urgent=True)

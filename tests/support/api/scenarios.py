@@ -202,6 +202,7 @@ async def organizers(walk):
     for name in "saveBranding", "saveWebsite", "savePrintDesign", "saveInvoiceDetails":
         await walk(name)
     await walk("uploadImage", picture("red"))
+    await walk("uploadBlankForm", PDF)
     for draft in "c" * 32, "d" * 32:
         await walk("saveDraft", draft=draft)
     await walk.read(

@@ -21,7 +21,7 @@ PLAYED_BY_CLIENTS = {
 NOT_PLAYED = {
     "change how pages and documents look": (
         "savePrintDesign saveEventPrintDesign uploadImage saveWebsite saveBranding saveEventBranding "
-        "changeLegalTexts saveShortAddress sharePreview endPreview saveInvoicePrefix"
+        "changeLegalTexts saveShortAddress sharePreview endPreview saveInvoicePrefix uploadBlankForm"
     ),
     "store something that no decision depends on": "changeNote saveDraft removeDraft uploadAnswerFile",
     "submit a part of what `changeEvent` does": (

@@ -16,7 +16,7 @@ from tests.support.payments.transfers import TERMS
 from tests.support.payments.unpaid import SALE, order
 from tests.support.restores import paused
 from tests.support.restores import restored as take_precautions
-from tests.support.site.camp import CAMP, upload
+from tests.support.site.camp import CAMP, child, family, upload
 from tests.support.slots import DAY_TICKETS, EXAM
 from tests.support.spots import THEATRE
 from tests.support.tasks.stage import let_review, listed
@@ -76,6 +76,18 @@ async def mail_not_set_up(shop):
     _configure(shop, mail_leaves=False)
     yield
     _configure(shop, mail_leaves=True)
+
+
+async def missing_files(shop):
+    house = shop.house
+    event = await house.open_event(**CAMP)
+    order = (await house.register(event, family(child()))).json()
+    yield
+    answers = child(consent=await upload(house, event))["answers"]
+    seat = {"number": order["registration"]["seats"][0]["number"], "answers": answers}
+    (
+        await house.public.patch(f"/v1/registrations/{order['link']}", json={"seats": [seat]})
+    ).raise_for_status()
 
 
 async def uploads_full(shop):

@@ -206,6 +206,7 @@ def _sold(visitor: Visitor, event: EventOut, totals: EventSummary) -> list[Sold]
         price = " / ".join(visitor.fmt.price(step.amount_minor, step.currency) for step in prices)
         most = 0 if event.status == "cancelled" else seat_limit(event, ticket, types)
         title = _programme_titles(visitor, event, ticket) or titles[ticket.key]
+        taken, waiting, most = (seats // ticket.seat_count for seats in (taken, waiting, most))
         lines.append(Sold("" if ticket.steps else ticket.key, title, price, taken, waiting, most))
     return lines
 

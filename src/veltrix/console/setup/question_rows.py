@@ -121,6 +121,7 @@ def _options(
         "help": worded(known.get("help"), own.get("help", ""), event),
         "categories": tickets if own.get("each") else [],
         "only_if": {"question": parent, "answers": answers.split()} if parent else None,
+        "blank_form": known.get("blank_form") if own.get("kind") == QuestionKind.FILE else None,
         "allow_later": True if own.get("kind") == QuestionKind.FILE and own.get("allow_later") else None,
         **{
             name: _limit(own.get(name, ""), fields.get("lang", "en")) if own.get("kind") == kind else None

@@ -8,6 +8,7 @@ from datetime import datetime, timedelta
 
 from veltrix.console.common.event_days import schedule_of
 from veltrix.console.common.event_sentences import EventSentences
+from veltrix.console.common.events import languages_of
 from veltrix.console.common.invoice_details import invoice_details
 from veltrix.console.common.origins import with_origin
 from veltrix.console.common.pages import Visitor
@@ -47,6 +48,10 @@ class SettingsSummary:
                 self._part("waitlist", says.waitlist()),
             ],
         }
+        if {*(self._event.languages or branding.languages), *self._event.title.values} != {
+            self._event.title.default
+        }:
+            sections["event"].append(self._translations())
         if self._event.draw:
             sections["sale"].append(self._part("draw", says.allocation()))
         elif not (self._is_series or self._event.series):
@@ -86,6 +91,10 @@ class SettingsSummary:
         """The ways to stop the sale or the event, which the header's menu has too."""
         header = None if self._is_series else self._visitor.navigation.header(self._event)
         return [link for link in header.menu if link.danger or link.action == "close"] if header else []
+
+    def _translations(self) -> Setting:
+        names = (language_names().get(tag, tag) for tag in languages_of(self._visitor, self._event)[1:])
+        return Setting("translations", ", ".join(names), f"{self._base}/settings/translations", dialog=False)
 
     def _part(self, name: str, value: str) -> Setting:
         return Setting(name, value, f"{self._base}/settings/{name}")

@@ -65,7 +65,8 @@ class Question:
     that are not offered any more, so that the answers of those who made them stay readable.
 
     `minimum` and `maximum` limit a number. `min_age` and `max_age` limit a date of birth, in completed years
-    on the event's first day. With `allow_later`, a required file may be sent after ordering.
+    on the event's first day. With `allow_later`, a required file may be sent after ordering. `blank_form` is
+    the URL path of the PDF that people fill in.
     """
 
     key: str
@@ -83,6 +84,7 @@ class Question:
     min_age: int | None = field(default=None, metadata=ADDED_LATER)
     max_age: int | None = field(default=None, metadata=ADDED_LATER)
     allow_later: bool = field(default=False, metadata=ADDED_LATER)
+    blank_form: str | None = field(default=None, metadata=ADDED_LATER)
 
     @property
     def is_for_children(self) -> bool:
@@ -152,3 +154,8 @@ def skipped_questions(questions: Iterable[Question], answers: Mapping[str, objec
         ):
             skipped.add(question.key)
     return skipped
+
+
+def is_asked(question: Question, categories: Collection[str]) -> bool:
+    """Whether the question applies to a seat with these categories, add-ons included. A donation has none."""
+    return any(not question.asked_with or key in question.asked_with for key in categories)

@@ -81,7 +81,8 @@ NEW_FIELDS: Final[dict[type, dict[str, int]]] = {
     | {"quantity_discounts": 12, "hall": 12},
     Question: dict.fromkeys(
         ("help", "only_if", "minimum", "maximum", "min_age", "max_age", "allow_later"), 12
-    ),
+    )
+    | {"blank_form": 13},
 }
 """The first version of each field that was added to a command, to `EventSpec`, or to a part of that."""
 

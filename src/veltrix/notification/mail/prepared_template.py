@@ -181,6 +181,7 @@ class PersonalValues:
     balance: Balance | None = None
     files: Sequence[Attachment] = ()
     file_urls: Sequence[str] = ()
+    missing_files: str = ""
     decline_note: str = ""
     entry_id: str = ""
     place: int = 0
@@ -425,6 +426,10 @@ class PreparedTemplate:
         plain = {"registration": ascii_of(personal.registration)}
         rich = dict(plain)
         payment, seats = Lines(), Lines()
+        if personal.missing_files:
+            self._lines.upload_link(
+                seats if self._is_custom else payment, personal.missing_files, personal.link
+            )
         if self.layout.seats and self._is_custom:
             self._all_lines(seats, personal, pictures)
         elif self.layout.seats:

@@ -59,7 +59,8 @@ from veltrix.domain.slots.schedule import (
 )
 from veltrix.domain.slots.timetable import find_slot
 from veltrix.domain.statement import statement_of
-from veltrix.encoding.encryption import AddressHashes
+from veltrix.encoding.encryption import AddressHashes, PersonalData
+from veltrix.encoding.requested_files import missing_files_text
 from veltrix.formatting.email_addresses import canonical_email, mailable_email
 from veltrix.formatting.venues import join_url_for
 from veltrix.notification.mail.branding import MailBrandings
@@ -128,17 +129,14 @@ class Renderer:
         variant = _variant(data, kind, self._locale(event, person.locale), files, single=single)
         custom = self._custom(notice, variant, person.locale[:_LOCALE_MAX_CHARS], event)
         shows_seats = not variant.for_dates and not variant.transferred
-        seats = [
-            (index, seat)
-            for index, seat in enumerate(registration.seats)
-            if seat.addon is UNSET and shows_seats and _shown(seat, data, single=single)
-        ]
+        seats = _shown_tickets(data) if shows_seats else []
+        people = sum(seat.admits for seat in registration.tickets())
         lines = self._lines(seats, data, kind)
         shows_money = kind.spec.layout.seats and not (single or variant.for_dates or asks_for_code)
         balance = _balance(data, kind) if shows_money else None
         variant = variant._replace(
             sender=sender,
-            ticket_count=max(1, len(lines if single else registration.tickets())),
+            ticket_count=max(1, len(lines) if single else people),
             amount_label="" if balance is None else balance.main_label,
             pays_later_online=balance is not None and _pays_later_online(data, balance),
         )
@@ -172,6 +170,7 @@ class Renderer:
             entry_id=entry_id(registration.id) if registration.entry else "",
             place=drawn_place(registration),
             files=files,
+            missing_files=_missing_files(data, seats, template) if event.spec.form.questions else "",
             file_urls=[self._file(data, file) for file in files],
         )
         return Mail(notice.id, sender or self.envelope_sender(notice.id), recipient, template.write(personal))
@@ -309,6 +308,20 @@ class Renderer:
         else:
             uid, sequence = data.person.calendar_uid_and_sequence(uid, sequence)
         return Entry(uid, sequence, data.notice.created_ms, data.person.name, recipient)
+
+
+def _missing_files(data: NoticeData, seats: Sequence[tuple[int, Seat]], template: PreparedTemplate) -> str:
+    """Mails that bring or reserve tickets ask for the files that their reader can upload."""
+    registration, layout = data.registration, template.layout
+    if not (template.has_link and (layout.codes or layout.deadline) and registration.status in SEATED):
+        return ""
+    own = PersonalData(data.person, data.payload.form_version)
+    if data.is_for_attendee:
+        own.person, own.seats = (
+            None,
+            {seat.number: data.person for _, seat in seats if seat.box is data.payload},
+        )
+    return missing_files_text(data.event.spec.form, registration, own, template.language)
 
 
 def _asks_for_code(data: NoticeData) -> bool:
@@ -565,6 +578,14 @@ def _full_minor(seat: Seat, spec: EventSpec) -> int:
 
 def _is(seat: Seat, status: AddOnStatus) -> bool:
     return seat.addon is not UNSET and seat.addon.status is status
+
+
+def _shown_tickets(data: NoticeData) -> list[tuple[int, Seat]]:
+    return [
+        (index, seat)
+        for index, seat in enumerate(data.registration.seats)
+        if seat.addon is UNSET and _shown(seat, data, single=data.is_for_attendee)
+    ]
 
 
 def _shown(seat: Seat, data: NoticeData, *, single: bool) -> bool:

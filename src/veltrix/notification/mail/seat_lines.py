@@ -340,6 +340,11 @@ class SeatLines:
         for sentence in filter(None, (" ".join(sentences), balance.terms)):
             lines.add(self._texts.sentence(self._language), sentence=sentence)
 
+    def upload_link(self, lines: Lines, missing: str, url: str) -> None:
+        lines.add(self._texts.sentence(self._language), sentence=missing)
+        title = texts(self._language, "pages")["question"]["upload"]
+        lines.add(self._texts.file(self._language), title=title, url=url)
+
     def join_link(self, lines: Lines, url: str) -> None:
         title = mail_wording(self._language, "links/join_online")
         lines.add(self._texts.file(self._language), title=title, url=url)

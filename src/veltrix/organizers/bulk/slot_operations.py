@@ -24,12 +24,13 @@ from veltrix.domain.rules.lookup import addon_seats
 from veltrix.domain.slots.cancelled_days import seats_on_cancelled_days
 from veltrix.domain.slots.schedule import closed_slots, overlapping_slots, seats_in_slots
 from veltrix.domain.slots.timetable import find_slot
+from veltrix.encoding.encryption import PersonalData
 from veltrix.jobs.runner import JobContext, JobKind, JobRunner
 from veltrix.jobs.system_commands import SystemCommands
 from veltrix.ports.access import Scope
 from veltrix.ports.queries import EventView, Filter, Queries
 from veltrix.ports.vault import Vault
-from veltrix.schemas.personal_data import PersonalData, decrypt_registrations
+from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.schemas.registration_responses import attendee_out
 from veltrix.schemas.slots import CancelSlotsBody, SlotBooking, SlotBookingPage, SlotList, slots_out
 from veltrix.web.cursors import encode_cursor, page_size, parse_cursor

@@ -20,7 +20,7 @@ from veltrix.domain.facts import NumberedFact
 from veltrix.domain.money.orders import buyer_in, order_of, order_of_holder, orders_of_person
 from veltrix.domain.outcomes import Decision, split_keys
 from veltrix.domain.registration import EncryptedPayload, Registration, RegistrationStatus
-from veltrix.encoding.encryption import AddressHashes, Person
+from veltrix.encoding.encryption import AddressHashes, Person, PersonalData
 from veltrix.encoding.file_answers import shown_answers
 from veltrix.formatting.email_addresses import canonical_email, same_email, stored_email_forms
 from veltrix.messaging.message_schemas import MessageWords
@@ -47,11 +47,7 @@ from veltrix.ports.system import Clock
 from veltrix.ports.vault import Vault
 from veltrix.registrations.actions import RegistrationAccess
 from veltrix.registrations.attendee_lookup import email_matcher, find_registrations
-from veltrix.schemas.personal_data import (
-    PersonalData,
-    decrypt_payloads,
-    decrypt_registrations,
-)
+from veltrix.schemas.personal_data import decrypt_payloads, decrypt_registrations
 from veltrix.schemas.registration_requests import email_spellings
 from veltrix.schemas.registration_responses import (
     add_attendees,

@@ -63,6 +63,7 @@ class BookingConfirmedMail(DirectMail):
     practice: bool
     bank_transfer: BankTransferView | None
     url: str
+    missing_files: str = ""
 
 
 @dataclass(frozen=True)

@@ -29,6 +29,7 @@ from veltrix.domain.notices import was_paid
 from veltrix.domain.passes import cards_of
 from veltrix.domain.registration import ACTIVE, PaymentMethod, Registration, RegistrationStatus
 from veltrix.domain.slots.schedule import party_schedule, scheduled_for
+from veltrix.encoding.requested_files import missing_files_text
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.ical import calendar_periods
 from veltrix.formatting.mail_cards import EventCard, dates_card, event_deadline, event_time
@@ -304,6 +305,7 @@ class BookingMails:
             (scheduled_for(registration, spec), self._page_url(registration)) for registration, spec in booked
         ]
         details = [_spots_and_addons(registration, spec, fmt) for registration, spec in booked]
+        (data,) = await decrypt_registrations(self._vault, [first])
         return BookingConfirmedMail(
             fmt.language,
             title=_titles(booked, fmt),
@@ -312,6 +314,7 @@ class BookingMails:
             amount=_amount(due_minor, booked, fmt),
             amount_label=("at_door" if at_door else "due") if due_minor else "",
             paid=_amount(paid_minor, booked, fmt) if paid_minor else "",
+            missing_files=missing_files_text(spec.form, first, replace(data, seats={}), fmt.language),
             practice=first.is_practice,
             bank_transfer=bank_transfer_view(occurrences, due_minor, fmt),
             url=self._page_url(first),

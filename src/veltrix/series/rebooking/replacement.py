@@ -34,7 +34,7 @@ from veltrix.domain.registration import (
 from veltrix.domain.rules.bridge.versions import REBOOKING_RULES
 from veltrix.domain.rules.lookup import addon_seats
 from veltrix.domain.statement import if_rebooked, statement_of
-from veltrix.encoding.encryption import DateBefore, EntryBefore, Person
+from veltrix.encoding.encryption import DateBefore, EntryBefore, Person, PersonalData
 from veltrix.jobs.runner import AnyJobContext
 from veltrix.ports.registration import Ports
 from veltrix.records.bookings import (
@@ -48,7 +48,7 @@ from veltrix.records.bookings import (
 )
 from veltrix.records.store import Record
 from veltrix.registrations.register import RegisterHandler
-from veltrix.schemas.personal_data import PersonalData, decrypt_registrations
+from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.schemas.registration_requests import (
     AttendeeIn,
     Buyer,

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from veltrix.answer_files.blank_forms import BlankForms
 from veltrix.answer_files.cleanup import AnswerFileCleanup
 from veltrix.answer_files.downloads import AnswerDownloads
 from veltrix.answer_files.uploads import AnswerUploads
@@ -16,3 +17,4 @@ class AnswerFiles:
         )
         self.downloads = AnswerDownloads(base.ports, store)
         self.cleanup = AnswerFileCleanup(base.ports, store, base.stores.retries)
+        self.blank_forms = BlankForms(base.ports, base.signer)

@@ -111,6 +111,7 @@ def all_handlers(
         *_lists(base, features),
         features.answer_files.uploads,
         features.answer_files.downloads,
+        features.answer_files.blank_forms,
         *_door(base, features),
         *_organizers(base, features),
         probes,

@@ -65,11 +65,13 @@ from veltrix.console.people.ticket_discontinuation import TicketEndingPages
 from veltrix.console.series.options import SeriesOptionPages
 from veltrix.console.series.recurrence_pages import RecurrencePages
 from veltrix.console.series.tabs import SeriesTabs
+from veltrix.console.setup.blank_forms import BlankFormPages
 from veltrix.console.setup.copies import CopyPages
 from veltrix.console.setup.opening import OpeningPages
 from veltrix.console.setup.series_updates import LaterDatePages
 from veltrix.console.setup.settings import SettingsPages
 from veltrix.console.setup.share import SharePages
+from veltrix.console.setup.translations import TranslationPages
 from veltrix.console.tickets.hall_pages import HallPages
 from veltrix.console.tickets.page import TicketPages
 from veltrix.console.tickets.slot_pages import SlotPages
@@ -85,7 +87,8 @@ _PAGES: Final = (
     InvitationPages,
     # setting events up
     RecurrencePages, SeriesTabs, SeriesOptionPages,
-    NewEventPages, CopyPages, LaterDatePages, OpeningPages, SettingsPages, TicketPages,
+    NewEventPages, CopyPages, LaterDatePages, OpeningPages, BlankFormPages, TranslationPages,
+    SettingsPages, TicketPages,
     SharePages, DayPages, SlotPages, HallPages,
     # running events
     AnswerFilePages,

@@ -20,7 +20,7 @@ import msgspec
 from veltrix.domain import limits
 from veltrix.domain.countries import COUNTRIES
 from veltrix.domain.event import Category, EventSpec, Form, Question, QuestionKind, QuestionScope
-from veltrix.domain.events.questions import CHECKBOXES, skipped_questions
+from veltrix.domain.events.questions import CHECKBOXES, is_asked, skipped_questions
 from veltrix.domain.groups import seat_count
 from veltrix.domain.money.pricing import TicketChoice, price_steps
 from veltrix.encoding.encryption import Answer
@@ -36,7 +36,7 @@ from veltrix.formatting.number_parsing import (
 )
 from veltrix.formatting.pasted_text import plain_text
 from veltrix.formatting.phone_numbers import parse_phone_number
-from veltrix.schemas.registration_requests import BUYER_FIELDS, RegisterBody, is_asked
+from veltrix.schemas.registration_requests import BUYER_FIELDS, RegisterBody
 from veltrix.site.common.slot_fields import addon_slots, slot_request
 from veltrix.site.common.ticket_types import CategoryView
 from veltrix.web.form_errors import form_error

@@ -63,6 +63,8 @@ def _hints(question: Question, language: str) -> Iterator[str]:
     words = texts(language, "pages")["question"]
     if question.help is not None:
         yield Markup(urlize(question.help.best(language), rel="noopener", target="_blank"))  # noqa: S704 - escaped
+    if question.blank_form:
+        yield Markup('<a href="{}" target="_blank">{}</a>').format(question.blank_form, words["blank_form"])
     for name, least, most in (
         ("number", question.minimum, question.maximum),
         ("age", question.min_age, question.max_age),

@@ -35,15 +35,14 @@ from veltrix.domain.rules.transfers import may_transfer
 from veltrix.domain.slots.schedule import has_begun_slot, in_order_of_time
 from veltrix.domain.slots.spanning import spanning
 from veltrix.domain.statement import holder_statement, refunds_previous_holder
-from veltrix.encoding.encryption import Person
+from veltrix.encoding.encryption import Person, PersonalData
+from veltrix.encoding.requested_files import missing_answers, requested_files
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.refund_terms import refund_terms_for
 from veltrix.formatting.slot_labels import seat_label
 from veltrix.formatting.spot_labels import ticket_spots_label
 from veltrix.ports.queries import PoolView
-from veltrix.schemas.personal_data import PersonalData
 from veltrix.schemas.registration_responses import is_missing_details
-from veltrix.schemas.requested_files import missing_answers, requested_files
 from veltrix.site.common.draw_view import (
     BEFORE_RESULT,
     EntryView,
@@ -117,6 +116,7 @@ class SeatView(NamedTuple):
     claim: str
     spot: str
     group_size: int
+    is_donation: bool
 
     @property
     def title_with_spot(self) -> str:
@@ -453,7 +453,7 @@ class RegistrationViewBuilder:
         return [
             file.question.label.best(self._language)
             for file in files
-            if file.question.required and not file.answer and file.guest_seat == self._only_seat
+            if file.is_due and file.guest_seat == self._only_seat
         ]
 
     def _missing_answers(self) -> list[str]:
@@ -632,6 +632,7 @@ class RegistrationViewBuilder:
             self._claim_link(index, seat) if active and self._only_seat is None else "",
             spot,
             len(group),
+            bool(seat.donation),
         )
 
     def _claim_link(self, index: int, seat: Seat) -> str:

@@ -17,6 +17,7 @@ from veltrix.domain.commands import AddTicket, ChooseAddOn, Command, Move
 from veltrix.domain.event import Form, Question, QuestionScope
 from veltrix.domain.registration import Seat
 from veltrix.domain.rules.lookup import active_seat
+from veltrix.encoding.requested_files import answer_sets, is_answered
 from veltrix.ports.queries import Queries
 from veltrix.ports.vault import Vault
 from veltrix.records.answer_files import AnswerFileStore
@@ -24,7 +25,6 @@ from veltrix.registrations.actions import RegistrationAccess, RegistrationOperat
 from veltrix.registrations.corrections import ChangeBody, CorrectionOperations, SeatChange
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.schemas.registration_requests import check_answers, check_limits, check_texts
-from veltrix.schemas.requested_files import answer_sets, is_answered
 from veltrix.site.common.event_view import event_view
 from veltrix.site.common.forms import faults_by_field, parse_form_answers, seat_questions
 from veltrix.site.common.pages import Pages

@@ -189,8 +189,9 @@ class OrderPageBuilder:
         return str(self._text["status_pass"]) if is_pass else self._view.status_text
 
     def _name(self, seat: SeatView) -> str:
-        """The attendee; else the reader for their first ticket, and a number for the others."""
-        is_own = seat.active and seat is self._active[0]
+        """The attendee; else the reader for donations and their first ticket, or a number."""
+        first = next((ticket for ticket in self._active if not ticket.is_donation), None)
+        is_own = seat.is_donation or seat is first
         name = seat.attendee or (self._view.name if is_own else "")
         return name or str(self._text["seat"].format(number=seat.place))
 

@@ -58,7 +58,8 @@ WITHOUT_ATTENDEES_DATA = {
     """,
     OF_ORGANIZERS: """
         announced_problems
-        attempts audit branding door_device door_link draft identity identity-member image invoice_details
+        attempts audit blank_form branding
+        door_device door_link draft identity identity-member image invoice_details
         invoice_prefix passkey passkey-answer payment_account preview print-design series short-address
         bounce_inbox legal_text mail_account series-slug website
         access.api_keys ledger.events members.members members.sign_ins members.sessions outreach.endpoints

@@ -214,7 +214,7 @@ MUTANTS = (
         (
             Patch(
                 _CANCELLING,
-                "    return [seat, *addon_seats(registration, seat.number)]\n",
+                "    return registration.returned_with(seat)\n",
                 "    return [seat]\n",
             ),
         ),

@@ -43,12 +43,12 @@ MUTANTS = (
         "wishes are ignored",
         "free wishes are granted",
         "did not get its free wishes",
-        Patch(_OCCUPANCY, "if len(available) == len(wished):", "if False:"),
+        Patch(_OCCUPANCY, "if len(available.difference(chosen.values())) == len(wished):", "if False:"),
     ),
     _mutant(
         "a party is seated one by one",
         "a party sits together if it can",
         "sits apart without need",
-        Patch(_OCCUPANCY, "size = len(tickets)", "size = 1"),
+        Patch(_OCCUPANCY, ".copy(), len(tickets)", ".copy(), 1"),
     ),
 )

@@ -12,13 +12,14 @@ from veltrix.domain.events.questions import (
     Question,
     QuestionKind,
     QuestionScope,
+    is_asked,
     skipped_questions,
 )
 from veltrix.domain.registration import ACTIVE, Registration
-from veltrix.encoding.encryption import Answer
+from veltrix.encoding.encryption import Answer, PersonalData
 from veltrix.encoding.file_answers import file_id, file_name
-from veltrix.schemas.personal_data import PersonalData
-from veltrix.schemas.registration_requests import is_asked
+from veltrix.formatting.sanitizing import sanitize_line
+from veltrix.texts import texts
 
 
 class RequestedFile(NamedTuple):
@@ -30,6 +31,10 @@ class RequestedFile(NamedTuple):
     person: str
     seat: int | None
     guest_seat: int | None
+
+    @property
+    def is_due(self) -> bool:
+        return self.question.required and not self.answer
 
 
 def missing_answers(
@@ -62,6 +67,14 @@ def requested_files(form: Form, registration: Registration, data: PersonalData) 
             answer = str(answers[question.key]) if file_name(answers.get(question.key)) else ""
             if question.kind is QuestionKind.FILE and (answer or question in asked):
                 yield RequestedFile(question, answer, name, seat, seat if seat in data.seats else None)
+
+
+def missing_files_text(form: Form, registration: Registration, data: PersonalData, language: str) -> str:
+    """The sentence that asks these people for their required files; empty if none is missing."""
+    files = [file for file in requested_files(form, registration, data) if file.is_due]
+    labels = ", ".join(dict.fromkeys(file.question.label.best(language) for file in files))
+    words = texts(language, "pages")["question"]
+    return words["missing"].format(count=len(files), questions=sanitize_line(labels)) if files else ""
 
 
 def _asked_questions(

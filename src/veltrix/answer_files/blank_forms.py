@@ -1,0 +1,94 @@
+"""Stores and serves the blank forms that organizers attach to file questions. They are public."""
+
+from __future__ import annotations
+
+from collections import Counter
+from hashlib import blake2b
+from urllib.parse import quote
+
+import msgspec
+
+from veltrix.answer_files.downloads import download_headers
+from veltrix.domain import limits
+from veltrix.domain.credentials import Signer
+from veltrix.encoding.file_answers import file_name, upload_token
+from veltrix.ports.access import Scope
+from veltrix.ports.paging import all_events
+from veltrix.ports.registration import Ports
+from veltrix.records.store import RecordStore
+from veltrix.web.authorization import Audience
+from veltrix.web.operations import ORGANIZER, BodySchema, Operation, QueryParam
+from veltrix.web.problems import FieldFault, Problem, invalid_body
+from veltrix.web.requests import HttpRequest, HttpResponse
+from veltrix.web.signatures import Query
+
+
+class BlankForm(msgspec.Struct):
+    """An uploaded form."""
+
+    blank_form: str
+
+
+class BlankForms:
+    def __init__(self, ports: Ports, signer: Signer) -> None:
+        self._ports = ports
+        self._files = RecordStore(ports.documents, signer, ports.entropy, "blank_form", tuple[str, bytes])
+
+    @Operation(
+        "POST",
+        "/v1/blank-forms",
+        "uploadBlankForm",
+        "Upload a blank form for a file question",
+        ORGANIZER,
+        "A PDF of up to 2 MB. Anybody who knows its address can download it.",
+        scope=Scope.WRITE,
+        upload_max_bytes=limits.BLANK_FORM_MAX_BYTES,
+        replay="upload",
+        by_event=True,
+        query=(QueryParam("name", "The file's name.", {"type": "string"}),),
+        body=(BodySchema(None, "application/octet-stream", "The file"),),
+        returns="What to put into the question",
+    )
+    async def upload(self, request: HttpRequest, organizer: str, query: Query) -> BlankForm:
+        content = await request.file(limits.BLANK_FORM_MAX_BYTES)
+        token = upload_token(b"", query.get("name", ""), content) or ""
+        if not token.endswith(".pdf"):
+            raise invalid_body(FieldFault("", "no_pdf"))
+        form, now_ms = blake2b(token.encode(), digest_size=16).hexdigest(), self._ports.clock.now_ms()
+        if await self._files.get(organizer, form) is None:
+            await self._make_room(organizer, now_ms)
+            await self._files.add(self._files.new(organizer, form, (file_name(token), content), now_ms))
+        return BlankForm(_path(organizer, form))
+
+    @Operation(
+        "GET",
+        "/forms/{organizer}/{form}",
+        "blankForm",
+        "A blank form",
+        documented=False,
+        open_to=Audience.EVERYBODY,
+    )
+    async def download(self, request: HttpRequest) -> HttpResponse:
+        record = await self._files.get(request.params["organizer"], request.params["form"])
+        if record is None:
+            raise Problem("not_found")
+        name, content = record.value
+        return HttpResponse(200, content, download_headers(name), b"application/pdf")
+
+    async def _make_room(self, organizer: str, now_ms: int) -> None:
+        """At the limit, delete the form that has been out of use for longest. Raises `Problem`."""
+        forms = [record.id async for page in self._files.pages(organizer, size=1) for record in page]
+        if len(forms) < limits.BLANK_FORMS_MAX:
+            return
+        needed_ms = Counter[str | None]()
+        async for view in all_events(self._ports.queries, organizer):
+            spec = view.event.spec
+            needed_ms |= Counter({question.blank_form: spec.ends_ms() for question in spec.form.questions})
+        oldest = min(reversed(forms), key=lambda form: needed_ms[_path(organizer, form)])
+        if needed_ms[_path(organizer, oldest)] > now_ms:
+            raise invalid_body(FieldFault("", "many_blank_forms", {"most": limits.BLANK_FORMS_MAX}))
+        await self._files.remove(organizer, oldest)
+
+
+def _path(organizer: str, form: str) -> str:
+    return f"/forms/{quote(organizer, safe='')}/{form}"

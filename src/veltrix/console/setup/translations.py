@@ -1,0 +1,147 @@
+"""The page where organizers translate all texts of an event into one language.
+
+A field is named after its original text. So equal texts, such as the titles of price steps, are translated
+once, and no translation lands on a text that somebody has replaced meanwhile.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from hashlib import blake2b
+from typing import Any, Final, NamedTuple
+
+from veltrix.console.common.edit_conflicts import CHANGED, faults_of
+from veltrix.console.common.events import event_json, languages_of, read_event
+from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
+from veltrix.console.setup.question_rows import plain
+from veltrix.kit.parts import Link
+from veltrix.ports.access import Scope
+from veltrix.schemas.events import EventOut
+from veltrix.texts import language_names
+from veltrix.web.form_merging import SEEN, VERSION, field_hashes, merge_form
+from veltrix.web.problems import Problem
+from veltrix.web.requests import HttpResponse
+
+_PARTS: Final = ("title", "description", "venue", "categories", "form", "programme", "payment")
+_LISTS: Final = ("/categories/", "/form/", "/programme/")
+"""A merge patch replaces lists as a whole. Elsewhere, only null removes a translation."""
+_PREFIX: Final = "text."
+
+
+class _Text(NamedTuple):
+    """`values` is part of the event's JSON, and is changed in place."""
+
+    field: str
+    pointer: str
+    original: str
+    values: dict[str, str | None]
+
+
+class TranslationPages:
+    def __init__(self, console: ConsolePages) -> None:
+        self.console = console
+
+    @console_page("GET", "/events/{event}/settings/translations", "translations", Scope.READ)
+    async def page(self, visitor: Visitor) -> HttpResponse:
+        return _page(visitor, await read_event(visitor), {}, {})
+
+    @console_form("/events/{event}/settings/translations", "saveTranslations", Scope.WRITE)
+    async def save(self, visitor: Visitor, fields: Fields) -> HttpResponse:
+        event = await read_event(visitor)
+        language, body = _language(visitor, event), event_json(event)
+        texts = _texts(body, language)
+        present = _fields(texts, language)
+        merged = merge_form(fields, present)
+        is_outdated = any(name.startswith(_PREFIX) and name not in present for name in fields)
+        if is_outdated or not merged.is_conflict_free:
+            return _page(visitor, event, merged.fields, faults_of(visitor, merged), CHANGED)
+        for text in texts:
+            typed = merged.fields[text.field].replace("\r\n", "\n").strip()
+            if typed != present[text.field]:
+                text.values[language] = typed or None
+                if not typed and text.pointer.startswith(_LISTS):
+                    del text.values[language]
+        try:
+            if patch := _patch(event, body):
+                await visitor.api.patch(
+                    f"/v1/events/{event.id}", patch, key=fields.get("key", ""), version=event.version
+                )
+        except Problem as problem:
+            faults = {
+                text.field: fault
+                for pointer, fault in visitor.faults(problem).items()
+                for text in texts
+                if f"{pointer}/".startswith(f"{text.pointer}/")
+            }
+            return _page(visitor, event, merged.fields, faults, problem)
+        return visitor.go(_url(event, language), "saved")
+
+
+def _patch(event: EventOut, translated: dict[str, Any]) -> dict[str, Any]:
+    before = event_json(event)
+    patch = {part: translated[part] for part in _PARTS if translated[part] != before[part]}
+    if "form" in patch:
+        patch["form"]["version"] += 1
+    if "venue" in patch:  # the event has not moved
+        patch |= {"notify": False, "full_refund_until": event.full_refund_until}
+    return patch
+
+
+def _texts(body: dict[str, Any], language: str) -> list[_Text]:
+    """The texts that were written in another language."""
+
+    def walk(value: Any, pointer: str) -> Iterator[_Text]:
+        if isinstance(value, dict) and isinstance(value.get("default"), str):
+            if value["default"] != language:
+                digest = blake2b(plain(value).encode(), digest_size=8).hexdigest()
+                yield _Text(_PREFIX + digest, pointer, plain(value), value["values"])
+        elif isinstance(value, dict | list) and not pointer.endswith("/former_choices"):
+            for key, child in value.items() if isinstance(value, dict) else enumerate(value):
+                yield from walk(child, f"{pointer}/{key}")
+
+    return list(walk({part: body[part] for part in _PARTS}, ""))
+
+
+def _fields(texts: list[_Text], language: str) -> Fields:
+    """A field is empty if any of its texts lacks the translation."""
+    missing = {text.field for text in texts if language not in text.values}
+    return {text.field: "" if text.field in missing else text.values[language] or "" for text in texts}
+
+
+def _languages(visitor: Visitor, event: EventOut) -> list[str]:
+    """Some texts may have to be translated into the title's language too, which comes last."""
+    main, *others = languages_of(visitor, event)
+    return others if others and not _texts(event_json(event), main) else [*others, main]
+
+
+def _language(visitor: Visitor, event: EventOut) -> str:
+    languages = _languages(visitor, event)
+    if (language := visitor.query.get("into", languages[0])) not in languages:
+        raise Problem("not_found")
+    return language
+
+
+def _url(event: EventOut, language: str) -> str:
+    return f"/console/events/{event.id}/settings/translations?into={language}"
+
+
+def _page(
+    visitor: Visitor, event: EventOut, typed: Fields, faults: dict[str, str], problem: Problem | None = None
+) -> HttpResponse:
+    language, names = _language(visitor, event), language_names()
+    texts = _texts(event_json(event), language)
+    present = _fields(texts, language)
+    return visitor.page(
+        "translations.html",
+        problem,
+        event=event,
+        into=language,
+        targets=[
+            Link(names.get(tag, tag), _url(event, tag), current=tag == language)
+            for tag in _languages(visitor, event)
+        ],
+        originals={text.field: text for text in texts}.values(),
+        state={SEEN: field_hashes(present, event.version), VERSION: event.version, "key": visitor.new_key()},
+        fields=present | typed,
+        faults=faults,
+    )

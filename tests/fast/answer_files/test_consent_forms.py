@@ -1,0 +1,79 @@
+"""Blank forms, and the mails that ask for missing files."""
+
+from __future__ import annotations
+
+import re
+from datetime import UTC, datetime, timedelta
+
+import pytest
+
+from tests.support.console.browsing import a_console
+from tests.support.console.forms import form_of
+from tests.support.house import EVENT, a_house
+from tests.support.matrix.shop import Client
+from tests.support.money_stories.in_process import run_in_process
+from tests.support.site.camp import CAMP, CONSENT, PDF, child, family
+from tests.support.site.ticket_form import details
+from veltrix.domain import limits
+
+pytestmark = pytest.mark.usefixtures("nothing_is_cached")
+
+
+def test_confirmation_and_reminder_ask_whoever_can_upload_the_file():
+    """A guest with their own link is asked, and not the buyer."""
+
+    async def play(transport):
+        client, day = Client(transport), (transport.now() + timedelta(days=3)).date()
+        body = EVENT | CAMP | {"starts_at": f"{day}T10:00", "ends_at": f"{day}T18:00", "reminders": [24]}
+        path = "/v1/events/" + (await client.request("POST", "/v1/events", body)).json["id"]
+        await client.request("POST", f"{path}/open")
+        for order in family(child(), child("Ben")), family(child("Cy", "cy@example.org"), parent="Bob"):
+            await client.request("POST", f"{path}/registrations", order, public=True)
+        await client.mails_to("ada@example.org")
+        transport.skip(datetime(day.year, day.month, day.day, tzinfo=UTC) - transport.now())
+        return [await client.mails_to(f"{name}@example.org") for name in ("ada", "bob", "cy")]
+
+    ada, bob, cy = run_in_process(0, play)
+    assert ["2 files are missing: Consent form" in mail.text for mail in ada] == [True, True]
+    assert ["1 file is missing: Consent form" in mail.text for mail in cy] == [True, True]
+    assert not any("missing" in mail.text for mail in bob)
+
+
+async def test_a_blank_form_is_attached_downloaded_and_removed():
+    """It stays when the question is edited."""
+    async with a_console() as (house, _, browser):
+        event, member = await house.open_event(**CAMP), await browser()
+        settings = f"/console/events/{event}/settings"
+
+        async def send(content, **fields):
+            await member.open(path := f"{settings}/blank-form?row=consent")
+            return await member.client.post(
+                path, data=member.hidden() | fields, files={"file": ("Camp.pdf", content)}
+            )
+
+        assert "not a PDF" in (await send(b"a text")).text
+        assert (await send(PDF + bytes(limits.BLANK_FORM_MAX_BYTES))).status_code == 413
+        assert (await send(PDF)).is_redirect
+        await member.send(
+            form_of(await member.open(f"{settings}/question?row=consent")) | {"q3.label": "Consent"}
+        )
+        (link,) = set(re.findall(r'href="(/forms/[^"]+)"', await details(house, event, "n.child=1")))
+        download = await house.public.get(link)
+        assert download.content == PDF
+        assert download.headers["content-disposition"].endswith("Camp.pdf")
+        await send(b"", remove="1")
+        assert "/forms/" not in await details(house, event, "n.child=1")
+
+
+async def test_only_unused_forms_make_room_for_new_ones(monkeypatch):
+    """When upcoming events use all of them, the upload is refused."""
+    monkeypatch.setattr(limits, "BLANK_FORMS_MAX", 2)
+    async with a_house() as house:
+        paths = []
+        for name in "used", "unused", "new":
+            form = (await house.organizer.post(f"/v1/blank-forms?name={name}", content=PDF)).json()
+            paths.append(form["blank_form"])
+            if name != "unused":
+                await house.open_event(**CAMP | {"form": {"questions": [CONSENT | form]}})
+        assert [(await house.public.get(path)).status_code for path in paths] == [200, 404, 200]
+        assert (await house.organizer.post("/v1/blank-forms", content=PDF)).status_code == 422
