@@ -232,7 +232,7 @@ async def _series(platform: Platform) -> None:
     }
     series = (await platform.api("acme", "POST", "/v1/series", body))["id"]
     platform.ask("acme", f"/console/series/{series}", f"/console/series/{series}/calendar", has=["Pottery"])
-    platform.ask("acme", f"/console/series/{series}/money", has=["Pottery"])  # a free series has no such tab
+    platform.ask("owner", f"/console/series/{series}/money", has=["Pottery"])  # a free series has no such tab
     ada = await platform.guest(event, "Ada Potter", "seat")
     platform.example("", organizer="acme", series=series)
     platform.ask("", f"/e/acme/{series}", f"/r/{ada['link']}", has=["Pottery"])

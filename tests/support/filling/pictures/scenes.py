@@ -56,7 +56,7 @@ MAIL_ACCOUNT = {"Sender address": "tickets@example.org", "SMTP server": "smtp.ex
 SCENES = {
     "console": Scene("$concert", part=WITH_HEADER, width=1200, height_max=844),
     "event": Scene("/e/acme/river-night", part="html", width=PHONE, height_max=844),
-    "new-event": Scene("/console/events/new", ({"Paid": " "}, NEW_EVENT), "main"),
+    "new-event": Scene("/console/events/new", ({"Paid": " "}, NEW_EVENT), "main", height_max=940),
     "checklist": Scene("$draft"),
     "tickets": Scene("$concert/tickets"),
     "people": Scene("$concert/people?payment=due", height_max=565),
