@@ -71,7 +71,7 @@ MUTANTS = (
         "the books leave out the provider's fees",
         Law.BALANCE,
         31,
-        Patch("veltrix.invoices.provider_balance", "fees=-row.fee_minor, ", ""),
+        Patch("veltrix.invoices.provider_balance", '"fees": -row.fee_minor, ', ""),
     ),
     MoneyMutant(
         "making the books does not close the month",

@@ -563,7 +563,7 @@ async def test_a_provider_that_refuses_payments_is_no_secret(monkeypatch):
     provider = SimulatedProvider()
     async with a_console(payment_providers={"stripe": provider}) as (house, _, browser):
         await house.adopted()
-        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"})
+        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_test_1"})
         event = await house.open_event(payment={"online": {}})
         _, link = await bought(house, event)
         monkeypatch.setattr(provider, "open", _refused)
