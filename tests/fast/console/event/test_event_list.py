@@ -79,7 +79,7 @@ async def test_a_series_is_one_card():
 
 def ticket(**fields):
     """What the sale's status reads of a category."""
-    return SimpleNamespace(**{"addon_to": None, "opens_at": None, "closes_at": None} | fields)
+    return SimpleNamespace(**{"is_for_people": True, "opens_at": None, "closes_at": None} | fields)
 
 
 def test_a_planned_sale_is_not_open():
@@ -93,7 +93,7 @@ def test_a_planned_sale_is_not_open():
     assert sale("closed") == ("closed", 0)
     planned = [WindowOut(at(2), at(9))]
     assert sale(windows=planned) == ("planned", NOW_MS + 2 * 3_600_000)
-    later = [ticket(opens_at=at(5)), ticket(addon_to=[]), ticket(closes_at=at(1))]
+    later = [ticket(opens_at=at(5)), ticket(is_for_people=False), ticket(closes_at=at(1))]
     assert sale(windows=planned, categories=later) == ("planned", NOW_MS + 5 * 3_600_000)
     assert sale(windows=[WindowOut(None, at(-1))]) == ("over", 0)
 
@@ -107,4 +107,4 @@ def test_places_are_counted_once():
 
     assert room(ticket(pools=["all"]), ticket(pools=["all", "vip"])) == (5, 100)
     assert room(ticket(pools=["all"]), ticket(pools=["vip"])) == (7, 110)
-    assert room(ticket(pools=["all"]), ticket(pools=["dinner"], addon_to=["x"])) == (5, 100)
+    assert room(ticket(pools=["all"]), ticket(pools=["dinner"], is_for_people=False)) == (5, 100)
