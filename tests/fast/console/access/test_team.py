@@ -212,7 +212,9 @@ async def test_sessions_are_listed_and_ended():
         assert signed_in == [False, True, True, True]
         await ada.open("/console/account")
         await ada.send({"session": ""}, "/console/account/sessions")
-        assert [each.agent for each in await sign_ins.sessions(member.id)] == ["python-httpx/0.28.1"]
+        assert [each.agent for each in await sign_ins.sessions(member.id)] == [
+            ada.client.headers["user-agent"]
+        ]
 
 
 async def test_an_api_key_is_shown_once_and_revoked():
