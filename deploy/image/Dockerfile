@@ -1,11 +1,12 @@
 # The image of Veltrix. Build it in the root of a checkout:
 #   docker build --file deploy/image/Dockerfile --tag veltrix .     (podman build: with --format docker)
-# With buildx, --platform linux/amd64,linux/arm64 builds both: nothing here is compiled.
+# With buildx, --platform linux/amd64,linux/arm64 builds both.
 ARG BASE=python:3.13-slim
-ARG MICROMAMBA=mambaorg/micromamba:2
+ARG GO=golang:1.26
 
-FROM ${MICROMAMBA} AS litestream
-RUN micromamba create --yes --quiet --prefix /tmp/litestream --override-channels --channel conda-forge litestream=0.5.10
+FROM ${GO} AS litestream
+RUN CGO_ENABLED=0 GOBIN=/tmp/litestream/bin /usr/local/go/bin/go install -ldflags=-s \
+    github.com/benbjohnson/litestream/cmd/litestream@v0.5.18
 
 FROM ${BASE} AS build
 ENV PIP_DISABLE_PIP_VERSION_CHECK=1 PIP_NO_CACHE_DIR=1 PIP_ROOT_USER_ACTION=ignore

@@ -8,7 +8,7 @@ from __future__ import annotations
 from msgspec.structs import replace
 
 from veltrix.domain import limits
-from veltrix.domain.outcomes import Decision, Outcome
+from veltrix.domain.outcomes import Outcome
 from veltrix.encoding.requested_files import files_by_id
 from veltrix.jobs.due_work import DueWork, Retries
 from veltrix.jobs.stalls import WorkKind
@@ -28,11 +28,15 @@ class AnswerFileCleanup:
         file, now_ms = record.value, self._ports.clock.now_ms()
         kept_ms = 0 if file.was_used else limits.UNUSED_UPLOAD_KEPT_MS
         await self._ports.queries.barrier()
+        registrations = list(file.registrations)
         for command in file.commands:
             decided = await self._ports.queries.decision(command)
             if decided is None:
                 kept_ms = limits.UNDECIDED_UPLOAD_KEPT_MS
-            elif await self._has_file(decided[0], record.id):
+            elif decided[0].outcome is Outcome.ACCEPTED:
+                registrations.append(decided[0].subject)
+        for registration in registrations:
+            if await self._has_file(registration, record.id):
                 await self._files.count_as_used(record)
                 used = replace(file, was_used=True, wanted_ms=now_ms)
                 return await self._files.records.change(record, used, due_ms=now_ms + limits.DAY_MS)
@@ -42,10 +46,8 @@ class AnswerFileCleanup:
         pause_ms = min(max(now_ms - file.wanted_ms, limits.ANSWER_FILE_REVIEW_MS), limits.DAY_MS)
         return await self._files.records.change(record, file, due_ms=now_ms + pause_ms)
 
-    async def _has_file(self, decision: Decision, file: str) -> bool:
-        if decision.outcome is not Outcome.ACCEPTED:
-            return False
-        if (registration := await self._ports.queries.registration(decision.subject)) is None:
+    async def _has_file(self, registration_id: str, file: str) -> bool:
+        if (registration := await self._ports.queries.registration(registration_id)) is None:
             return False
         (data,) = await decrypt_registrations(self._ports.vault, [registration])
         return file in files_by_id(registration, data)

@@ -96,7 +96,7 @@ class AnswerDownloads:
         summary = AnswerFileSummary(0, 0, [])
         async for registration, file in active_files(self._ports, event):
             summary.requested += 1
-            if file.answer:
+            if file.answer and await self._files.exists(event.organizer, file.answer):
                 summary.received += 1
             elif len(summary.missing) < limits.MISSING_FILES_LISTED_MAX:
                 summary.missing.append(MissingFile(registration, file.seat, file.person, file.question.key))

@@ -8,7 +8,6 @@ can complete the directory, so the file names it. Afterwards `veltrix restore` c
 
 from __future__ import annotations
 
-import os
 import shlex
 from dataclasses import dataclass
 from pathlib import Path
@@ -17,6 +16,7 @@ from typing import TYPE_CHECKING, Final
 import msgspec
 
 from veltrix.adapters.master_key import create_master_key, derive, read_master_key
+from veltrix.adapters.sqlite.durable_files import write_durably
 from veltrix.config import Config
 from veltrix.domain.credentials import Signer
 from veltrix.ports.errors import Mismatch
@@ -245,27 +245,6 @@ class DataDirectory:
 
 def _listed(files: list[Path]) -> str:
     return f"{' and '.join(map(str, files))} {'are' if len(files) > 1 else 'is'}"
-
-
-def write_durably(path: Path, content: bytes) -> None:
-    """Write a file completely or not at all, readable by its owner only."""
-    new = path.with_name(f".{path.name}.new")
-    with new.open("wb") as file:
-        new.chmod(0o600)
-        file.write(content)
-        file.flush()
-        os.fsync(file.fileno())
-    new.replace(path)
-    sync_directory(path.parent)
-
-
-def sync_directory(directory: Path) -> None:
-    """Make renamed, new and deleted files of a directory durable."""
-    descriptor = os.open(directory, os.O_RDONLY)
-    try:
-        os.fsync(descriptor)
-    finally:
-        os.close(descriptor)
 
 
 def master_key_of(config: Config) -> bytes:

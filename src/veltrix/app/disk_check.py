@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import asyncio
+import os
 import shutil
 import tempfile
+import time
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -18,6 +20,7 @@ from veltrix.observability.logging import get_logger
 _log = get_logger("storage")
 
 _CHECK_S: Final = 2.0
+_WRITE_S: Final = 600.0
 _WRITTEN_BYTES: Final = 64 * 1024
 """Less than the database needs for one batch of commands."""
 
@@ -31,6 +34,7 @@ class DiskCheck:
     """Why it cannot be written; empty if it can."""
     remedy: str = ""
     free_bytes: int = -1
+    _write_due_s: float = 0.0
 
     async def run(self) -> None:
         """Check every two seconds until cancelled."""
@@ -44,9 +48,15 @@ class DiskCheck:
             await asyncio.sleep(_CHECK_S)
 
     def check(self) -> None:
-        """Write a temporary file. Free space alone shows neither quotas nor a read-only file system."""
+        """Write a temporary file if anything looks wrong, and sometimes anyway, to find an exceeded quota."""
         try:
             self.free_bytes = shutil.disk_usage(self.directory).free
+            looks_usable = self.free_bytes >= limits.DISK_FREE_LOW_BYTES and os.access(
+                self.directory, os.W_OK
+            )
+            if looks_usable and not self.problem and time.monotonic() < self._write_due_s:
+                return
+            self._write_due_s = time.monotonic() + _WRITE_S
             with tempfile.TemporaryFile(dir=self.directory, buffering=0) as file:
                 file.write(b"\1" * _WRITTEN_BYTES)
         except OSError as error:

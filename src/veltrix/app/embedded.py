@@ -19,7 +19,6 @@ from veltrix.adapters.sql.members import SqlMembers
 from veltrix.adapters.sql.notification_settings import SqlNotificationSettings
 from veltrix.adapters.sqlite import (
     AccessFile,
-    DocumentsFile,
     JournalFile,
     MembersFile,
     OutreachFile,
@@ -46,6 +45,7 @@ from veltrix.app.people_search import people_search
 from veltrix.app.problems.wiring import operator_alerts
 from veltrix.app.registration import RegistrationPorts, registration_of
 from veltrix.app.service_settings import channel_of, passes_of, registration_settings
+from veltrix.app.sqlite_documents import SqliteDocuments
 from veltrix.app.telemetry import embedded_metrics, tracer_of, watch_bounds, watch_registration, watch_storage
 from veltrix.config import Config
 from veltrix.console.common.sessions import SignIns
@@ -146,7 +146,7 @@ class _Stores:
         stack.push_async_callback(access.close)
         members = SqlMembers(await MembersFile.open(directory / "members.db"))
         stack.push_async_callback(members.close)
-        documents = SqlDocuments(await DocumentsFile.open(directory / "documents.db"))
+        documents = await SqliteDocuments.open(directory)
         stack.push_async_callback(documents.close)
         journal = SqlJournal(await JournalFile.open(directory / "journal.db"))
         stack.push_async_callback(journal.close)

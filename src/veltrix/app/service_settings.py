@@ -194,12 +194,14 @@ def notification_config(config: Config, port: int | None, signer: Signer) -> Not
         in_flight=2 * config.smtp.connections if sends else limits.NOTICE_IN_FLIGHT_MAX,
         hold_unknown=config.notification.on_unknown == "hold",
         mail_rate_per_s=config.notification.mails_per_s,
-        mail_budget=MailBudget(
-            config.smtp.mails_per_minute, config.smtp.mails_per_hour, config.smtp.mails_per_day
-        ),
+        mail_budget=mail_budget_of(config),
         webhook_rate_per_s=config.webhooks.per_endpoint_per_s,
         wallet=config.wallet.apple_certificate_file is not None or config.wallet.google_issuer is not None,
     )
+
+
+def mail_budget_of(config: Config) -> MailBudget:
+    return MailBudget(config.smtp.mails_per_minute, config.smtp.mails_per_hour, config.smtp.mails_per_day)
 
 
 def identity_provider_of(config: Config, clock: Clock) -> IdentityProvider | None:

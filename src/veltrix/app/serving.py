@@ -13,12 +13,14 @@ from typing import TYPE_CHECKING
 from veltrix.adapters.sqlite import DataDirectoryLock
 from veltrix.adapters.sqlite.database import check_space, check_version
 from veltrix.adapters.sqlite.faults import check_files
+from veltrix.adapters.sqlite.uploaded_files import move_out_of_database
 from veltrix.app.data_directory import DataDirectory
 from veltrix.app.http_processes.parent import HttpProcesses
 from veltrix.app.http_server import listen_on, open_to, served, steady_loop, uncancel
 from veltrix.app.notice_process.parent import NoticeProcess
 from veltrix.app.process import http_processes_of
-from veltrix.app.replica.setup import checked_litestream
+from veltrix.app.replica.fencing import unless_superseded
+from veltrix.app.replica.setup import checked_replica
 from veltrix.app.replica.upkeep import upkeep
 from veltrix.config import Config
 from veltrix.domain import limits
@@ -76,15 +78,21 @@ async def serve(config: Config, *, ready: Callable[[Started], None] | None = Non
     Raises `Unavailable` if it cannot listen on the address, the disk is full or SQLite is too old, `Mismatch`
     if the directory is in use, and whatever `embedded` raises.
     """
+    async with unless_superseded(config):
+        await _serve(config, ready)
+
+
+async def _serve(config: Config, ready: Callable[[Started], None] | None) -> None:
     check_version()  # before any file is created, like the next two
     data = DataDirectory.of(config)
     data.refuse_incomplete()
-    litestream = checked_litestream(config) if config.replica.url else None
+    replica = await asyncio.to_thread(checked_replica, config) if config.replica.url else None
     with closing(_listener(config)) as listener, DataDirectoryLock(config.data.directory) as lock:
         check_space(config.data.directory, limits.START_FREE_BYTES)
         data.refuse_outdated()
-        if litestream is not None:
+        if replica is not None:
             check_files(data.path)  # the first upload would copy any damage into the replica
+        move_out_of_database(data.path)
         port = listener.getsockname()[1]
         lock.publish(config.http.url(port), config.http.local_url(port))
         count = http_processes_of(config.http)
@@ -94,7 +102,7 @@ async def serve(config: Config, *, ready: Callable[[Started], None] | None = Non
             await http.launch()
         from veltrix.app.embedded import embedded  # takes a second, in which the children load theirs
 
-        async with embedded(config, port, http) as platform, upkeep(data.path, litestream):
+        async with embedded(config, port, http) as platform, upkeep(data.path, replica):
             await platform.start()
             try:
                 async with _serving(platform, listener, config) as serving:

@@ -30,6 +30,7 @@ class Place(NamedTuple):
 
 
 PLACES: Final = {
+    "setup": Place("setup", "setup", "Turn this Debian or Ubuntu machine into a server."),
     "serve": Place("serve", "serve", "Run the whole platform on this machine."),
     "run": Place("serve", "run", "Run one service of a cluster."),
     "demo": Place("lab.load", "demo", "Show the whole platform under load."),

@@ -9,6 +9,7 @@ from typer.core import TyperGroup
 GROUPS: Final = {
     "Daily use": (
         "serve",
+        "setup",
         "event",
         "key",
         "member",
@@ -28,6 +29,7 @@ GROUPS: Final = {
 }
 EXAMPLES: Final = {
     "serve": "veltrix serve --port 8081",
+    "setup": "veltrix setup tickets.example.org you@example.org",
     "run": "veltrix run registration --config cluster.toml",
     "demo": "veltrix demo --people 1000",
     "load": "veltrix load http://127.0.0.1:8080 --registrants 5000",

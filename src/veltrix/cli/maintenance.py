@@ -5,6 +5,7 @@ from __future__ import annotations
 import shlex
 import time
 from collections import Counter
+from contextlib import closing
 from datetime import datetime
 from enum import StrEnum
 from pathlib import Path
@@ -86,6 +87,13 @@ MasterKey = Annotated[
 PauseSales = Annotated[
     bool, typer.Option("--pause-sales", help="Close all open events until their organizers resume them.")
 ]
+Trial = Annotated[
+    bool, typer.Option("--trial", help="With --replica or --from: make a copy that never contacts anybody.")
+]
+NewLog = Annotated[bool, typer.Option("--new-log", help="The log is lost: continue with a new one.")]
+NewKeys = Annotated[
+    bool, typer.Option("--new-keys", help="vault.db or master.key is lost: continue with new ones.")
+]
 
 
 def restore(  # noqa: PLR0913, PLR0917 - one for each option
@@ -104,14 +112,9 @@ def restore(  # noqa: PLR0913, PLR0917 - one for each option
     master_key: MasterKey = None,
     passwords: PasswordsFile = None,
     pause_sales: PauseSales = False,
-    new_log: Annotated[
-        bool,
-        typer.Option("--new-log", help="The log is lost: continue with a new one."),
-    ] = False,
-    new_keys: Annotated[
-        bool,
-        typer.Option("--new-keys", help="vault.db or master.key is lost: continue with new ones."),
-    ] = False,
+    trial: Trial = False,
+    new_log: NewLog = False,
+    new_keys: NewKeys = False,
     held: Annotated[
         Held | None,
         typer.Option("--held-notices", help="Only show, send or drop held notices."),
@@ -129,13 +132,15 @@ def restore(  # noqa: PLR0913, PLR0917 - one for each option
     services can be started. Every run counts as a new restore: to get only the verdict, use `--check`, whose
     exit code is also 1 while items are open.
     """
-    config = as_owner(configured(file, data=data).config, passwords)
-    changes = bool(backup or keys or replica or pause_sales)
+    config = configured(file, data=data, isolate_trial=False).config
+    changes = bool(backup or keys or replica or pause_sales or trial)
     _check_options(config, new_log=new_log, new_keys=new_keys, held=held, check=check, changes=changes)
+    _mark_trial(config, is_wanted=trial, has_source=bool(backup or replica))
     if replica or at or master_key:
         _download(config, at, master_key, is_only_source=replica and not (backup or keys), quiet=as_json)
     if backup is not None:
         _put_back(config, backup, keys, quiet=as_json)
+    config = as_owner(configured(file, data=data).config, passwords)  # a trial is isolated from here on
     _require_stores(config)
     if held is not None:
         _decide_held(config, held, as_json=as_json)
@@ -144,6 +149,11 @@ def restore(  # noqa: PLR0913, PLR0917 - one for each option
         raise typer.Exit(_check_restore(config, as_json=as_json))
     report = _repair(config, new_log=new_log, new_keys=new_keys, pause_sales=pause_sales, quiet=as_json)
     _print_restore(report, as_json=as_json)
+    if trial and report.can_start and not as_json:
+        directory = shlex.quote(str(config.data.directory))
+        typer.echo(
+            f"This trial copy contacts nobody. To see it: veltrix serve --port 8081 --data {directory}"
+        )
     raise typer.Exit(ExitCode.OK if report.can_start else ExitCode.NEGATIVE)
 
 
@@ -169,6 +179,26 @@ def _check_options(
             "run veltrix cluster prepare, which makes what is missing",
             ExitCode.USAGE,
         )
+
+
+def _mark_trial(config: Config, *, is_wanted: bool, has_source: bool) -> None:
+    """A directory becomes a trial, or stops being one, only while it has no data."""
+    from veltrix.adapters.sqlite.durable_files import write_durably
+    from veltrix.cli.common.failures import Failure
+    from veltrix.config.trial import TRIAL_MARKER, is_trial
+
+    directory = config.data.directory
+    if is_wanted == is_trial(config):
+        return
+    is_new_copy = has_source and not config.clustered and not any(directory.glob("*.db"))
+    if is_wanted and not is_new_copy:
+        remedy = "use it on one machine, with --replica or --from, and an empty directory in --data"
+        raise Failure("--trial makes a new copy", remedy, ExitCode.USAGE)
+    if is_wanted:
+        directory.mkdir(0o700, parents=True, exist_ok=True)
+        write_durably(directory / TRIAL_MARKER, b"")
+    elif is_new_copy and not (directory / "restoring").exists():
+        (directory / TRIAL_MARKER).unlink()
 
 
 def _require_stores(config: Config) -> None:
@@ -261,7 +291,7 @@ def _download(
     """A time without an offset is in this machine's time zone."""
     from veltrix.adapters.master_key import parse_key, read_master_key
     from veltrix.app.data_directory import DataDirectory
-    from veltrix.app.replica.setup import litestream_of
+    from veltrix.app.replica.setup import replica_of
     from veltrix.cli.common.failures import Failure
     from veltrix.cli.common.output import Progress
     from veltrix.ops.restoring.download import download
@@ -280,13 +310,13 @@ def _download(
     if moment and datetime.fromisoformat(moment) > (now := datetime.now().astimezone()):
         problem = f"--at {at} is in the future: this machine's time is {now:%Y-%m-%d %H:%M %Z}"
         raise Failure(problem, 'add your UTC offset, like "2026-12-20 14:30+01:00"', ExitCode.USAGE)
-    data, litestream = DataDirectory.of(config), litestream_of(config)
+    data, replica = DataDirectory.of(config), replica_of(config)
     if key_file is None and data.key_file.exists():
         key = read_master_key(data.key_file)
     else:
         key = parse_key(key_file.read(1_000) if key_file else typer.prompt("Master key", err=True).encode())
-    with Progress("Downloading", quiet=quiet) as progress:
-        download(data, litestream, moment, key, progress.step)
+    with Progress("Downloading", quiet=quiet) as progress, closing(replica):
+        download(data, replica, moment, key, progress.step)
 
 
 def _print_move(report: MoveReport, seconds: float) -> None:

@@ -57,7 +57,7 @@ def invite(
         await sign_ins.members.save(member)
         return await sign_ins.link(member.id)
 
-    url = f"{running_at(config)[0]}/console/sign-in/{_with(config, add)}"
+    url = f"{running_at(config)[0]}/console/sign-in/{with_sign_ins(config, add)}"
     from veltrix.cli.common.output import console, print_json
 
     if as_json:
@@ -84,7 +84,7 @@ def list_(
             for who in (sign_ins.profile(each),)
         ]
 
-    members = _with(config, read)
+    members = with_sign_ins(config, read)
     if as_json:
         print_json(members)
         return
@@ -109,12 +109,12 @@ def remove(
     async def take_out(sign_ins: SignIns) -> bool:
         return await sign_ins.members.remove(member)
 
-    removed = _with(config, take_out)
+    removed = with_sign_ins(config, take_out)
     console().print(f"Removed {member}." if removed else f"There is no member {member}.", markup=False)
     raise typer.Exit(ExitCode.OK if removed else ExitCode.NEGATIVE)
 
 
-def _with(config: Config, action: Callable[[SignIns], Awaitable[T]]) -> T:
+def with_sign_ins(config: Config, action: Callable[[SignIns], Awaitable[T]]) -> T:
     """Run an action on the store of members, which a running platform also uses."""
     import asyncio
 

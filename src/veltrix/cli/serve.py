@@ -84,9 +84,14 @@ def serve(file: ConfigFile = None, host: Host = None, port: Port = None, data: D
         else:
             _log.info("stopping")
 
+    from veltrix.app.replica.fencing import Retired
     from veltrix.app.serving import serve as run
 
-    run_until_signal(run(loaded.config, ready=ready), stopping)
+    try:
+        run_until_signal(run(loaded.config, ready=ready), stopping)
+    except Retired as error:
+        problem, _, remedy = str(error).partition("; ")
+        raise Failure(problem, remedy, ExitCode.USAGE) from None  # systemd does not restart after this code
     if not quiet:
         console().print("Stopped.")
 

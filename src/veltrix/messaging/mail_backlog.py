@@ -6,7 +6,6 @@ from typing import Final
 
 from veltrix.domain import limits
 from veltrix.domain.mail.budget import MailBudget
-from veltrix.domain.mail.spec import Priority
 from veltrix.ports.notification.notices import EMAIL, OVER_BUDGET, account_target
 from veltrix.ports.registration import NotificationPorts
 from veltrix.ports.system import Clock
@@ -35,9 +34,7 @@ class MailBacklog:
         if not budget or OVER_BUDGET not in await deliveries.pending_details(target, organizer):
             return False
         usage, _ = await deliveries.mail_usage(target)
-        next_ms = budget.due_ms(usage, Priority.NORMAL, now_ms)
-        last_ms = budget.due_ms(usage, Priority.NORMAL, now_ms, await deliveries.over_budget(target))
-        return next_ms > now_ms and last_ms > now_ms + limits.MAIL_OVERDUE_MS
+        return budget.delays_long(usage, await deliveries.over_budget(target), now_ms)
 
     async def wait_ms(self, organizer: str, last_action: int) -> int:
         """When to ask again. 0 if this admin action is carried out, and no mail in the organizer's queue is

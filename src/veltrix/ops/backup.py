@@ -15,6 +15,7 @@ from collections.abc import Iterable, Iterator
 from contextlib import ExitStack, suppress
 from dataclasses import dataclass
 from datetime import UTC, datetime, timedelta
+from filecmp import cmp
 from pathlib import Path
 from typing import Any, Final
 
@@ -22,8 +23,10 @@ from veltrix import __version__
 from veltrix.adapters.generations import renumbered
 from veltrix.adapters.sqlite import DataDirectoryLock, SqliteLedger, SqliteLog
 from veltrix.adapters.sqlite.backup import copy_databases
+from veltrix.adapters.sqlite.durable_files import sync_directory, write_durably
 from veltrix.adapters.sqlite.faults import damaged, is_damaged
-from veltrix.app.data_directory import DataDirectory, sync_directory, write_durably
+from veltrix.adapters.sqlite.uploaded_files import FILES, needed_names
+from veltrix.app.data_directory import DataDirectory
 from veltrix.app.problems.storage import FAILED_BACKUP, LATEST_BACKUP
 from veltrix.config import Config
 from veltrix.ops.audit import AuditReport, Step, audit
@@ -162,6 +165,7 @@ async def _made(
     targets = [(keys_place if source.name == VAULT else place) / source.name for source in sources]
     copy_databases(sources, targets, lambda done, total: step("Copying", done, total))
     copy_file(config.secrets.master_key_file, keys_place / MASTER_KEY)
+    copy_uploads(data, place, max(place.parent.glob(f"*Z/{FILES}"), default=None))
     for mail in (data / "spool").rglob("*.eml"):
         copy = place / mail.relative_to(data)
         try:
@@ -219,6 +223,18 @@ def copy_file(source: Path, target: Path) -> None:
         new.replace(target)
     except OSError as error:
         raise Unavailable(f"{source} cannot be copied to {target}: {error.strerror}") from error
+
+
+def copy_uploads(source: Path, target: Path, previous: Path | None = None) -> None:
+    """Copy the uploaded files that `target` needs. Those in the folder `previous` become hard links."""
+    for name in needed_names(target):
+        original, copy = source / FILES / name, target / FILES / name
+        copy.parent.mkdir(0o700, exist_ok=True)
+        with suppress(OSError):  # a new file, or a file system without hard links
+            if previous and cmp(original, previous / name, shallow=False):
+                copy.hardlink_to(previous / name)
+        if original.exists() and not copy.exists():
+            copy_file(original, copy)
 
 
 def _finish(place: Path, files: Iterable[Path]) -> None:

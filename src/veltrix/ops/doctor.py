@@ -23,6 +23,7 @@ from veltrix.adapters.sqlite.faults import whose
 from veltrix.adapters.system import SystemClock, SystemEntropy
 from veltrix.app.data_directory import DataDirectory
 from veltrix.app.disk_check import DiskCheck
+from veltrix.app.replica.fencing import refuse_retired
 from veltrix.app.telemetry import certificate_files, not_after_s
 from veltrix.config import Config, Loaded
 from veltrix.domain import limits
@@ -218,6 +219,7 @@ def _data(config: Config) -> list[CheckResult]:
             return [failed("data", f"{directory} has no data", "start veltrix serve, or set --data")]
         try:
             DataDirectory.of(config).refuse_incomplete()
+            refuse_retired(DataDirectory.of(config))
         except PortError as error:
             results.append(_unusable(error))
         results += _ledger(directory / "ledger.db")
@@ -377,7 +379,11 @@ async def _told(config: Config, registration: str) -> CheckResult:
             found = await deliveries.search(Wanted(registration=of), None, 10)
             return [(each.notice.channel, each.status.value, each.detail) for each in found]
 
-        return await told(registration, statuses)
+        result = await told(registration, statuses)
+    if result.state is State.OK and config.notification.channel == "spool":
+        remedy = 'set notification.channel to "smtp", and smtp.host'
+        return warning(result.name, f"not sent, but written to {config.notification.spool_directory}", remedy)
+    return result
 
 
 _START = "start {0}; if it runs, see its log"

@@ -30,7 +30,7 @@ _NAME: Final = "unaccounted money"
 
 
 async def read_open_items(config: Config) -> list[OpenItem]:
-    async with _read_only_stores(config) as stores:
+    async with read_only_stores(config) as stores:
         return await open_items(stores)
 
 
@@ -58,7 +58,7 @@ async def check_payments(
     async with AsyncExitStack() as stack:
         for provider in providers.values():
             stack.push_async_callback(provider.close_connections)
-        stores = await stack.enter_async_context(_read_only_stores(config))
+        stores = await stack.enter_async_context(read_only_stores(config))
         accounts = AccountStore(stores.documents, clock, entropy, stores.signer, providers)
         reconciliation = Reconciliation(
             clock,
@@ -88,7 +88,7 @@ async def check_payments(
 
 
 @asynccontextmanager
-async def _read_only_stores(config: Config) -> AsyncIterator[ReadOnlyStores]:
+async def read_only_stores(config: Config) -> AsyncIterator[ReadOnlyStores]:
     queries: Queries
     vault: Vault
     directory = config.data.directory

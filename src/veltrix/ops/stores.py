@@ -15,6 +15,7 @@ from veltrix.adapters.sql.documents import SqlDocuments
 from veltrix.adapters.sql.members import SqlMembers
 from veltrix.app.cluster_extra import require_extra
 from veltrix.app.data_directory import DataDirectory, signer_of
+from veltrix.app.sqlite_documents import SqliteDocuments
 from veltrix.ports.errors import Mismatch, PortError
 
 if TYPE_CHECKING:
@@ -185,7 +186,7 @@ async def documents(config: Config) -> AsyncIterator[Documents]:
             yield await opened_documents(config, stack)
             return
         DataDirectory.of(config).refuse_unusable()
-        store = SqlDocuments(await sqlite.DocumentsFile.open(config.data.directory / "documents.db"))
+        store = await SqliteDocuments.open(config.data.directory)
         stack.push_async_callback(store.close)
         yield store
 

@@ -13,6 +13,8 @@ import socket
 from collections.abc import Iterable
 from typing import Final
 
+from veltrix.domain.limits import NOWHERE
+
 Address = ipaddress.IPv4Address | ipaddress.IPv6Address
 Network = ipaddress.IPv4Network | ipaddress.IPv6Network
 
@@ -64,10 +66,11 @@ _NAT64: Final = ipaddress.IPv6Network("64:ff9b::/96")
 
 
 class Allowed:
-    """Allows public addresses, and those in `networks`."""
+    """Allows public addresses, and those in `networks`. With `NOWHERE`, allows no address."""
 
     def __init__(self, networks: Iterable[str] = ()) -> None:
-        self._networks: list[Network] = [ipaddress.ip_network(text) for text in networks]
+        self._is_isolated = networks == NOWHERE
+        self._networks: list[Network] = [] if self._is_isolated else [*map(ipaddress.ip_network, networks)]
 
     def listed(self, host: str) -> bool:
         """Whether the address is in `networks`."""
@@ -79,6 +82,8 @@ class Allowed:
         `host` has the form of a socket's address, perhaps with a zone. Raises `ValueError` for a host name:
         resolve it first, and check its addresses.
         """
+        if self._is_isolated:
+            return "out of reach for a trial copy"
         address = _unwrapped(_parsed(host))
         if isinstance(address, ipaddress.IPv6Address) and address in _NAT64:
             # An operator with DNS64 allows the translator's prefix. That must not allow the addresses behind

@@ -7,7 +7,11 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from dataclasses import dataclass
-from typing import Protocol
+from typing import Final, Protocol
+
+FILE_PART: Final = "answer_file_part"
+"""The kind of the parts of an uploaded file. The parts of one file are added together and never changed.
+They are read and deleted only by `about`, so a store can keep their content elsewhere."""
 
 
 @dataclass(frozen=True, slots=True)

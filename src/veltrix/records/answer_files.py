@@ -15,9 +15,10 @@ import msgspec
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event
-from veltrix.encoding.encryption import NONCE_BYTES, decrypt_secret, encrypt_secret
+from veltrix.encoding.encryption import NONCE_BYTES, DecryptionError, decrypt_secret, encrypt_secret
 from veltrix.encoding.file_answers import file_id, file_key, shown_answer, stored_answer
 from veltrix.observability.logging import get_logger
+from veltrix.ports.documents import FILE_PART
 from veltrix.ports.registration import Ports
 from veltrix.records.store import Record, RecordStore
 from veltrix.web.problems import FieldFault, Problem, invalid_body
@@ -28,13 +29,15 @@ _log = get_logger("registration")
 
 
 class AnswerFile(msgspec.Struct):
-    """`commands` have attached the file. `wanted_ms` is when that last happened, or was confirmed."""
+    """`commands` have attached the file. `wanted_ms` is when that last happened, or was confirmed.
+    A restore found the file in `registrations`, although the record was older than their commands."""
 
     counted_bytes: int
     wanted_ms: int
     commands: list[str] = []
     was_used: bool = False
     is_deleted: bool = False
+    registrations: list[str] = []
 
 
 class _Usage(msgspec.Struct):
@@ -68,7 +71,7 @@ class AnswerFileStore:
     def __init__(self, ports: Ports, signer: Signer) -> None:
         self._ports = ports
         self.records = RecordStore(ports.documents, signer, ports.entropy, KIND, AnswerFile)
-        self._parts = RecordStore(ports.documents, signer, ports.entropy, "answer_file_part", bytes)
+        self._parts = RecordStore(ports.documents, signer, ports.entropy, FILE_PART, bytes)
         self._usage = RecordStore(ports.documents, signer, ports.entropy, "answer_file_usage", _Usage)
 
     async def save(self, organizer: str, token: str, content: bytes, network: str, quota_bytes: int) -> None:
@@ -119,11 +122,30 @@ class AnswerFileStore:
         return usage is not None and usage.value.free_bytes(quota_bytes) < limits.ANSWER_FILE_MAX_BYTES
 
     async def read(self, organizer: str, answer: str) -> bytes | None:
-        """None if the file is not stored."""
+        """None if the file is not stored, or its content is lost."""
         file = file_id(answer)
-        parts = sorted(await self._parts.load_all(organizer, about=file), key=lambda part: part.id)
+        try:
+            parts = sorted(await self._parts.load_all(organizer, about=file), key=lambda part: part.id)
+        except DecryptionError:
+            return None
         encrypted = b"".join(part.value for part in parts)
         return decrypt_secret(encrypted, file_key(answer), organizer, file) if parts else None
+
+    async def exists(self, organizer: str, answer: str) -> bool:
+        return await self.records.get(organizer, file_id(answer)) is not None
+
+    async def verify_restored(self, organizer: str, answer: str, registration: str) -> bool:
+        """Whether a registration's file can be decrypted. Otherwise it counts as missing from now on."""
+        if (record := await self.records.get(organizer, file_id(answer))) is None:
+            return False
+        if await self.read(organizer, answer) is None:
+            await self.delete(record)
+            return False
+        if not record.value.commands:
+            await self.records.change(
+                record, msgspec.structs.replace(record.value, registrations=[registration])
+            )
+        return True
 
     async def attach(self, event: Event, command: str, body: B, own: Iterable[str] = ()) -> B:
         """Keep the body's files for a command, and return the body with answers instead of tokens.

@@ -716,7 +716,8 @@ class RegistrationOperations:
         if link and genuine and not await self._is_gone(link.registration):
             raise Problem("unavailable").retry_after(1)
         if link is None or registration is None:
-            raise Problem("unknown_registration")
+            is_lost = link and genuine and await self._find(link.registration, deleted=True) is None
+            raise Problem("unknown_registration", params={"is_lost": is_lost})
         holder = registration.holder
         if not self._links.signer.link_holds(link, holder):
             proof = self._links.verify_link(link, earlier_versions(holder, registration.holder_skips))

@@ -16,6 +16,7 @@ from veltrix.invitations.answers import answer_of
 from veltrix.invitations.delivery import deliveries_of
 from veltrix.invitations.schemas import InvitationAnswer, InvitationDelivery
 from veltrix.payments.bank.restore_operations import RestoreOperations
+from veltrix.payments.online.accounts import AccountStore
 from veltrix.payments.online.records import PaymentRecord, Stage
 from veltrix.ports.notification.notices import Deliveries
 from veltrix.ports.people_search import Pending, PeopleQuery, PeopleSearch
@@ -41,6 +42,7 @@ class EventCauses:
     statement_times: StatementTimeStore
     invitations: InvitationStore
     deliveries: Deliveries
+    accounts: AccountStore
 
     async def count(self, event: Event) -> tuple[list[Task], int, int, list[int]] | None:
         """The tasks that only a fact can change, the real money paid, the test tickets, and the hours in
@@ -123,9 +125,11 @@ class EventCauses:
                 yield Task(TaskKind.TRANSFERS_DUE, event.id)
         if event.status is EventStatus.OPEN and spec.payment and spec.payment.online:
             latest = await self.payments.page(event.organizer, limits.TASK_PAYMENTS_READ, event=event.id)
-            tried = next((record.value for record in latest if record.value.stage is not Stage.WAITING), None)
-            if tried and tried.problem:
-                yield Task(TaskKind.NOT_OPENED, event.id)
+            tried = next((record for record in latest if record.value.stage is not Stage.WAITING), None)
+            if tried and tried.value.problem:
+                account = await self.accounts.of(event.organizer)
+                if account is None or account.checked_ms <= tried.document.created_ms:
+                    yield Task(TaskKind.NOT_OPENED, event.id)
         if event.status is EventStatus.OPEN:
             invitations = await self._undeliverable_invitations(event)
             yield Task.of(TaskKind.RETURNED_INVITATIONS, event.id, invitations, spec.starts_ms())

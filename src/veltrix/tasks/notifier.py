@@ -2,11 +2,13 @@
 
 Every registration process runs this. News is stored before it is sent, by the one process whose write wins,
 and stays stored until it is queued. So neither a crash nor a second process loses or repeats it.
+A periodic review takes no lease, and writes only what has changed, so that an idle server stays idle.
 """
 
 from __future__ import annotations
 
 import asyncio
+from copy import deepcopy
 
 import msgspec
 
@@ -42,6 +44,7 @@ class TaskNotifier:
         self._announcer = announcer
         self._jobs = jobs
         self._reviews = RecordStore(ports.documents, signer, ports.entropy, "task_review", _Review)
+        self._due_ms: dict[str, int] = {}
 
     async def run(self) -> None:
         pending, has_started = self._tasks.changed_organizers, False
@@ -51,9 +54,9 @@ class TaskNotifier:
                 if not has_started:
                     pending.update(await self._queries.organizers(limits.TASK_ORGANIZERS_MAX))
                     has_started = True
-                due = await self._reviews.due(self._clock.now_ms(), limits.PAGE_MAX_ROWS)
-                for organizer in sorted(pending | {record.id for record in due}):
-                    if record := await self._claim(organizer):
+                due = {organizer for organizer, due_ms in self._due_ms.items() if self._has_come(due_ms)}
+                for organizer in sorted(pending | due):
+                    if record := await self._claim(organizer, is_periodic=organizer not in pending):
                         pending.discard(organizer)
                         await self._review(record)
             except PortError as error:  # failures of engines are reported elsewhere
@@ -61,15 +64,22 @@ class TaskNotifier:
             except Exception:
                 _log.exception("task_review_failed")
 
-    async def _claim(self, organizer: str) -> Record[_Review] | None:
+    def _has_come(self, time_ms: int) -> bool:
+        return not 0 < time_ms - self._clock.now_ms() <= limits.TASK_PAUSE_MAX_MS  # or the clock was wrong
+
+    async def _claim(self, organizer: str, *, is_periodic: bool) -> Record[_Review] | None:
         now_ms = self._clock.now_ms()
         record = await self._reviews.get(organizer, organizer)
         if record is None:
             record = self._reviews.new(organizer, organizer, _Review(Heard()), now_ms, due_ms=now_ms)
             await self._reviews.add(record)
-        if 0 < record.value.earliest_ms - now_ms <= limits.TASK_PAUSE_MAX_MS:  # or the clock was wrong
+        if not self._has_come(record.value.earliest_ms):
             return None
-        record.value.earliest_ms = now_ms + limits.TASK_IDLE_MS
+        self._due_ms[organizer] = now_ms + limits.TASK_IDLE_MS
+        return record if is_periodic else await self._lease(record)
+
+    async def _lease(self, record: Record[_Review]) -> Record[_Review] | None:
+        record.value.earliest_ms = self._clock.now_ms() + limits.TASK_IDLE_MS
         return await self._reviews.change(record, record.value, due_ms=record.value.earliest_ms)
 
     async def _review(self, record: Record[_Review]) -> None:
@@ -78,18 +88,21 @@ class TaskNotifier:
         if not has_audience and not await self._tasks.was_read(organizer):
             return
         listing = await self._tasks.review(organizer, self._jobs.create_throttle())
-        now_ms = self._clock.now_ms()
+        now_ms, heard_before = self._clock.now_ms(), deepcopy(review.heard)
         if has_audience and listing.views and review.unsent is None:
             newest = max(listing.views.values(), key=lambda view: view.event.created_ms).event.spec
             tasks = review.heard.take_tasks(listing, now_ms)
             sales = review.heard.take_sales(listing, newest.time_zone, now_ms)
             review.unsent = News(now_ms, newest.title.default, tasks, sales) if tasks or sales else None
         if review.unsent is not None:
-            if (stored := await self._reviews.change(record, review)) is None:
+            if (stored := await self._lease(record)) is None:
                 return
             await self._announcer.announce(organizer, review.unsent, listing)
             record, review.unsent = stored, None
         pause_ms = round((self._clock.monotonic_s() - began_s) * 1000 * limits.TASK_PAUSE_FACTOR)
-        review.earliest_ms = now_ms + min(pause_ms, limits.TASK_PAUSE_MAX_MS)
+        earliest_ms = now_ms + min(pause_ms, limits.TASK_PAUSE_MAX_MS)
         idle_ms = 0 if listing.outdated else limits.TASK_IDLE_MS
-        await self._reviews.change(record, review, due_ms=max(review.earliest_ms, now_ms + idle_ms))
+        self._due_ms[organizer] = max(earliest_ms, now_ms + idle_ms)
+        if review.heard != heard_before or review.earliest_ms > now_ms:  # the latter is this review's lease
+            review.earliest_ms = earliest_ms
+            await self._reviews.change(record, review, due_ms=self._due_ms[organizer])

@@ -102,7 +102,8 @@ class OrganizationCauses:
         if (restore := await self.restores.last()) is None:
             return
         if await self.restores.is_announced(organizer):
-            times = map(format_timestamp, (restore.backup_ms, restore.restored_ms))
+            until_ms = restore.restored_ms + -restore.restored_ms % 60_000  # the text shows whole minutes
+            times = map(format_timestamp, (restore.backup_ms, until_ms))
             yield Task(TaskKind.RESTORED, values=(*times, views[0].event.spec.time_zone if views else "UTC"))
             for event in (view.event for view in views):
                 if event.spec.hall and event.status in UPCOMING and event.created_ms <= restore.restored_ms:

@@ -20,6 +20,8 @@ from veltrix.config.alerts import SecretUrl
 from veltrix.config.kinds import Wrong
 from veltrix.domain import limits
 from veltrix.domain.circuit_breakers import Target, TargetState
+from veltrix.domain.mail.budget import MailBudget
+from veltrix.domain.mail.spec import Priority
 from veltrix.observability.diagnosis import Diagnosis
 from veltrix.observability.problems import ProblemKind
 from veltrix.ports.errors import Unavailable
@@ -160,3 +162,15 @@ def test_urls_may_have_tokens_which_no_error_repeats():
     for invalid in ("chat.example.org/SECRET", "https://me:SECRET/x", "ftp://example.org/SECRET"):
         with pytest.raises(Wrong, match=r"^is not a valid URL$"):
             SecretUrl().parse(invalid, Path())
+
+
+@pytest.mark.parametrize(("sent", "subjects"), [(16, []), (19, ["the sending limit is reached"])])
+async def test_tickets_behind_the_daily_limit_are_a_problem_but_bulk_mail_is_not(sent, subjects):
+    """One of the day's 20 mails is left for a sign-in link or a task."""
+    budget, now_ms = MailBudget(per_day=20), SystemClock().now_ms()
+    usage, deliveries = [(now_ms, sent)], AsyncMock()
+    deliveries.over_budget.return_value, deliveries.mail_usage.return_value = 10, (usage, 1)
+    deliveries.targets.return_value = deliveries.backlog.return_value = []
+    assert [problem.subject async for problem in check_mail(deliveries, SystemClock(), budget)] == subjects
+    assert (budget.due_ms(usage, Priority.TICKET, now_ms) > now_ms) == bool(subjects)
+    assert budget.due_ms(usage, Priority.URGENT, now_ms) == now_ms

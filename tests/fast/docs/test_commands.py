@@ -41,7 +41,9 @@ def test_settings_exist(name):
     """Each setting that a page names in backticks exists."""
     named = set(_SETTING.findall(pages.read(ROOT / name)))
     assert {
-        setting for setting in named if setting not in SETTINGS and not setting.endswith((".py", ".db"))
+        setting
+        for setting in named
+        if setting not in SETTINGS and not setting.endswith((".py", ".db", ".json"))
     } == set()
 
 

@@ -80,13 +80,13 @@ def test_people_beyond_the_connections_take_no_memory_but_may_give_up():
 @pytest.mark.parametrize(
     ("budget", "verdict"),
     [
-        (MailBudget(per_day=1_000), Verdict.HOLDS),
+        (MailBudget(per_day=1_005), Verdict.HOLDS),
         (MailBudget(per_minute=30), Verdict.SLOW),
-        (MailBudget(per_day=500), Verdict.FAILS),
+        (MailBudget(per_day=505), Verdict.FAILS),
     ],
 )
 def test_the_mail_budget_counts_for_the_verdict(budget, verdict):
-    """1,000 mails."""
+    """1,000 tickets, which leave five of a day's mails for urgent ones."""
     prediction = predict(
         Situation(people=1_000, seats=2_000), CALIBRATION, replace(SETUP, mail_budget=budget)
     )

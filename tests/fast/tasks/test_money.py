@@ -135,3 +135,16 @@ async def test_a_failed_refund_is_one_task_and_one_mail():
         assert await listed(shop, "failed_refunds") and not await listed(shop, "refunds")
         await shop.post(f"/v1/events/{shop.event}/online-payment-problems/{ada.payment}/dismiss")
         assert await listed(shop, "refunds") and not await listed(shop, "failed_refunds")
+
+
+@in_simulated_time
+async def test_a_working_key_ends_the_task_about_a_refused_payment():
+    """The organizer need not wait for the next buyer."""
+    async with an_organization() as shop:
+        await anext(causes.not_opened(shop))
+        await let_review()
+        assert await listed(shop, "not_opened")
+        account = {"provider": "stripe", "secret": shop.double.secret}
+        (await shop.house.organizer.put("/v1/payment-account", json=account)).raise_for_status()
+        await let_review()
+        assert not await listed(shop, "not_opened")

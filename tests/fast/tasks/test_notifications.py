@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from unittest.mock import AsyncMock
 
 import pytest
 
@@ -188,3 +189,16 @@ async def test_members_hear_only_what_they_chose_and_may_see():
             "applications",
             "no_account",
         ]
+
+
+@in_simulated_time
+async def test_an_idle_organization_writes_no_record(monkeypatch):
+    """Each write would be replicated, although the reviews find nothing new."""
+    async with an_organization() as shop:
+        for _ in range(3):
+            await let_review()
+        documents = shop.house.documents
+        monkeypatch.setattr(documents, "change", change := AsyncMock(wraps=documents.change))
+        for _ in range(5):
+            await let_review()
+        assert [call.args[0].kind for call in change.call_args_list] == []

@@ -258,7 +258,7 @@ async def told(organizer: httpx.AsyncClient, channel: str, people: int) -> list[
     return [view.json() for view in views]
 
 
-async def until(condition: Callable[[], bool], what: str) -> None:
+async def until(condition: Callable[[], bool], what: object) -> None:
     """Return once the condition holds; it is about another process or a directory, which send no signals."""
     try:
         async with asyncio.timeout(START_TIMEOUT_S):

@@ -13,7 +13,7 @@ from typing import Any
 
 import psutil
 
-from tests.support.e2e.running import START_TIMEOUT_S, Platform
+from tests.support.e2e.running import START_TIMEOUT_S, Platform, key_of, person
 from tests.support.replica.advice import follow_advice
 
 
@@ -39,13 +39,33 @@ class Machine(Platform):
             await asyncio.sleep(0.1)
 
     async def lose(self) -> float:
-        """Kill every process, Litestream first, and delete the data. Returns the time of the kill."""
+        """Crash, and delete the data. Returns the time of the crash."""
+        killed_s = await self.crash()
+        shutil.rmtree(self.directory)
+        return killed_s
+
+    def another(self, name: str) -> Machine:
+        """An empty machine with the same settings."""
+        machine = Machine(self.directory.with_name(name))
+        machine.settings = dict(self.settings)
+        return machine
+
+    async def doctor(self, *options: str) -> tuple[int, str]:
+        return await self.run("doctor", "--url", self.url, *options)
+
+    async def order(self, event: str, number: int, **changes: Any) -> Any:
+        async with self.public() as http:
+            path, headers = f"/v1/events/{event}/registrations", {"idempotency-key": key_of(number)}
+            response = await http.post(path, json=person(number) | changes, headers=headers)
+        return response.raise_for_status().json()
+
+    async def crash(self) -> float:
+        """Kill every process, Litestream first. Returns the time of the kill."""
         processes, killed_s = self.processes(), time.time()
         for process in reversed(processes):
             with suppress(psutil.NoSuchProcess):
                 process.kill()
         await self._gone()
-        shutil.rmtree(self.directory)
         return killed_s
 
     async def restore(self, *options: str) -> Any:

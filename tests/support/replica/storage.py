@@ -25,6 +25,13 @@ def program(name: str) -> str:
     return shutil.which(name, path=PATH) or unavailable(f"{name} is missing; run make engines")
 
 
+def path_with_old_litestream() -> str:
+    folder = ROOT / ".engines/litestream/bin"
+    if not (folder / "litestream").exists():
+        unavailable("Litestream 0.5.10 is missing; run make engines")
+    return f"{folder}{os.pathsep}{PATH}"
+
+
 def replica_settings(url: object, **more: object) -> dict[str, str]:
     program("litestream")
     settings = {f"VELTRIX_REPLICA_{name.upper()}": str(value) for name, value in {"url": url, **more}.items()}
@@ -39,6 +46,7 @@ class S3:
         self._server_port = server_port
         self.port = free_port()
         self.is_away = False
+        self.requests = 0
 
     def settings(self, path: str) -> dict[str, str]:
         url = f"s3://replicas/{path}?endpoint=http://127.0.0.1:{self.port}&region=us-east-1"
@@ -51,6 +59,7 @@ class S3:
     async def _copy(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         with closing(writer), suppress(OSError):
             while (chunk := await reader.read(1 << 20)) and not self.is_away:
+                self.requests += chunk.count(b" HTTP/1.1\r\n")
                 writer.write(chunk)
                 await writer.drain()
 

@@ -22,6 +22,7 @@ from tests.support.notification.mail_server import MailServer, serving
 from tests.support.observability.chat import Chat
 from tests.support.observability.troubles import TroubledShop, TroubledStripe, plant_stalled_jobs
 from tests.support.serving import served_app
+from veltrix.adapters.sqlite.litestream.state import Status
 from veltrix.adapters.system import SystemClock, SystemEntropy
 from veltrix.app.problems.storage import LATEST_BACKUP
 from veltrix.app.serving import serve
@@ -163,6 +164,13 @@ async def unusable_replica(machine):
 
 
 @asynccontextmanager
+async def emptied_replica(machine):
+    Status(synced_ms=2**62, emptied_ms=SystemClock().now_ms()).save(machine.data)
+    yield
+    Status(synced_ms=2**62, emptied_ms=SystemClock().now_ms() - limits.DAY_MS).save(machine.data)
+
+
+@asynccontextmanager
 async def damaged_page(machine):
     path = machine.data / "members.db"
     with closing(sqlite3.connect(path)) as connection:
@@ -228,6 +236,7 @@ CAUSES = {
     failed_backup: (ProblemKind.BACKUP_FAILED, "the last backup failed"),
     old_backup: (ProblemKind.BACKUP_OLD, "the latest backup is old"),
     unusable_replica: (ProblemKind.REPLICA, "the replica could not be restored on trial"),
+    emptied_replica: (ProblemKind.REPLICA, "the replica was deleted"),
     late_replica: (ProblemKind.REPLICA, "the replica is behind"),
     damaged_page: (ProblemKind.DATABASE, "members.db is damaged"),
     low_disk: (ProblemKind.DISK, "is nearly full"),

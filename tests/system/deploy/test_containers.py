@@ -23,7 +23,7 @@ NEEDED = (
     "debootstrap",
     "ip",
     "iptables",
-    "micromamba",
+    "go",
     "netavark",
     "podman",
     "runc",
@@ -55,7 +55,7 @@ def storage():
     made = Path(tempfile.mkdtemp(prefix="veltrix-test-containers-", dir="/var/tmp"))
     base = made / "base"
     run("debootstrap", "--variant=minbase", f"--include={BASE_PACKAGES}", "bookworm", str(base))
-    shutil.copy(shutil.which("micromamba"), base / "usr/local/bin")
+    shutil.copytree(run("go", "env", "GOROOT").strip(), base / "usr/local/go")
     run("tar", "--directory", str(base), "--create", "--file", f"{made}/base.tar", ".")
     run(*podman.command(str(made), "import", f"{made}/base.tar", "localhost/base"))
     yield str(made)
@@ -71,7 +71,7 @@ def image(storage):
     how = ["--format=docker", "--isolation=chroot", "--network=host", *mounts]
     given = [
         "--build-arg=BASE=localhost/base",
-        "--build-arg=MICROMAMBA=localhost/base",
+        "--build-arg=GO=localhost/base",
         "--build-arg=VERSION=1.2.3",
     ]
     file = "--file=deploy/image/Dockerfile"

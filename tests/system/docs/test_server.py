@@ -7,15 +7,42 @@ import shutil
 import pytest
 
 from tests.support.conformance.certificates import Authority
+from tests.support.docs import pages
 from tests.support.docs.server.commands import commands
 from tests.support.docs.server.debian import HERE, debian, install, start
 from tests.support.docs.server.machine import build_wheel
 from tests.support.engines import unavailable
 from tests.support.paths import ROOT
+from tests.support.replica.storage import program as engine
+from veltrix.ops.server_setup.plan import PACKAGES
 
 BEFORE = """
 PEBBLE_VA_NOSLEEP=1 authority/pebble -config authority/pebble.json &
 python3 mailbox.py &
+"""
+LOCAL_MAIL = " --smtp-host 127.0.0.1 --smtp-user me --set smtp.port=2525 --set smtp.security=none"
+SECOND_RUN = """
+echo '# ours' | tee -a /etc/veltrix/veltrix.toml /etc/caddy/Caddyfile /etc/systemd/system/veltrix.service
+setup='veltrix setup tickets.example.org you@example.org --replica /mnt/backup/tickets --yes'
+echo n | ${setup% --yes} && exit 1
+test ! -e /mnt/backup
+$setup
+grep -c '# ours' /etc/veltrix/veltrix.toml /etc/caddy/Caddyfile /etc/systemd/system/veltrix.service
+"""
+LOST_DISK = """
+veltrix vault save-key --no-verify > saved-key
+systemctl stop veltrix && rm -r /var/lib/veltrix
+$setup && exit 1
+veltrix restore --replica --master-key saved-key
+veltrix restore --held-notices drop
+$setup
+"""
+CADDY_WITH_PEBBLE = r"""
+[Service]
+ExecStartPre=sh -c "sed '/^{/r /etc/caddy/pebble' /etc/caddy/Caddyfile > /tmp/Caddyfile"
+ExecStart=
+ExecStart=caddy run --config /tmp/Caddyfile --adapter caddyfile
+ExecReload=
 """
 AFTERWARDS = """
 link=$(veltrix member invite --organizer acme --json | grep -o 'https://[^"]*')
@@ -44,31 +71,54 @@ def authority(system, engine_tools):
         "tlsPort": 443,
     }
     (folder / "pebble.json").write_text(json.dumps({"pebble": settings}))
-    shutil.copyfile(folder / "authority.pem", system / "etc" / "caddy" / "authority.pem")
-    site = system / "etc" / "caddy" / "Caddyfile"
-    here = "acme_ca https://127.0.0.1:14000/dir\nacme_ca_root /etc/caddy/authority.pem"
-    site.write_text(site.read_text().replace("\n{\n", f"\n{{\n{here}\n", 1))
+    caddy, drop_ins = system / "etc/caddy", system / "etc/systemd/system/caddy.service.d"
+    caddy.mkdir()
+    drop_ins.mkdir()
+    shutil.copyfile(folder / "authority.pem", caddy / "authority.pem")
+    (caddy / "pebble").write_text(
+        "acme_ca https://127.0.0.1:14000/dir\nacme_ca_root /etc/caddy/authority.pem\n"
+    )
+    (drop_ins / "pebble.conf").write_text(CADDY_WITH_PEBBLE)
 
 
 @pytest.mark.slow
 @pytest.mark.timeout(5400)
 def test_the_page_works_as_it_is_printed(tmp_path, engine_tools):
-    """Every command, on a new Debian: install, certificate, mail, backup, update and the way back."""
+    """Every command, on a new Debian: install, certificate, mail, backup, update, replica and restore."""
     with debian(tmp_path / "debian") as system:
         home = system / "root"
         wheel = build_wheel(ROOT, home)
-        name, setup, *others = commands("operators/index.md", wheel.name)
+        installation, setup = commands("operators/index.md", wheel.name)
         update, go_back = commands("operators/updating.md", wheel.name)
-        install(system, name + setup)
+        # The running machine has no network, so the downloads of `veltrix setup` are made beforehand.
+        install(system, f"{installation}\napt-get install --yes --download-only {' '.join(PACKAGES)}")
+        shutil.copy(engine("litestream"), system / "usr/local/bin")
         authority(system, engine_tools)
         shutil.copy(HERE / "mailbox.py", home)
-        shutil.copy(HERE / "nano.py", system / "usr" / "local" / "bin" / "nano")  # what a reader types
-        (system / "usr" / "local" / "bin" / "nano").chmod(0o755)
         (system / "etc" / "hosts").write_text("127.0.0.1 localhost tickets.example.org mail.example.org\n")
-        said = start(system, "\n".join([BEFORE, *others, update, go_back, AFTERWARDS]))
+        setup = setup.strip() + LOCAL_MAIL  # the later options win
+        steps = (
+            BEFORE,
+            f"printf 'y\\ns3cret\\n' | {setup}",
+            update,
+            go_back,
+            SECOND_RUN,
+            LOST_DISK,
+            AFTERWARDS,
+        )
+        said = start(system, "\n".join(steps))
     assert "is fit for production" in said
-    assert said.count("The deployment works") == 1
+    assert said.count("The deployment works") == 3
+    assert said.count("✓ replica: complete until") == 2
+    assert len(re.findall("^/etc/.*:1$", said, flags=re.MULTILINE)) == 3, "the operator's changes stay"
+    assert "is empty, but replica.url has a replica" in said
     assert re.search(r"https://tickets\.example\.org/console/sign-in/\w+", said)
     assert "metrics 404" in said
     assert "Pebble Intermediate" in said
     assert re.search("^not of the service", said, flags=re.MULTILINE) is None
+
+
+def test_the_guide_has_at_most_eight_commands():
+    """They include building and copying the package."""
+    blocks = pages.blocks(pages.read(pages.DOCS / "operators/index.md"))
+    assert 0 < sum(len(block.text.replace("\\\n", "").strip().splitlines()) for block in blocks) <= 8

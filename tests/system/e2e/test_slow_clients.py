@@ -56,7 +56,8 @@ async def test_slow_clients_lock_nobody_out(tmp_path: Path) -> None:
         assert await registered(platform.url, event) == 201
         code, out = await platform.run("doctor", "--url", platform.url, "--json", "--no-canary")
         assert code == 0, out
-        [told] = [look for look in json.loads(out)["looks"] if look["state"] == "poor"]
+        looks = json.loads(out)["looks"]
+        [told] = [look for look in looks if (look["name"], look["state"]) == ("registration", "poor")]
         assert "all connections that the open-file limit allows are taken" in told["said"]
         assert "ulimit -n" in told["remedy"]
     finally:

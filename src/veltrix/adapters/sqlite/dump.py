@@ -9,6 +9,7 @@ from __future__ import annotations
 import sqlite3
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
+from functools import lru_cache, partial
 from pathlib import Path
 from typing import Any, Final
 
@@ -19,10 +20,12 @@ from veltrix.adapters.sqlite.notice_schema import KIND as NOTICES
 from veltrix.adapters.sqlite.schema import KIND as LEDGER
 from veltrix.adapters.sqlite.schema import NUMBERS, SHIFT
 from veltrix.adapters.sqlite.tables import AccessFile, DocumentsFile, MembersFile, OutreachFile
+from veltrix.adapters.sqlite.uploaded_files import read_parts
 from veltrix.adapters.sqlite.vault import KIND as VAULT
 from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.identifiers import KEY
 from veltrix.encoding.wire import decode_spec
+from veltrix.ports.documents import FILE_PART
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.ledger import Head, Term
 from veltrix.ports.notification.notices import HELD
@@ -214,6 +217,7 @@ class Dump:
     """The files of a data directory that is not in use. Raises `Mismatch` for files of another version."""
 
     def __init__(self, directory: Path) -> None:
+        self._read_parts = lru_cache(1)(partial(read_parts, directory))
         self._databases = {
             name: Database(directory / name, kind, read_only=True)
             for name, kind in _FILES.items()
@@ -243,8 +247,15 @@ class Dump:
     def rows(self, table: str) -> Iterator[Rows]:
         """A table's rows sorted by key, a page at a time."""
         found = _TABLES[table]
+        adapt = self._with_file_content if table == "registration.documents" else found.adapt
         for page in self._all(found.file, found.query):
-            yield page if found.adapt is None else [found.adapt(row) for row in page]
+            yield page if adapt is None else [adapt(row) for row in page]
+
+    def _with_file_content(self, row: tuple[Any, ...]) -> tuple[Any, ...]:
+        organizer, kind, part, _, _, about, *_, content = row
+        return (
+            (*row[:-1], self._read_parts(organizer, about).get(part, content)) if kind == FILE_PART else row
+        )
 
     def _all(self, file: str, query: str) -> Iterator[Rows]:
         database = self._databases.get(file)

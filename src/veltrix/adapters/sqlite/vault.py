@@ -1,9 +1,9 @@
 """Encryption keys in a SQLite file that leaves no copy of a destroyed key.
 
-Each key has a row of fixed size and is destroyed by overwriting it in place. Rows are only appended; none is
-deleted or changes its size, so SQLite never copies a key to another page. The write-ahead log does contain
-copies, so it is truncated before `destroy` returns. If a reader such as a backup prevents that, it is
-truncated as soon as possible.
+Each key has a row of fixed size and is destroyed by overwriting it in place. No row changes its size, and
+only rows far behind the last key are deleted, so SQLite never copies a key to another page. The write-ahead
+log does contain copies, so it is truncated before `destroy` returns. If a reader such as a backup prevents
+that, it is truncated as soon as possible.
 """
 
 from __future__ import annotations
@@ -37,6 +37,15 @@ SELECT id, key FROM keys WHERE number IN (SELECT value FROM json_each(?)) AND ke
 _DESTROY: Final = f"""
 UPDATE keys SET cell = zeroblob({1 + KEY_BYTES}) WHERE number IN (SELECT value FROM json_each(?))
 """
+_RECLAIM: Final = """
+DELETE FROM keys WHERE number < ? AND number > (
+    SELECT number FROM keys
+    WHERE number > coalesce((SELECT number FROM keys WHERE key IS NOT NULL ORDER BY number DESC LIMIT 1), 0)
+    ORDER BY number LIMIT 1 OFFSET 500
+)
+"""
+"""Frees the unused keys that a stop has destroyed. The last row stays, so that no id is used twice. So do
+five pages after the last key, because SQLite rebalances the neighbours of an emptied page."""
 _RECOVER: Final = "UPDATE keys SET cell = ? WHERE number = ? AND key IS NULL"
 
 
@@ -64,6 +73,7 @@ class SqliteVault(FileStore):
             rows = [(number, bytearray(b"\x01" + key)) for number, key in enumerate(keys, last + 1)]
 
             def insert(connection: sqlite3.Connection) -> None:
+                connection.execute(_RECLAIM, (last,))
                 for statement, values in rows_statements("INSERT INTO keys", rows):
                     connection.execute(statement, values)
 

@@ -9,7 +9,7 @@ from typing import Final, TypeAlias
 
 import msgspec
 
-from veltrix.app.data_directory import write_durably
+from veltrix.adapters.sqlite.durable_files import write_durably
 from veltrix.observability.diagnosis import Diagnosis
 from veltrix.ports.system import Clock
 from veltrix.records.store import RecordStore

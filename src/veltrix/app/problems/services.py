@@ -8,6 +8,7 @@ from typing import Final
 from veltrix.domain import limits
 from veltrix.domain.circuit_breakers import TargetState
 from veltrix.domain.credentials import Signer
+from veltrix.domain.mail.budget import UNLIMITED, MailBudget
 from veltrix.jobs.stalls import DOCUMENT_KINDS, Stalls, WorkKind
 from veltrix.observability.diagnosis import Diagnosis
 from veltrix.observability.problems import ProblemKind, provider_down, stalled_work
@@ -24,7 +25,9 @@ from veltrix.records.store import RecordStore
 _PAYMENT_KIND: Final = DOCUMENT_KINDS[WorkKind.PAYMENT]
 
 
-async def check_mail(deliveries: Deliveries, clock: Clock) -> AsyncIterator[Diagnosis]:
+async def check_mail(
+    deliveries: Deliveries, clock: Clock, budget: MailBudget = UNLIMITED
+) -> AsyncIterator[Diagnosis]:
     """Queues of mail that do not move. Answers of organizers' servers are not repeated."""
     failing = {
         target.name: target for target in await deliveries.targets() if target.state is not TargetState.CLOSED
@@ -36,6 +39,14 @@ async def check_mail(deliveries: Deliveries, clock: Clock) -> AsyncIterator[Diag
             f"mails are held: {held:,} may not have been sent",
             "see veltrix notice list --held, then run veltrix notice release --organizer NAME",
         )
+    if budget and (waiting := await deliveries.over_budget(EMAIL)):
+        usage, _ = await deliveries.mail_usage(EMAIL)
+        if budget.delays_long(usage, waiting, now_ms):
+            yield Diagnosis(
+                ProblemKind.MAIL,
+                f"the sending limit is reached: {waiting:,} mails wait, which may include tickets",
+                "raise the limit at your mail provider, and then smtp.mails_per_day or smtp.mails_per_hour",
+            )
     for queue in queues:
         overdue_ms = now_ms - (queue.oldest_due_ms or now_ms)
         if queue.target == EMAIL and EMAIL in failing:

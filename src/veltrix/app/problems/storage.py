@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
-import json
+import time
 from collections.abc import AsyncIterator
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
 
 from veltrix.adapters.sqlite.faults import damaged, is_damaged
+from veltrix.adapters.sqlite.litestream.state import Status
 from veltrix.app.problems.monitor import Checks
 from veltrix.domain import limits
 from veltrix.observability.diagnosis import Diagnosis
@@ -19,8 +20,6 @@ LATEST_BACKUP: Final = "backed-up"
 """The file in the data directory that names the latest good backup. Its time is that of the backup."""
 FAILED_BACKUP: Final = "backup-failed"
 """The file that has the error of a failed backup, until a backup succeeds."""
-REPLICA_STATUS: Final = "replica.json"
-"""The file that says until when the replica is complete, why not further, and why it cannot be restored."""
 
 
 class StorageChecks:
@@ -72,19 +71,33 @@ class StorageChecks:
                 )
 
     async def _replica(self) -> AsyncIterator[Diagnosis]:
-        with suppress(FileNotFoundError):
-            status = json.loads((self._directory / REPLICA_STATUS).read_bytes())
-            behind_s = (self._clock.now_ms() - status["synced_ms"]) / 1000
-            if behind_s > limits.REPLICA_BEHIND_S:
-                yield Diagnosis(
-                    ProblemKind.REPLICA,
-                    f"the replica is behind: by {behind_s:,.0f} s ({status['error'] or 'no error'})",
-                    "check the storage in replica.url, its credentials, and the network to it",
-                )
-            elif error := status.get("restore_error"):
-                yield Diagnosis(
-                    ProblemKind.REPLICA,
-                    f"the replica could not be restored on trial: {error}",
-                    "run veltrix backup; unless the network or this machine's disk was the cause, set "
-                    "replica.url and any vault_replica.url to empty destinations, and restart Veltrix",
-                )
+        if (status := Status.load(self._directory)) is None:
+            return
+        now_ms, cause = self._clock.now_ms(), status.error or "no error"
+        remedy = "check the storage in replica.url, its credentials, and the network to it"
+        if now_ms - status.emptied_ms < limits.REPLICA_EMPTIED_S * 1000:
+            problem = f"the replica was deleted: noticed at {_time(status.emptied_ms)}"
+            remedy = "find out what deleted it. Veltrix uploads a new copy, but earlier times are lost"
+        elif now_ms - status.synced_ms > limits.REPLICA_BEHIND_S * 1000:
+            problem = f"the replica is behind: {replica_evidence(status)} ({cause})"
+        elif status.restore_error:
+            problem = f"the replica could not be restored on trial: {status.restore_error}"
+            remedy = "run veltrix backup, and restart Veltrix, which uploads a new copy and tries again"
+        elif status.expiry_error:
+            problem = f"the replica keeps expired data: {status.expiry_error}"
+        else:
+            return
+        yield Diagnosis(ProblemKind.REPLICA, problem, remedy)
+
+
+def replica_evidence(status: Status) -> str:
+    if not status.synced_ms:
+        return "no complete copy yet"
+    trial = f"last restored on trial {_time(status.restored_ms)}"
+    return (
+        f"complete until {_time(status.synced_ms)}, {trial if status.restored_ms else 'no trial restore yet'}"
+    )
+
+
+def _time(at_ms: int) -> str:
+    return time.strftime("%Y-%m-%d %H:%M:%S %Z", time.localtime(at_ms / 1000))

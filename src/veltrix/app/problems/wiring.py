@@ -13,7 +13,7 @@ from veltrix.app.problems.monitor import Checks, ProblemMonitor
 from veltrix.app.problems.services import PaymentCheck, check_mail, check_work
 from veltrix.app.problems.storage import StorageChecks
 from veltrix.app.registration import RegistrationPorts
-from veltrix.app.service_settings import payment_providers_of
+from veltrix.app.service_settings import mail_budget_of, payment_providers_of
 from veltrix.config import Config
 from veltrix.jobs.stalls import Stalls
 from veltrix.observability.diagnosis import Diagnosis
@@ -37,7 +37,7 @@ def operator_alerts(
         stack.push_async_callback(provider.close_connections)
     checks: Checks = {
         **(cluster_checks or {}),
-        ProblemKind.MAIL: partial(check_mail, ports.deliveries, clock),
+        ProblemKind.MAIL: partial(check_mail, ports.deliveries, clock, mail_budget_of(config)),
         ProblemKind.PAYMENTS: PaymentCheck(documents, signer, entropy, clock, providers),
         ProblemKind.STALLED: partial(check_work, Stalls(documents, signer, entropy, clock), clock),
     }

@@ -3,18 +3,14 @@
 from __future__ import annotations
 
 import asyncio
-import json
-import time
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager, suppress
-from functools import partial
 from pathlib import Path
 
-from veltrix.adapters.sqlite.litestream.program import Litestream
+from veltrix.adapters.sqlite.litestream.replica import Replica
 from veltrix.adapters.sqlite.litestream.replicator import Replicator
-from veltrix.adapters.sqlite.recovery.stamps import stamp_all
-from veltrix.app.data_directory import write_durably
-from veltrix.app.problems.storage import REPLICA_STATUS
+from veltrix.adapters.sqlite.litestream.state import Status
+from veltrix.adapters.sqlite.recovery.stamps import Stamper
 from veltrix.domain import limits
 from veltrix.observability.logging import get_logger
 from veltrix.ports.errors import PortError
@@ -23,39 +19,44 @@ _log = get_logger("storage")
 
 
 @asynccontextmanager
-async def upkeep(directory: Path, litestream: Litestream | None) -> AsyncIterator[None]:
-    """The databases must exist. Writes within the block reach the replica before it ends."""
-    async with _replicating(directory, litestream), _repeating(partial(stamp_all, directory), limits.STAMP_S):
+async def upkeep(directory: Path, replica: Replica | None) -> AsyncIterator[None]:
+    """The databases must exist. Writes within the block reach the replica before it ends.
+
+    If another server takes the replica over, the block is cancelled, and `Superseded` is raised.
+    """
+    async with _replicating(directory, replica), _repeating(Stamper(directory).stamp_changes, limits.STAMP_S):
         yield
 
 
 @asynccontextmanager
-async def _replicating(directory: Path, litestream: Litestream | None) -> AsyncIterator[None]:
-    if litestream is None:
-        (directory / REPLICA_STATUS).unlink(missing_ok=True)
+async def _replicating(directory: Path, replica: Replica | None) -> AsyncIterator[None]:
+    if replica is None:
+        Status.delete(directory)
         yield
         return
-    replicator, logged = Replicator(litestream, int(time.time() * 1000)), ""
+    loop, task, logged = asyncio.get_running_loop(), asyncio.current_task(), ""
+    assert task is not None, "this is a coroutine"
+    replicator = Replicator(replica, lambda: loop.call_soon_threadsafe(task.cancel))
 
     def report() -> None:
         nonlocal logged
-        error = replicator.error
+        error = replicator.status.error
         if error and not logged:
             _log.error("replica_failed", error=error)
         logged = error
-        status = {
-            "synced_ms": replicator.synced_ms,
-            "error": error,
-            "restore_error": replicator.restore_error,
-        }
-        write_durably(directory / REPLICA_STATUS, json.dumps(status).encode())
+        replicator.status.save(directory)
 
     async with _repeating(report, limits.REPLICA_STATUS_S):
         replicator.start()
         try:
+            await asyncio.to_thread(replicator.has_tried.wait, limits.REPLICA_START_S)
+            with suppress(OSError):
+                report()
             yield
         finally:
             await asyncio.to_thread(replicator.stop)
+            if replicator.superseded:
+                raise replicator.superseded
 
 
 @asynccontextmanager

@@ -34,11 +34,17 @@ Json = Annotated[bool, typer.Option("--json", help="Print JSON for programs.")]
 
 
 def configured(
-    file: Path | None, *, data: str | None = None, host: str | None = None, port: str | None = None
+    file: Path | None,
+    *,
+    data: str | None = None,
+    host: str | None = None,
+    port: str | None = None,
+    isolate_trial: bool = True,
 ) -> Loaded:
     """Load the configuration with these options; raises `ConfigError`."""
     from veltrix.cli.common.failures import Wanted
     from veltrix.config import load
+    from veltrix.config.trial import is_trial, isolated
 
     given = {
         "data.directory": ("--data", data),
@@ -52,6 +58,9 @@ def configured(
 
         hand_over_at_exit(loaded.config.data.directory)
     Wanted.tracebacks = loaded.config.logging.tracebacks
+    if isolate_trial and is_trial(loaded.config):
+        remark = "this is a trial copy, which contacts no mail server, payment provider or other service"
+        return replace(loaded, config=isolated(loaded.config), remarks=(remark,))
     return loaded
 
 

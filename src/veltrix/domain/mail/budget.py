@@ -45,14 +45,20 @@ class MailBudget:
     def due_ms(self, usage: Usage, priority: Priority, now_ms: int, ahead: int = 0) -> int:
         """The earliest time for a mail that has `ahead` others before it."""
         reserve = _RESERVE_PERCENT.get(priority, 0)
+        per_day = self.per_day
+        if priority is Priority.TICKET:
+            per_day -= min(per_day // 20, limits.MAIL_URGENT_RESERVE_MAX)
         shares = [
             (period_ms, max(1, most * (100 - reserve) // 100))
-            for period_ms, most in zip(
-                _PERIODS_MS, (self.per_minute, self.per_hour, self.per_day), strict=True
-            )
+            for period_ms, most in zip(_PERIODS_MS, (self.per_minute, self.per_hour, per_day), strict=True)
             if most
         ]
         return _due_ms(shares, usage, now_ms, ahead)
+
+    def delays_long(self, usage: Usage, waiting: int, now_ms: int) -> bool:
+        """Whether `waiting` mails are delayed for long, and not only bulk mail has to wait."""
+        next_ms, last_ms = (self.due_ms(usage, Priority.NORMAL, now_ms, ahead) for ahead in (0, waiting))
+        return next_ms > now_ms and last_ms > now_ms + limits.MAIL_OVERDUE_MS
 
 
 UNLIMITED: Final = MailBudget()

@@ -44,14 +44,35 @@ def judge_configuration(config: Config) -> Iterator[Finding]:
             "single_machine",
             "one machine has everything",
             str(config.data.directory),
-            "if its disk fails, what came since the last backup is lost",
+            "if it fails, nothing is sold until it is restored",
             "nothing, if that is acceptable; otherwise run a cluster (veltrix move --help)",
         )
+        yield from judge_safeguards(config)
         return
     yield from _in_clear(config)
     yield from _one_of_each(config)
     yield from _copies(config)
     yield from _times(config)
+
+
+def judge_safeguards(config: Config) -> Iterator[Finding]:
+    """Recommend the replica and alerts for one machine."""
+    if not config.replica.url:
+        yield advice(
+            "no_replica",
+            "replica.url",
+            "not set",
+            "if the disk fails, everything since the last backup is lost",
+            "set it to turn on the continuous backup",
+        )
+    if not (config.alerts.mail_to or config.alerts.chat_url):
+        yield advice(
+            "no_alerts",
+            "alerts",
+            "no recipient",
+            "nobody hears when backups, mail or payments fail",
+            "set alerts.mail_to or alerts.chat_url",
+        )
 
 
 def _web(config: Config) -> Iterator[Finding]:
@@ -316,7 +337,7 @@ def judge_backups(config: Config, now_s: float | None = None) -> Iterator[Findin
         yield danger(
             "no_backup", "the latest backup", days, "what came since is lost if the disk fails", remedy
         )
-    elif latest.stat().st_dev == data.stat().st_dev:
+    elif latest.stat().st_dev == data.stat().st_dev and not config.replica.url:
         yield advice(
             "backup_beside_data",
             "the latest backup",

@@ -9,16 +9,19 @@ from collections.abc import AsyncIterator
 from functools import partial
 from typing import Final
 
+from veltrix.adapters.sqlite.litestream.state import Status
 from veltrix.adapters.system import SystemClock
 from veltrix.app.problems.cluster_backup import backup_checks
 from veltrix.app.problems.destinations import alert_destinations
 from veltrix.app.problems.monitor import Checks
 from veltrix.app.problems.services import check_mail
-from veltrix.app.problems.storage import StorageChecks
+from veltrix.app.problems.storage import StorageChecks, replica_evidence
+from veltrix.app.service_settings import mail_budget_of
 from veltrix.config import Config
 from veltrix.observability.diagnosis import Diagnosis
 from veltrix.observability.problems import ProblemKind
-from veltrix.ops.findings import CheckResult, failed, ok, skipped, warning
+from veltrix.ops.findings import CheckResult, failed, of_findings, ok, skipped, warning
+from veltrix.ops.preflight.configuration import judge_safeguards
 from veltrix.ops.stores import opened_paths
 from veltrix.ports.errors import PortError
 
@@ -28,12 +31,26 @@ _PASSED: Final = {ProblemKind.DATABASE: "all pages were read, and their structur
 
 async def examine_problems(config: Config) -> list[CheckResult]:
     if not config.clustered:
-        return await _examine(config, StorageChecks(config.data.directory, SystemClock()).by_kind())
+        results = await _examine(config, StorageChecks(config.data.directory, SystemClock()).by_kind())
+        if config.replica.url and all(result.name != ProblemKind.REPLICA for result in results):
+            results.append(_replica_without_problem(config))
+        return results + of_findings(judge_safeguards(config))
     from veltrix.adapters.postgres import PostgresTables
     from veltrix.app.engines import command_pool
 
     async with command_pool(config) as ledger, command_pool(config, vault=True) as vault:
         return await _examine(config, backup_checks(config, PostgresTables(ledger), PostgresTables(vault)))
+
+
+def _replica_without_problem(config: Config) -> CheckResult:
+    """An error fails the check at once, although an alert waits until the replica is behind."""
+    status = Status.load(config.data.directory)
+    if status is None or config.replica.url not in status.urls:
+        return failed(ProblemKind.REPLICA, "replica.url is not in use yet", "restart Veltrix")
+    if status.error:
+        remedy = "check the storage in replica.url, its credentials, and the network to it"
+        return failed(ProblemKind.REPLICA, f"{replica_evidence(status)} ({status.error})", remedy)
+    return ok(ProblemKind.REPLICA, replica_evidence(status))
 
 
 async def _examine(config: Config, storage: Checks) -> list[CheckResult]:
@@ -53,7 +70,7 @@ async def _examine(config: Config, storage: Checks) -> list[CheckResult]:
 
 async def _check_mail(config: Config) -> AsyncIterator[Diagnosis]:
     async with opened_paths(config) as (_, _, deliveries, _):
-        async for problem in check_mail(deliveries, SystemClock()):
+        async for problem in check_mail(deliveries, SystemClock(), mail_budget_of(config)):
             yield problem
 
 

@@ -13,10 +13,14 @@ from msgspec.structs import replace
 
 from veltrix.adapters.master_key import create_master_key, derive
 from veltrix.adapters.sqlite import DataDirectoryLock
+from veltrix.adapters.sqlite.durable_files import write_durably
 from veltrix.adapters.sqlite.faults import check_file
 from veltrix.adapters.sqlite.litestream.manifest import LOG, VAULT, Manifest, read_manifest
 from veltrix.adapters.sqlite.litestream.program import Litestream
+from veltrix.adapters.sqlite.litestream.replica import Replica
+from veltrix.adapters.sqlite.litestream.state import Claim, Session
 from veltrix.adapters.sqlite.recovery.stamps import SIDE_DATABASES
+from veltrix.adapters.sqlite.uploaded_files import FILES, needed_names, stored_names
 from veltrix.adapters.sqlite.vault import master_key_mark
 from veltrix.app.data_directory import REPLICA, DataDirectory, Restoring
 from veltrix.ops.audit import Step
@@ -24,7 +28,7 @@ from veltrix.ops.restoring.later_erasures import later_erasures
 from veltrix.ports.errors import Mismatch, Unavailable
 
 
-def download(data: DataDirectory, litestream: Litestream, at: str, key: bytes, step: Step) -> None:
+def download(data: DataDirectory, replica: Replica, at: str, key: bytes, step: Step) -> None:
     """`at` is a time in RFC 3339, or empty for the latest state. Raises `Mismatch` with the remedy."""
     with DataDirectoryLock(data.path), staging_directory(data) as staging:
         state = data.restoring
@@ -36,16 +40,13 @@ def download(data: DataDirectory, litestream: Litestream, at: str, key: bytes, s
                 f"{data.path} has data already; move it away, or choose another directory with --data"
             )
         state = Restoring(REPLICA, at=at)
+        sessions = restorable_sessions(replica)
+        litestream = replica.litestream(sessions[-1])
         download_latest(litestream, LOG, staging)
         is_earlier = bool(at) and datetime.fromisoformat(at).timestamp() * 1000 < _manifest(staging).at_ms
         if is_earlier:
             latest = (staging / LOG).rename(staging / "latest.db")
-            try:
-                litestream.restore(LOG, staging / LOG, at)
-            except Unavailable as error:
-                raise Mismatch(
-                    f"the replica cannot be read as of {at} ({error}); choose a later time"
-                ) from error
+            litestream = _download_earlier_log(replica, sessions, at, staging)
             state = replace(state, erasures=later_erasures(staging / LOG, latest))
         _download_others(litestream, staging, step)
         _refuse_damaged(data, staging)
@@ -59,6 +60,8 @@ def download(data: DataDirectory, litestream: Litestream, at: str, key: bytes, s
             stale.unlink()
         for name in litestream.files:
             (staging / name).rename(data.path / name).chmod(0o600)
+        download_uploads(replica, data.path, step)
+        Claim(sessions[-1]).save(data.path)  # the new generation must be greater, whatever the clock says
         data.mark(replace(state, copied=True))
 
 
@@ -72,6 +75,43 @@ def staging_directory(data: DataDirectory) -> Iterator[Path]:
         yield staging
     finally:
         shutil.rmtree(staging)
+
+
+def restorable_sessions(replica: Replica) -> list[Session]:
+    if sessions := replica.sessions():
+        return sessions
+    raise Mismatch(f"{replica.storage.url} has no complete replica; check replica.url, or restore a backup")
+
+
+def _download_earlier_log(replica: Replica, sessions: list[Session], at: str, staging: Path) -> Litestream:
+    """Returns the session of that time. A time during a session's first copy belongs to the previous one."""
+    moment = datetime.fromisoformat(at)
+    for session in reversed(sessions):
+        if session.started_ms < moment.timestamp() * 1000:
+            litestream = replica.litestream(session)
+            try:
+                litestream.restore(LOG, staging / LOG, at)
+            except Unavailable as error:
+                raise Mismatch(
+                    f"the replica cannot be read as of {at} ({error}); choose a later time"
+                ) from error
+            if (manifest := read_manifest(staging / LOG)) and manifest.transactions:
+                return litestream
+            (staging / LOG).unlink()
+    raise Mismatch(f"the replica begins after {at}; choose a later time")
+
+
+def download_uploads(replica: Replica, directory: Path, step: Step) -> None:
+    """The repair names the files that the replica lacks."""
+
+    def fetch(name: str) -> None:
+        write_durably(directory / FILES / name, replica.storage.read(f"{FILES}/{name}"))
+
+    names = needed_names(directory).intersection(replica.storage.names(FILES)) - stored_names(directory)
+    (directory / FILES).mkdir(0o700, exist_ok=True)
+    with ThreadPoolExecutor() as pool:
+        for done, _ in enumerate(pool.map(fetch, names), 1):
+            step("Downloading files", done, len(names))
 
 
 def download_latest(litestream: Litestream, name: str, directory: Path) -> None:

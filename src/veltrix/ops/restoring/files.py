@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
-from contextlib import suppress
+from contextlib import closing, suppress
 from pathlib import Path
 
 from veltrix.adapters.sqlite import DataDirectoryLock
@@ -11,18 +11,26 @@ from veltrix.adapters.sqlite.database import single_row
 from veltrix.adapters.sqlite.faults import is_damaged
 from veltrix.adapters.sqlite.recovery.reconciling import is_ledger_ahead, set_aside
 from veltrix.adapters.sqlite.recovery.stamps import SIDE_DATABASES, outdated_databases, stamp_of
+from veltrix.adapters.sqlite.uploaded_files import needed_names, stored_names
 from veltrix.app.data_directory import DataDirectory, Restoring
 from veltrix.app.problems.storage import LATEST_BACKUP
-from veltrix.app.replica.setup import litestream_of
+from veltrix.app.replica.fencing import refuse_retired
+from veltrix.app.replica.setup import replica_of
 from veltrix.config import Config
-from veltrix.ops.backup import VAULT, copy_file
-from veltrix.ops.restoring.download import download_latest, staging_directory
+from veltrix.ops.backup import VAULT, copy_file, copy_uploads
+from veltrix.ops.restoring.download import (
+    download_latest,
+    download_uploads,
+    restorable_sessions,
+    staging_directory,
+)
 from veltrix.ports.errors import Mismatch
 
 
 async def replace_files(config: Config) -> dict[str, str]:
     """Returns what was done with each file. Replaced files are kept under another name."""
     data, done = DataDirectory.of(config), {}
+    refuse_retired(data)
     data.refuse_unusable()
     data.refuse_lost_files()
     with DataDirectoryLock(data.path):
@@ -50,7 +58,23 @@ async def replace_files(config: Config) -> dict[str, str]:
             data.mark(data.restoring or Restoring())
             with staging_directory(data) as staging:
                 done[name] = await _replace(data, name, _copies(config, name, staging))
+        _fetch_uploads(config)
     return done
+
+
+def _fetch_uploads(config: Config) -> None:
+    """Take missing uploaded files from the latest backup and the replica."""
+    directory = config.data.directory
+    if backup := _latest_backup(directory):
+        copy_uploads(backup, directory)
+    if config.replica.url and needed_names(directory) - stored_names(directory):
+        with closing(replica_of(config)) as replica:
+            download_uploads(replica, directory, lambda *_: None)
+
+
+def _latest_backup(directory: Path) -> Path | None:
+    note = directory / LATEST_BACKUP
+    return Path(note.read_text("utf-8").strip()) if note.is_file() else None
 
 
 async def _replace(data: DataDirectory, name: str, copies: Iterator[tuple[str, Path]]) -> str:
@@ -71,11 +95,9 @@ async def _replace(data: DataDirectory, name: str, copies: Iterator[tuple[str, P
 def _copies(config: Config, name: str, staging: Path) -> Iterator[tuple[str, Path]]:
     """Where each copy is from, and its file; the newest first."""
     if config.replica.url:
-        with suppress(Mismatch):
-            download_latest(litestream_of(config), name, staging)
+        with suppress(Mismatch), closing(replica_of(config)) as replica:
+            download_latest(replica.litestream(restorable_sessions(replica)[-1]), name, staging)
         yield "the replica", staging / name
-    if (latest := config.data.directory / LATEST_BACKUP).is_file():
-        backup = Path(latest.read_text("utf-8").strip())
-        if (backup / name).is_file():
-            copy_file(backup / name, staging / "backup" / name)
-            yield str(backup), staging / "backup" / name
+    if (backup := _latest_backup(config.data.directory)) and (backup / name).is_file():
+        copy_file(backup / name, staging / "backup" / name)
+        yield str(backup), staging / "backup" / name

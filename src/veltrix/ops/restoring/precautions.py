@@ -161,7 +161,7 @@ async def _unclear_transfers(
     return items
 
 
-def event_item(kind: str, event: Event, said: str, remedy: str, **details: int) -> OpenItem:
+def event_item(kind: str, event: Event, said: str, remedy: str, **details: int | str) -> OpenItem:
     line = printable(f"{event.spec.title.best('')} ({event.spec.slug}): {said}")
     return OpenItem(kind, event.organizer, line, remedy, {"event": event.id, **details})
 

@@ -15,9 +15,19 @@ import msgspec
 
 from veltrix.adapters.master_key import set_aside
 from veltrix.adapters.sqlite import DataDirectoryLock
-from veltrix.app.data_directory import DataDirectory, Restoring, sync_directory
+from veltrix.adapters.sqlite.durable_files import sync_directory
+from veltrix.app.data_directory import DataDirectory, Restoring
 from veltrix.ops.audit import Step
-from veltrix.ops.backup import FINISHED, INCOMPLETE, MASTER_KEY, VAULT, copy_file, in_order, remember
+from veltrix.ops.backup import (
+    FINISHED,
+    INCOMPLETE,
+    MASTER_KEY,
+    VAULT,
+    copy_file,
+    copy_uploads,
+    in_order,
+    remember,
+)
 from veltrix.ports.errors import Mismatch, Unavailable
 
 
@@ -97,6 +107,7 @@ def put_back(data: DataDirectory, place: Path, keys: Path | None, step: Step) ->
         for done, file in enumerate(files):
             copy_file(file, data.path / file.name)
             step("Copying", done + 1, len(files))
+        copy_uploads(backup.place, data.path)
         if data.key_file.exists() and not cmp(data.key_file, backup.keys / MASTER_KEY, shallow=False):
             set_aside(data.key_file)
         copy_file(backup.keys / MASTER_KEY, data.key_file)

@@ -43,13 +43,17 @@ from veltrix.adapters.sqlite.recovery.reconciling import (
 from veltrix.adapters.sqlite.recovery.stamps import outdated_databases, stamp_all, stamp_of
 from veltrix.app.data_directory import DataDirectory, Restoring
 from veltrix.app.log_check import LogCheck
+from veltrix.app.replica.fencing import begin_generation
 from veltrix.config import Config
+from veltrix.config.trial import is_trial
 from veltrix.domain.identifiers import generation_of
 from veltrix.ops.audit import Step
 from veltrix.ops.restoring.files import replace_files
 from veltrix.ops.restoring.later_erasures import erase_records, find_erased, repeat_later_erasures
 from veltrix.ops.restoring.losses import name_lost_period, unreadable_data
+from veltrix.ops.restoring.orders import review_orders
 from veltrix.ops.restoring.pauses import pause_events
+from veltrix.ops.restoring.payments import take_over_payments
 from veltrix.ops.restoring.precautions import extend_lost_period
 from veltrix.ops.restoring.repair import (
     OpenSession,
@@ -180,8 +184,7 @@ async def restore(config: Config, step: Step, *, pause_sales: bool = False) -> R
     if not config.clustered:
         return await _restore_directory(config, step, pause_sales)
     async with opened(config) as stores:
-        heads = [await stores.ledger.head(partition) for partition in stores.partitions]
-        backup_ms = max((head.log_time_ms for head in heads if head), default=0)
+        backup_ms = await _log_time_ms(stores)
         erase_again = await _begin_erasures(config, stores, step)
         report = await repair(stores, step)
         if report.can_start:
@@ -193,6 +196,11 @@ async def restore(config: Config, step: Step, *, pause_sales: bool = False) -> R
             ]
             await _finish(config, stores, report, step, steps)
         return report
+
+
+async def _log_time_ms(stores: Stores) -> int:
+    heads = [await stores.ledger.head(partition) for partition in stores.partitions]
+    return max((head.log_time_ms for head in heads if head), default=0)
 
 
 async def _begin_erasures(config: Config, stores: Stores, step: Step) -> RestoreStep:
@@ -218,7 +226,9 @@ async def _finish(
     report.open_items = await unreadable_data(config)
     if report.open_items and config.clustered:
         await replace_hash_keys(config)
-    await run_steps(stores, _sessions(config), report, step, steps)
+    if is_trial(config):
+        steps = [run for run in steps if run is not take_over_payments]
+    await run_steps(stores, _sessions(config), report, step, [*steps, partial(review_orders, stores, report)])
 
 
 async def _restore_directory(config: Config, step: Step, pause_sales: bool) -> RestoreReport:
@@ -237,6 +247,8 @@ async def _restore_directory(config: Config, step: Step, pause_sales: bool) -> R
         await asyncio.to_thread(check_files, data.path)
         align_notices(data.path, is_outdated="notices.db" in outdated)
         skip_key_ids(data.path)
+        if not is_trial(config):
+            begin_generation(data.path, await _log_time_ms(stores))
         steps: list[RestoreStep] = [
             *_steps(state.pause_sales),
             partial(repeat_later_erasures, state.erasures),

@@ -65,6 +65,7 @@ class TaskParts:
             stores.statement_times,
             stores.invitations,
             base.notification.deliveries,
+            payments.accounts,
         )
         self.list = TaskList(ports, base.signer, organization, events)
         self.operations = TaskOperations(ports, base.settings, self.list, indexes, stores.invitations)

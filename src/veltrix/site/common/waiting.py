@@ -135,7 +135,13 @@ class WaitingPages:
                 response = await self._waiting_page(problem, request)
         if response is None:
             body = problem.body(self._pages.language(request), request.trace_id)
-            response = self._pages.page(request, "problem.html", problem=body, trace_id=request.trace_id)
+            response = self._pages.page(
+                request,
+                "problem.html",
+                problem=body,
+                is_lost=problem.params.get("is_lost"),
+                trace_id=request.trace_id,
+            )
             response.status = problem.status
         response.headers.extend(problem.headers)
         return response

@@ -78,7 +78,8 @@ def test_a_single_machine_is_said_to_be_one():
     """Without engines there is one copy of everything, and nothing else about engines is said."""
     engines = {"kafka_bootstrap_servers": None, "postgres_hosts": None, "etcd_endpoints": None}
     found = list(judge_configuration(configured(**engines).config))
-    assert codes(found) == {"single_machine"}
+    assert codes(found) == {"single_machine", "no_replica", "no_alerts"}
+    assert {finding.level for finding in found} == {"advice"}
 
 
 def test_what_stays_on_this_machine_may_be_in_clear():

@@ -1,12 +1,11 @@
 #!/bin/bash
 # Runs the script $2 as root on what looks like a fresh Debian server: a network, /etc, /opt and /var of its own,
-# below the directory $1. systemd, apt and the editor are stand-ins beside this file. Nothing of the real machine changes.
+# below the directory $1. systemd and apt are stand-ins beside this file. Nothing of the real machine changes.
 set -eu
 root=$1 script=$2 here=$(dirname "$0")
 export PATH=$root/stand-ins:/usr/local/bin:/usr/bin:/bin:/usr/sbin:/sbin
 mkdir -p "$root"/{opt,lib,backups,stand-ins,log}
 cp "$here"/systemctl.py "$root/stand-ins/systemctl"
-cp "$here"/nano.py "$root/stand-ins/nano"
 printf '#!/bin/sh\n' > "$root/stand-ins/apt-get"
 chmod +x "$root"/stand-ins/*
 cp -a /etc "$root/etc"

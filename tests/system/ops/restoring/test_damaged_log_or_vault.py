@@ -6,12 +6,12 @@ from datetime import UTC, datetime
 
 import pytest
 
-from tests.support.e2e.running import key_of, person, until
+from tests.support.e2e.running import key_of, person
 from tests.support.replica.damage import add_spare_page, damage_spare_page
 from tests.support.replica.machine import a_machine
+from tests.support.replica.replicating import caught_up, replicating
 from tests.support.replica.storage import replica_settings
-from veltrix.adapters.sqlite.litestream.replicator import Replicator
-from veltrix.app.replica.setup import litestream_of
+from veltrix.app.replica.setup import replica_of
 from veltrix.cli.common.options import configured
 
 NAMES = ["log.db", pytest.param("vault.db", marks=pytest.mark.slow)]
@@ -77,12 +77,8 @@ async def test_a_damaged_replica_leads_to_an_earlier_time(tmp_path, monkeypatch,
         damage_spare_page(machine.directory / name)
         for variable, value in machine.environment().items():
             monkeypatch.setenv(variable, value)
-        replicator = Replicator(litestream_of(configured(None).config), 0)
-        replicator.start()
-        try:
-            await until(lambda: replicator.synced_ms > 0, "the full copy")
-        finally:
-            replicator.stop()
+        with replicating(replica_of(configured(None).config)) as replicator:
+            await caught_up(replicator)
         machine.directory.rename(tmp_path / "old")
         _, refusal = await machine.run("restore", "--replica", "--master-key", str(machine.saved_key))
         command = refusal.partition("run: veltrix ")[2].replace("TIME", earlier)

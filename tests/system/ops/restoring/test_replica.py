@@ -1,25 +1,23 @@
 """A machine is lost, and restored from what the real Litestream has replicated."""
 
+import asyncio
 import os
 import sqlite3
 from contextlib import closing
 from datetime import UTC, datetime
+from pathlib import Path
+from statistics import median
+from tempfile import TemporaryDirectory
 
 import psutil
+import pytest
 
-from tests.support.e2e.running import key_of, person, until
+from tests.support.e2e.running import until
 from tests.support.replica.advice import follow_advice
 from tests.support.replica.disaster import a_sale
 from tests.support.replica.machine import a_machine
 from tests.support.replica.storage import an_s3_server, replica_settings
-
-
-async def register(machine, event, number, **changes):
-    async with machine.public() as http:
-        path, headers = f"/v1/events/{event}/registrations", {"idempotency-key": key_of(number)}
-        return (
-            (await http.post(path, json=person(number) | changes, headers=headers)).raise_for_status().json()
-        )
+from veltrix.domain import limits
 
 
 def keys_of(machine):
@@ -53,7 +51,7 @@ async def test_an_earlier_time_brings_no_erased_person_back(tmp_path):
         key = await machine.key()
         event = await machine.open_event(key)
         seats = [{"category": "std", "attendee": {"name": "Guest", "email": "guest@example.org"}}]
-        orders = [await register(machine, event, 1), await register(machine, event, 2, seats=seats)]
+        orders = [await machine.order(event, 1), await machine.order(event, 2, seats=seats)]
         async with machine.organizer(key) as organizer:
             invitees = {"addresses": "invitee@example.org"}
             (await organizer.post(f"/v1/events/{event}/invitations", json=invitees)).raise_for_status()
@@ -67,12 +65,12 @@ async def test_an_earlier_time_brings_no_erased_person_back(tmp_path):
                     f"/v1/events/{event}/erasures", json={"email": f"{name}@example.org"}
                 )
                 erased.raise_for_status()
-        await register(machine, event, 3)
+        await machine.order(event, 3)
         await until(lambda: bool(machine.mails("person3@")), "mail after the erasures")
         await machine.replicated()
         before = keys_of(machine)
         await machine.lose()
-        assert [path.parent.name for path in tmp_path.glob("*/vault.db")] == ["keys"]
+        assert {path.relative_to(tmp_path).parts[0] for path in tmp_path.rglob("vault.db")} == {"keys"}
 
         options = "restore", "--replica", "--master-key", str(machine.saved_key)
         assert "a later time" in (await machine.run(*options, "--at", "2020-01-01 12:00"))[1]
@@ -93,7 +91,7 @@ async def test_an_earlier_time_brings_no_erased_person_back(tmp_path):
             if before.get(name)
         )
 
-        await register(machine, event, 4)
+        await machine.order(event, 4)
         await machine.replicated()
         await machine.lose()
         assert (await machine.restore("--pause-sales"))["open_items"][0]["kind"] == "paused_sales"
@@ -107,7 +105,7 @@ async def test_a_machine_that_dies_is_restored_over_sftp(tmp_path):
     async with an_s3_server(tmp_path) as storage, a_machine(tmp_path, storage.sftp_settings) as machine:
         key = await machine.key()
         event = await machine.open_event(key)
-        await register(machine, event, 1)
+        await machine.order(event, 1)
         await machine.replicated()
         await machine.lose()
         await machine.restore()
@@ -122,11 +120,11 @@ async def test_a_restore_skips_an_incomplete_snapshot(tmp_path):
     async with a_machine(tmp_path, replica_settings(replica)) as machine:
         key = await machine.key()
         event = await machine.open_event(key)
-        await until(lambda: any(replica.glob("vault.db/ltx/9/*.ltx")), "the snapshot")
-        await register(machine, event, 1)
+        await until(lambda: any(replica.rglob("vault.db/ltx/9/*.ltx")), "the snapshot")
+        await machine.order(event, 1)
         await machine.replicated()
         await machine.lose()
-        snapshot = max(replica.glob("vault.db/ltx/9/*.ltx"))
+        snapshot = max(replica.rglob("vault.db/ltx/9/*.ltx"))
         os.truncate(snapshot, 100)
         await machine.restore()
         assert snapshot.stat().st_size == 100
@@ -141,7 +139,7 @@ async def test_an_empty_machine_is_led_to_its_replica(tmp_path):
         event = await machine.open_event(key)
         await machine.replicated()
         next(each for each in machine.processes() if each.name() == "litestream").kill()
-        await register(machine, event, 1)
+        await machine.order(event, 1)
         await machine.replicated()
         litestream = next(each for each in machine.processes() if each.name() == "litestream")
         await machine.kill()
@@ -159,3 +157,44 @@ async def test_an_empty_machine_is_led_to_its_replica(tmp_path):
         assert "access.db was taken from the replica" in (await follow_advice(machine))[1]
         await machine.start()
         assert len(await machine.export(key, event)) == 1
+
+
+async def test_doctor_shows_the_evidence_and_a_restart_keeps_it(tmp_path):
+    """While the replica's disk is away, the server sells, and `doctor` fails."""
+    async with a_machine(tmp_path, replica_settings(tmp_path / "replica")) as machine:
+        await machine.replicated()
+        code, out = await machine.doctor("--no-canary")
+        assert (code, "✓ replica: complete until" in out, "! alerts" in out) == (0, True, True), out
+        await machine.stop()
+        synced_ms = machine.replica_status["synced_ms"]
+        (tmp_path / "replica").rename(tmp_path / "away")
+        await machine.start()
+        code, out = await machine.doctor()
+        assert (code, "mount its disk" in out, "✓ canary: a registration" in out) == (1, True, True), out
+        assert machine.replica_status["synced_ms"] == synced_ms
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(900)
+async def test_an_idle_server_hardly_writes_or_asks_the_storage(record_property):
+    """The data is on a disk, because writes to memory are not counted."""
+
+    def written_bytes():
+        return sum(process.io_counters().write_bytes for process in machine.processes())
+
+    with TemporaryDirectory(dir="/var/tmp") as directory:
+        async with (
+            an_s3_server(Path(directory)) as s3,
+            a_machine(Path(directory), s3.settings("one")) as machine,
+        ):
+            await machine.order(await machine.open_event(await machine.key()), 1)
+            await asyncio.sleep(limits.STAMP_S + 2 * limits.REPLICA_COMPACTION_S)
+            minutes = []
+            for _ in range(3):
+                requests, written = s3.requests, written_bytes()
+                await asyncio.sleep(60)
+                minutes.append((s3.requests - requests, (written_bytes() - written) * 1440 / 1e6))
+    record_property("idle", f"requests a minute, and MB a day: {minutes}")
+    requests, megabytes = map(median, zip(*minutes, strict=True))  # one minute may have a compaction
+    assert requests < 3
+    assert megabytes < 100

@@ -5,146 +5,186 @@ from __future__ import annotations
 import sqlite3
 import threading
 import time
-from concurrent.futures import ThreadPoolExecutor, wait
-from contextlib import ExitStack, closing
-from functools import partial
-from pathlib import Path
+from collections.abc import Callable
+from concurrent.futures import Future, ThreadPoolExecutor, wait
+from contextlib import ExitStack, closing, suppress
 from typing import Final
 
 from veltrix.adapters.sqlite.database import connect_existing
-from veltrix.adapters.sqlite.litestream.manifest import LOG, VAULT, Manifest, read_manifest, write_manifest
-from veltrix.adapters.sqlite.litestream.program import Daemon, Litestream, UploadFailed
-from veltrix.adapters.sqlite.litestream.trial import TrialRestore
-from veltrix.adapters.sqlite.litestream.wal_guard import WalGuard
+from veltrix.adapters.sqlite.litestream.manifest import LOG, Manifest, read_manifest, write_manifest
+from veltrix.adapters.sqlite.litestream.replica import GENERATIONS, Replica, Superseded, marked_sessions
+from veltrix.adapters.sqlite.litestream.retention import expire
+from veltrix.adapters.sqlite.litestream.state import Claim, Session, Status
+from veltrix.adapters.sqlite.litestream.storage import DirectoryStorage
+from veltrix.adapters.sqlite.litestream.trial import remove_trial_copy, restore_on_trial
+from veltrix.adapters.sqlite.uploaded_files import FILES, stored_names
 from veltrix.domain import limits
 from veltrix.ports.errors import Mismatch, PortError, Unavailable
 
 _LEDGER: Final = "ledger.db"
-_MARKER: Final = "veltrix-replica"
+_DOCUMENTS: Final = "documents.db"
 
 
 class Replicator:
-    """Works in its own threads. Everything before `synced_ms` is in the replica; `error` says why not more.
+    """Works in its own threads, and keeps `status` current. Ends after it has called `on_superseded`."""
 
-    `restore_error` says why the last trial restore failed.
-    """
-
-    def __init__(self, litestream: Litestream, synced_ms: int) -> None:
-        self.synced_ms, self.error, self.restore_error = synced_ms, "", ""
-        self._transactions: dict[str, int] = {}
-        self._trial = TrialRestore(litestream, self._transactions)
-        self._litestream = litestream
+    def __init__(self, replica: Replica, on_superseded: Callable[[], object] = lambda: None) -> None:
+        urls, status = [storage.url for storage in replica.storages], Status.load(replica.directory)
+        self.status = status if status and status.urls in (urls, []) else Status()
+        self.status.urls = urls
+        self.superseded: Superseded | None = None
+        self.has_tried = threading.Event()
+        """Set when the first round has succeeded or failed."""
+        self._replica = replica
+        self._on_superseded = on_superseded
+        self._uploader: _Uploader | None = None
         self._stopping, self._abandoned = threading.Event(), False
         self._thread = threading.Thread(target=self._run, name="replicator", daemon=True)
 
     def start(self) -> None:
-        self._trial.clean_up()
+        remove_trial_copy(self._replica.directory)
         self._thread.start()
-        threading.Thread(target=self._run_trials, name="trial-restore", daemon=True).start()
+        threading.Thread(target=self._maintain, name="replica-maintenance", daemon=True).start()
 
     def stop(self) -> None:
         """Upload the rest, unless that takes too long."""
         self._stopping.set()
         self._thread.join(limits.REPLICA_STOP_S)
         self._abandoned = True
-        self._trial.clean_up()
+        self._replica.close()
+        remove_trial_copy(self._replica.directory)
 
-    def _run_trials(self) -> None:
-        pause_s = limits.REPLICA_FIRST_TRIAL_S
+    def _maintain(self) -> None:
+        """Restore on trial, and delete expired data only while that works."""
+        status, pause_s = self.status, limits.REPLICA_FIRST_TRIAL_S
         while not self._stopping.wait(pause_s):
             pause_s = limits.REPLICA_TRIAL_RETRY_S
-            if LOG in self._transactions:
-                self.restore_error = self._trial.run()
-                if not self.restore_error:
-                    pause_s = limits.REPLICA_TRIAL_S
+            if (uploader := self._uploader) is None:
+                continue
+            if status.restore_error or abs(time.time() - status.restored_ms / 1000) > limits.REPLICA_TRIAL_S:
+                status.restore_error = restore_on_trial(uploader.litestream, uploader.transactions)
+                if status.restore_error:
+                    continue
+                status.restored_ms = _now_ms()
+            try:
+                expire(self._replica, uploader.session)
+                status.expiry_error, pause_s = "", limits.REPLICA_EXPIRY_S
+            except (PortError, OSError) as error:
+                status.expiry_error = str(error)
 
     def _run(self) -> None:
-        pause_s = limits.REPLICA_RETRY_S
+        backoff_s = limits.REPLICA_RETRY_S
         while not self._stopping.is_set():
-            began_s = time.monotonic()
+            began_s, pause_s = time.monotonic(), limits.REPLICA_RETRY_S
             try:
-                self._check_destination()
-                self._skip_used_numbers()
+                session = self._next_session()
+                # Failing sessions back off, because each of them uploads a full copy.
+                pause_s, backoff_s = backoff_s, min(2 * backoff_s, limits.REPLICA_RETRY_MAX_S)
                 with ExitStack() as stack:
-                    self._replicate(_Session(self._litestream, self._transactions, stack))
-            except UploadFailed as error:  # backs off, because each session uploads a full copy
-                self.error = str(error)
-                if time.monotonic() - began_s > limits.REPLICA_RETRY_MAX_S:
-                    pause_s = limits.REPLICA_RETRY_S
-                self._stopping.wait(pause_s)
-                pause_s = min(2 * pause_s, limits.REPLICA_RETRY_MAX_S)
+                    self._replicate(_Uploader(self._replica, session, stack))
+            except Superseded as superseded:
+                self.superseded = superseded
+                if not self._stopping.is_set():
+                    self._stopping.set()
+                    self._on_superseded()
             except (PortError, sqlite3.Error, OSError) as error:
-                self.error = str(error)
-                self._stopping.wait(limits.REPLICA_RETRY_S)
+                self.status.error = str(error)
+            self.has_tried.set()
+            if time.monotonic() - began_s > limits.REPLICA_RETRY_MAX_S:
+                pause_s = backoff_s = limits.REPLICA_RETRY_S
+            self._stopping.wait(pause_s)
 
-    def _check_destination(self) -> None:
+    def _next_session(self) -> Session:
         """Also fails while the storage is away, before any WAL is held."""
-        log = self._litestream.files[LOG].path
-        is_new = read_manifest(log) is None
-        if self._litestream.uploads(LOG) and is_new:
-            raise Mismatch("replica.url has a replica of other data; choose an empty destination")
-        for directory in self._litestream.directories:
-            _prepare(directory, is_new=is_new)
-        if is_new:
-            write_manifest(log, Manifest(0, {}))
+        replica, last = self._replica, Claim.load(self._replica.directory).session
+        replica.require_owner(replica.sessions())
+        for storage in replica.storages:
+            storage.prepare(GENERATIONS, is_new=read_manifest(replica.files[LOG].path) is None)
+        replica.storage.prepare(FILES, is_new=False)
+        if last.started_ms and self.status.synced_ms and not all(map(marked_sessions, replica.storages)):
+            self.status.emptied_ms, self.status.synced_ms, self.status.restored_ms = _now_ms(), 0, 0
+        return Session(last.generation, max(_now_ms(), last.started_ms + 1), replica.log_id())
 
-    def _skip_used_numbers(self) -> None:
-        """Litestream continues after its last single transaction, even if a snapshot got further. A restore
-        would then skip the session's full copy, so a session before it uses up those numbers."""
-        if overtaken := self._litestream.overtaken():
-            with ExitStack() as stack:
-                session = _Session(self._litestream, {}, stack)
-                for name, last in overtaken.items():
-                    while session.advance(name) < last:
-                        if self._abandoned:
-                            raise Unavailable("replication was stopped")
-
-    def _replicate(self, session: _Session) -> None:
+    def _replicate(self, uploader: _Uploader) -> None:
         is_last = False
         while not is_last:
-            began_s, began_ms, is_last = time.monotonic(), int(time.time() * 1000), self._stopping.is_set()
-            uploading = session.pool.submit(session.upload, began_ms, is_last=is_last)
+            began_s, is_last = time.monotonic(), self._stopping.is_set()
+            uploading = uploader.pool.submit(uploader.round, is_last=is_last)
             while wait([uploading], limits.REPLICA_SYNC_S).not_done:
                 if self._abandoned:
                     return
-                session.shorten_wals()
+                uploader.shorten_wals()
             try:
-                uploading.result()
-                self.error = session.daemon.recent_error
+                self.status.synced_ms, self.status.error, self._uploader = uploading.result(), "", uploader
             except Unavailable as error:
-                self.error = str(error)
-            if not self.error:
-                self.synced_ms = began_ms
-            session.daemon.require_running()
-            session.shorten_wals()
+                self.status.error = str(error)
+            self.has_tried.set()
+            uploader.daemon.require_running()
+            uploader.shorten_wals()
             self._stopping.wait(began_s + limits.REPLICA_SYNC_S - time.monotonic())
 
 
-class _Session:
-    """One run of Litestream, which begins with a full copy of each file. Updates `transactions`."""
+class _Uploader:
+    """Runs one session, which begins with a full copy of each database. `transactions` are those uploaded."""
 
-    def __init__(self, litestream: Litestream, transactions: dict[str, int], stack: ExitStack) -> None:
-        self._files = files = litestream.files
-        self._directories = {path: _identity(path) for path in litestream.directories}
-        self._guards = {name: stack.enter_context(closing(WalGuard(files[name].path))) for name in files}
+    def __init__(self, replica: Replica, session: Session, stack: ExitStack) -> None:
+        self._replica, self.session = replica, session
+        self.litestream = replica.litestream(session)
+        self._paths = {name: file.path for name, file in replica.files.items()}
         self._watchers = {
-            name: stack.enter_context(closing(connect_existing(files[name].path))) for name in files
+            name: stack.enter_context(closing(connect_existing(path))) for name, path in self._paths.items()
         }
-        for guard in self._guards.values():
-            guard.start()
-        self.pool = stack.enter_context(ThreadPoolExecutor(len(files), "replicator"))
-        self.daemon: Daemon = stack.enter_context(litestream.daemon())
-        for file in files.values():
-            self.daemon.capture(file.path, limits.REPLICA_UPLOAD_S)
+        write_manifest(self._paths[LOG], Manifest(0, {}))  # the old one has another session's numbers
+        self._copied_files = set(replica.storage.names(FILES))
+        self._checkpoints = replica.checkpoints(self.litestream, stack)
+        self.pool = stack.enter_context(ThreadPoolExecutor(len(self._paths) + 1, "replicator"))
+        self.daemon = stack.enter_context(self.litestream.daemon(self._checkpoints))
+        for path in self._paths.values():
+            self.daemon.capture(path, limits.REPLICA_UPLOAD_S)
+        self.transactions: dict[str, int] = {}
         self._versions: dict[str, int] = {}
-        self._transactions = transactions
         self._listed: dict[str, int] = {}
-        self._ledger_due_s = 0.0
+        self._copying: Future[int] | None = None
+        self._files_ms, self._files_version = 0, -1
+        self._ledger_due_s = self._fence_due_s = 0.0
+        self._is_published = False
 
-    def upload(self, now_ms: int, *, is_last: bool) -> None:
+    def round(self, *, is_last: bool) -> int:
+        """Upload the changes, and return the time until which the replica is complete."""
+        now_ms = _now_ms()
+        self._copying = self._copying or self.pool.submit(self._copy_files, now_ms, self._version(_DOCUMENTS))
+        self._check_fence()
+        self._upload_databases(now_ms, is_last=is_last)
+        if self._copying.done() or is_last or not self._is_published:  # large files delay no order
+            copying, self._copying = self._copying, None
+            self._files_ms = copying.result()
+        if not self._is_published:
+            self._replica.publish(self.session)
+            self._is_published = True
+        if error := self.daemon.recent_error:
+            raise Unavailable(error)
+        return self._files_ms
+
+    def shorten_wals(self) -> None:
+        self._checkpoints.shorten_wals(self.daemon)
+
+    def _check_fence(self) -> None:
+        """Look for a successor, and for this session's marker. A disk is checked in every round, because
+        Litestream would continue below an empty mount point, and leave a gap in the real replica."""
+        is_due = time.monotonic() >= self._fence_due_s
+        for storage in reversed(self._replica.storages):
+            if is_due or isinstance(storage, DirectoryStorage):
+                sessions = marked_sessions(storage)
+                if storage is self._replica.storage and sessions[-1:] != [self.session]:
+                    self._replica.require_owner(sessions)
+                if self._is_published and self.session not in sessions:
+                    raise Mismatch(f"the replica has disappeared from {storage.url}")
+        if is_due:
+            self._fence_due_s = time.monotonic() + limits.REPLICA_IDLE_FENCE_S
+
+    def _upload_databases(self, now_ms: int, *, is_last: bool) -> None:
         """The ledger changes most, and a restore decides its missing end again, so it goes less often."""
-        self._require_same_directories()
-        names = self._files.keys() - {LOG}
+        names = self._paths.keys() - {LOG}
         if not is_last and time.monotonic() < self._ledger_due_s:
             names.discard(_LEDGER)
         uploads = {name: self.pool.submit(self._upload, name) for name in names if self._has_changed(name)}
@@ -153,34 +193,25 @@ class _Session:
             upload.result()
         if _LEDGER in uploads:
             self._ledger_due_s = time.monotonic() + limits.REPLICA_LEDGER_SYNC_S
-        if self._transactions != self._listed or self._has_changed(LOG):
-            write_manifest(self._files[LOG].path, Manifest(now_ms, self._transactions))
+        if self.transactions != self._listed or self._has_changed(LOG):
+            self._fence_due_s = min(self._fence_due_s, time.monotonic() + limits.REPLICA_FENCE_S)
+            write_manifest(self._paths[LOG], Manifest(now_ms, self.transactions))
             self._upload(LOG)
-            self._listed = dict(self._transactions)
+            self._listed = dict(self.transactions)
 
-    def advance(self, name: str) -> int:
-        """Upload another transaction, and return its number."""
-        self._guards[name].write()
-        return self.daemon.upload(self._files[name].path)
-
-    def shorten_wals(self) -> None:
-        """Not during a snapshot, which reads the WAL without a lock."""
-        for name, guard in self._guards.items():
-            file = self._files[name]
-            if guard.pages() >= file.checkpoint_pages and not self.daemon.is_snapshot_pending(name):
-                capture = partial(self.daemon.capture, file.path)
-                capture(limits.REPLICA_UPLOAD_S)  # leaves little to do while writers wait
-                guard.restart(partial(capture, limits.REPLICA_LOCK_S), truncate=name == VAULT)
-                capture(
-                    limits.REPLICA_UPLOAD_S
-                )  # before its position is overwritten, which costs a full copy
-
-    def _require_same_directories(self) -> None:
-        """Litestream would continue below an empty mount point, and leave a gap in the real replica."""
-        for path, identity in self._directories.items():
-            if _identity(path) != identity:
-                self.daemon.kill()
-                raise Mismatch(f"{path.parent} was removed, replaced or unmounted")
+    def _copy_files(self, now_ms: int, documents_version: int) -> int:
+        """Copy the new uploaded files, and return `now_ms`. Each new file also changes `documents.db`."""
+        if documents_version != self._files_version:
+            names = stored_names(self._replica.directory)
+            self._copied_files &= names
+            for name in names - self._copied_files:
+                self.daemon.require_running()
+                with suppress(FileNotFoundError):  # deleted meanwhile
+                    content = (self._replica.directory / FILES / name).read_bytes()
+                    self._replica.storage.write(f"{FILES}/{name}", content)
+                    self._copied_files.add(name)
+            self._files_version = documents_version
+        return now_ms
 
     def _version(self, name: str) -> int:
         return int(self._watchers[name].execute("PRAGMA data_version").fetchone()[0])
@@ -190,24 +221,9 @@ class _Session:
 
     def _upload(self, name: str) -> None:
         version = self._version(name)
-        self._transactions[name] = self.daemon.upload(self._files[name].path)
+        self.transactions[name] = self.daemon.upload(self._paths[name])
         self._versions[name] = version
 
 
-def _prepare(directory: Path, *, is_new: bool) -> None:
-    """An upload that is under way when a disk is unmounted recreates directories, but not the marker."""
-    root = directory.parent
-    if is_new or (root.is_dir() and not any(root.glob("*.db"))):
-        root.mkdir(0o700, parents=True, exist_ok=True)
-        (root / _MARKER).touch()
-    if not (root / _MARKER).exists():
-        raise Unavailable(f"the replica is not in {root}: mount its disk, or create an empty directory there")
-    directory.mkdir(0o700, exist_ok=True)
-
-
-def _identity(directory: Path) -> tuple[int, int] | None:
-    try:
-        status = directory.stat()
-    except OSError:
-        return None
-    return status.st_dev, status.st_ino
+def _now_ms() -> int:
+    return int(time.time() * 1000)

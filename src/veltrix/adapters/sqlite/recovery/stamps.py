@@ -42,6 +42,26 @@ def stamp_all(directory: Path) -> None:
             raise Unavailable(f"{path} cannot be written: {error}") from error
 
 
+class Stamper:
+    """Stamps only after a change, so that an idle server writes nothing.
+
+    Log and vault are not watched: their changes reach the ledger, and replicating a stamp writes to both.
+    """
+
+    def __init__(self, directory: Path) -> None:
+        self._directory = directory
+        self._stamped_ns: list[int] = []
+
+    def stamp_changes(self) -> None:
+        if self._modified_ns() != self._stamped_ns:
+            stamp_all(self._directory)
+            self._stamped_ns = self._modified_ns()
+
+    def _modified_ns(self) -> list[int]:
+        wals = (self._directory / f"{name}-wal" for name in (*SIDE_DATABASES, "ledger.db"))
+        return [wal.stat().st_mtime_ns if wal.exists() else 0 for wal in wals]
+
+
 def outdated_databases(directory: Path) -> list[str]:
     """Those that are missing, or older than the log."""
     if number := _expected(directory).start:

@@ -3,45 +3,54 @@
 import shutil
 import sqlite3
 import time
-from contextlib import closing, contextmanager, suppress
+from contextlib import closing, nullcontext, suppress
 
 import pytest
 
 from tests.support.e2e.running import until
-from tests.support.replica.storage import replica_settings
-from veltrix.adapters.sqlite import SqliteVault
+from tests.support.replica.replicating import caught_up, newest, replicating
+from tests.support.replica.storage import path_with_old_litestream, replica_settings
+from veltrix.adapters.sqlite import DocumentsFile, SqliteVault
 from veltrix.adapters.sqlite.litestream.manifest import read_manifest
-from veltrix.adapters.sqlite.litestream.program import Litestream, ReplicatedFile
-from veltrix.adapters.sqlite.litestream.replicator import Replicator
+from veltrix.adapters.sqlite.litestream.program import ReplicatedFile
+from veltrix.adapters.sqlite.litestream.replica import Replica
+from veltrix.adapters.sqlite.litestream.retention import expire
+from veltrix.adapters.sqlite.litestream.state import Claim
+from veltrix.adapters.sqlite.litestream.storage import DirectoryStorage
+from veltrix.app.replica.fencing import begin_generation
 from veltrix.domain import limits
 from veltrix.ops.restoring.download import download_latest
+from veltrix.ports.errors import Unavailable
 
-FILES = {"log.db": 50, "ledger.db": 50, "vault.db": limits.REPLICA_VAULT_WAL_PAGES}
+FILES = {"log.db": 50, "ledger.db": 50, "documents.db": 50, "vault.db": limits.REPLICA_VAULT_WAL_PAGES}
+
+
+both_versions = pytest.mark.parametrize("replica", ["current", "0.5.10"], indirect=True)
 
 
 @pytest.fixture
-async def litestream(tmp_path, monkeypatch):
-    monkeypatch.setenv("PATH", replica_settings(tmp_path)["PATH"])
+async def replica(request, tmp_path, monkeypatch):
+    is_old = getattr(request, "param", "") == "0.5.10"
+    monkeypatch.setenv("PATH", path_with_old_litestream() if is_old else replica_settings(tmp_path)["PATH"])
+    monkeypatch.setattr(limits, "REPLICA_RETRY_S", 0.1)
     monkeypatch.setattr(limits, "REPLICA_SYNC_S", 0.1)
     await (await SqliteVault.open(tmp_path / "data/vault.db")).close()
+    await (await DocumentsFile.open(tmp_path / "data/documents.db")).close()
     for name in ("log.db", "ledger.db"):
         with closing(sqlite3.connect(tmp_path / "data" / name)) as database:
             database.executescript("PRAGMA journal_mode = WAL; CREATE TABLE rows (content BLOB)")
-    files = {
-        name: ReplicatedFile(tmp_path / "data" / name, {"path": str(tmp_path / "replica" / name)}, pages)
-        for name, pages in FILES.items()
-    }
-    return Litestream(files, retention_s=1)
+    return replica_in(tmp_path / "data")
 
 
-@contextmanager
-def replicating(litestream):
-    replicator = Replicator(litestream, 0)
-    replicator.start()
-    try:
-        yield replicator
-    finally:
-        replicator.stop()
+def replica_in(directory):
+    storage = DirectoryStorage(str(directory.with_name("replica")))
+    files = {name: ReplicatedFile(directory / name, storage, pages) for name, pages in FILES.items()}
+    return Replica(files, retention_s=1)
+
+
+def execute(replica, script, name="log.db"):
+    with closing(sqlite3.connect(replica.directory / name, timeout=60)) as database:
+        database.executescript(script)
 
 
 def holders(directory, key):
@@ -54,118 +63,171 @@ def holders(directory, key):
     return found
 
 
-def test_no_transaction_is_lost_at_a_checkpoint(litestream, tmp_path):
+@both_versions
+def test_no_transaction_is_lost_at_a_checkpoint(replica, tmp_path):
     """A writer that hardly pauses sees its WAL restart many times, and the replica has every row."""
     wal, salts, deadline_s = tmp_path / "data/log.db-wal", set(), time.monotonic() + 120
     with closing(sqlite3.connect(tmp_path / "data/log.db", isolation_level=None)) as log:
         log.execute("PRAGMA wal_autocheckpoint = 0")
-        with replicating(litestream) as replicator:
+        with replicating(replica) as replicator:
             while len(salts) < 20:
-                assert time.monotonic() < deadline_s, replicator.error
+                assert time.monotonic() < deadline_s, replicator.status.error
                 log.execute("INSERT INTO rows VALUES (randomblob(3000))")
                 with wal.open("rb") as header:
                     salts.add(header.read(24))
                 time.sleep(0.002)
-        download_latest(litestream, "log.db", tmp_path)
+        download_latest(newest(replica), "log.db", tmp_path)
         with closing(sqlite3.connect(tmp_path / "log.db")) as restored:
             assert set(restored.execute("SELECT * FROM rows")) == set(log.execute("SELECT * FROM rows"))
 
 
-async def test_a_destroyed_key_leaves_the_machine_and_the_replica(litestream, tmp_path, monkeypatch):
+@both_versions
+async def test_a_destroyed_key_leaves_the_machine_and_the_replica(replica, tmp_path, monkeypatch):
     """After the retention period no file has it, and other keys can still be restored."""
     monkeypatch.setattr(limits, "REPLICA_SNAPSHOT_S", 6.0)
     monkeypatch.setattr(limits, "REPLICA_COMPACTION_S", 0.1)
+    for name in ("FIRST_TRIAL", "TRIAL_RETRY", "EXPIRY"):
+        monkeypatch.setattr(limits, f"REPLICA_{name}_S", 2)
     vault = await SqliteVault.open(tmp_path / "data/vault.db")
-    with replicating(litestream):
+    with replicating(replica):
         (erased, secret), (_, kept) = await vault.reserve(2)
         await until(lambda: bool(holders(tmp_path / "replica", secret)), "the key in the replica")
         await vault.destroy([erased])
         await until(lambda: not holders(tmp_path, secret), "the end of the key")
     await vault.close()
-    download_latest(litestream, "vault.db", tmp_path)
+    download_latest(newest(replica), "vault.db", tmp_path)
     assert kept in (tmp_path / "vault.db").read_bytes()
 
 
-async def test_other_data_does_not_replace_a_replica(litestream, tmp_path):
-    """Data that was never replicated needs an empty destination."""
-    with replicating(litestream) as first:
-        await until(lambda: first.synced_ms > 0, "the replica")
-    with closing(sqlite3.connect(tmp_path / "data/log.db")) as log:
-        log.execute("DROP TABLE replica_manifest")
-    before = litestream.transactions("log.db")
-    with replicating(litestream) as second:
-        await until(lambda: "choose an empty destination" in second.error, "the refusal")
-    assert (second.synced_ms, litestream.transactions("log.db")) == (0, before)
+async def test_other_data_does_not_replace_a_replica(replica, tmp_path):
+    """Another installation needs an empty destination, and is not fenced by this one."""
+    with replicating(replica) as first:
+        await caught_up(first)
+    execute(replica, "CREATE TABLE identity AS SELECT 'another log'")
+    (replica.directory / "generation.json").unlink()
+    before = replica.sessions()
+    with replicating(replica) as second:
+        await until(lambda: "choose an empty destination" in second.status.error, "the refusal")
+    assert (second.superseded, replica.sessions()) == (None, before)
 
 
 @pytest.mark.parametrize("is_replaced", [False, True])
-async def test_an_unmounted_disk_is_reported_and_leaves_no_gap(
-    litestream, tmp_path, monkeypatch, is_replaced
-):
+async def test_an_unmounted_disk_is_reported_and_leaves_no_gap(replica, tmp_path, is_replaced):
     """Also if another disk has taken its place meanwhile."""
-    monkeypatch.setattr(limits, "REPLICA_RETRY_S", 0.1)
-    replica = tmp_path / "replica"
+    disk = tmp_path / "replica"
 
     async def unmount(name):
-        replica.rename(tmp_path / name)
-        await until(lambda: "mount its disk" in replicator.error, "the error")
+        disk.rename(tmp_path / name)
+        await until(lambda: "mount its disk" in replicator.status.error, "the error")
         with suppress(FileNotFoundError):  # the next mount hides what an upload has left
-            replica.rename(tmp_path / f"below-{name}")
+            disk.rename(tmp_path / f"below-{name}")
 
     async def replicate_a_row():
         with closing(sqlite3.connect(tmp_path / "data/log.db", isolation_level=None)) as log:
             log.execute("INSERT INTO rows VALUES (1)")
         now_ms = time.time() * 1000
-        await until(lambda: replicator.synced_ms > now_ms, "the row")
+        await until(lambda: replicator.status.synced_ms > now_ms, "the row")
 
-    with replicating(litestream) as replicator:
+    with replicating(replica) as replicator:
         await replicate_a_row()
         await unmount("disk")
         if is_replaced:
-            replica.mkdir()
+            disk.mkdir()
             await replicate_a_row()
             await unmount("other")
-        (tmp_path / "disk").rename(replica)
+        (tmp_path / "disk").rename(disk)
         await replicate_a_row()
-    download_latest(litestream, "log.db", tmp_path)
+    download_latest(newest(replica), "log.db", tmp_path)
     with closing(sqlite3.connect(tmp_path / "log.db")) as restored:
         assert len(restored.execute("SELECT * FROM rows").fetchall()) == 2 + is_replaced
 
 
-async def test_an_incomplete_last_upload_is_left_out(litestream, tmp_path):
+async def test_an_incomplete_last_upload_is_left_out(replica, tmp_path):
     """The state before it is restored."""
-    with replicating(litestream) as replicator:
-        await until(lambda: replicator.synced_ms > 0, "the replica")
-    following = f"{litestream.transactions('log.db')[0] + 1:016x}"
-    (tmp_path / f"replica/log.db/ltx/0/{following}-{following}.ltx").touch()
-    download_latest(litestream, "log.db", tmp_path)
+    with replicating(replica) as replicator:
+        await until(lambda: replicator.status.synced_ms > 0, "the replica")
+    following = f"{newest(replica).transactions('log.db')[0] + 1:016x}"
+    (
+        tmp_path / f"replica/generations/{replica.sessions()[-1]}/log.db/ltx/0/{following}-{following}.ltx"
+    ).touch()
+    download_latest(newest(replica), "log.db", tmp_path)
     assert read_manifest(tmp_path / "log.db") == read_manifest(tmp_path / "data/log.db")
 
 
-async def test_a_snapshot_that_overtook_its_transactions_hides_no_later_write(litestream, tmp_path):
-    """A kill has left the snapshot without them, so Litestream would use their numbers again."""
-    path, replica = tmp_path / "data/log.db", tmp_path / "replica/log.db/ltx"
-    tables = []
-
-    def write():
-        tables.append(f"t{len(tables)}")
-        with closing(sqlite3.connect(path, timeout=60)) as log:
-            log.execute(f"CREATE TABLE {tables[-1]} AS SELECT '{tables[-1]}'")
-
-    async def replicate(writes):
-        with replicating(litestream) as replicator:
-            for _ in range(writes):
-                write()
-                now_ms = time.time() * 1000
-                await until(lambda since_ms=now_ms: replicator.synced_ms > since_ms, "the write")
-            await until(lambda: any(replica.glob("9/*.ltx")), "the snapshot")
-
-    await replicate(3)
-    shutil.rmtree(replica / "9")
-    await replicate(1)
-    for file in sorted(replica.glob("[012]/*.ltx"))[1:]:
-        file.unlink()
-    await replicate(8)
-    download_latest(litestream, "log.db", tmp_path)
+async def test_a_snapshot_that_overtook_its_transactions_hides_no_later_write(replica, tmp_path):
+    """A kill has left a snapshot without its transactions. The next session does not build on either."""
+    for number in range(2):
+        with replicating(replica) as replicator:
+            await caught_up(replicator)
+            execute(replica, f"INSERT INTO rows VALUES ({number})")
+            await until(lambda: any(tmp_path.glob("replica/**/log.db/ltx/9/*.ltx")), "the snapshot")
+        for file in tmp_path.glob("replica/**/log.db/ltx/[012]/*.ltx") if number == 0 else ():
+            file.unlink()
+    download_latest(newest(replica), "log.db", tmp_path)
     with closing(sqlite3.connect(tmp_path / "log.db")) as restored:
-        assert [restored.execute(f"SELECT * FROM {name}").fetchone()[0] for name in tables] == tables
+        assert restored.execute("SELECT * FROM rows").fetchall() == [(0,), (1,)]
+
+
+async def test_an_emptied_replica_is_copied_again_and_remembered(replica, tmp_path):
+    """The loss is noticed although no data changes."""
+    with replicating(replica) as replicator:
+        await caught_up(replicator)
+        assert not replicator.status.emptied_ms
+        (tmp_path / "replica/generations").rename(tmp_path / "deleted")
+        await until(lambda: replicator.status.emptied_ms, replicator.status)
+        await caught_up(replicator)
+    download_latest(newest(replica), "log.db", tmp_path)
+
+
+async def test_only_the_owner_expires_old_sessions_and_deleted_files(replica, tmp_path):
+    """Within the retention period everything stays. A file is copied once, for all sessions."""
+    files, copies = replica.directory / "files", tmp_path / "replica/files"
+    files.mkdir()
+    for name in ("kept", "erased"):
+        (files / name).write_text(name)
+    copied_ns = set()
+    for _ in range(2):
+        with replicating(replica) as replicator:
+            await caught_up(replicator)
+        copied_ns.add((copies / "kept").stat().st_mtime_ns)
+    assert len(copied_ns) == 1
+    (files / "erased").unlink()
+    (tmp_path / "replica/log.db/ltx").mkdir(parents=True)  # as release 0.9.0 left it
+    sessions = _, older, owner = replica.sessions()
+
+    for replica.retention_s, running in ((3_600, owner), (0, older)):
+        expire(replica, running)
+        assert (replica.sessions(), (copies / "erased").exists()) == (sessions, True)
+    expire(replica, owner)
+
+    assert (replica.sessions(), replica.storage.names("files")) == ([owner], ["kept"])
+    assert sorted(replica.storage.names("generations")) == [str(owner), f"{owner}.complete"]
+    download_latest(newest(replica), "log.db", tmp_path)
+
+
+async def test_of_two_restored_copies_the_later_one_owns_the_replica(replica, tmp_path):
+    """The earlier copy has never replicated, and must not take over when its machine returns."""
+    with replicating(replica) as replicator:
+        await caught_up(replicator)
+    earlier, later = (replica_in(shutil.copytree(replica.directory, tmp_path / name)) for name in "ab")
+    begin_generation(earlier.directory, 5)
+    await until(lambda: time.time() * 1000 > Claim.load(earlier.directory).session.generation + 1, "time")
+    begin_generation(later.directory, 7)
+    replica.require_owner(replica.sessions())
+    with replicating(later) as replicator:
+        await caught_up(replicator)
+    for outdated in (replica, earlier):
+        with replicating(outdated) as replicator:
+            replicator.has_tried.wait(60)
+        assert replicator.superseded.until_ms == 7
+    assert replica.sessions()[-1] == Claim.load(later.directory).session
+
+
+@pytest.mark.parametrize(("version", "is_accepted"), [("v0.5.25", True), ("0.5.12", False), ("0.6.0", False)])
+def test_later_patch_releases_of_litestream_are_accepted(tmp_path, monkeypatch, version, is_accepted):
+    """Releases between the two tested ones take their checkpoints in unknown ways."""
+    (tmp_path / "litestream").write_text(f"#!/bin/sh\necho {version}")
+    (tmp_path / "litestream").chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path))
+    with nullcontext() if is_accepted else pytest.raises(Unavailable, match="needs Litestream"):
+        replica_in(tmp_path / "data")

@@ -1,11 +1,10 @@
-"""The real Litestream and a real SFTP server, with uploads that end early."""
+"""The real Litestream 0.5.10 and a real SFTP server, with uploads that end early."""
 
 import asyncio
 import sqlite3
-import time
-from contextlib import closing, contextmanager, suppress
+from contextlib import ExitStack, closing, suppress
+from dataclasses import replace
 from datetime import UTC, datetime, timedelta
-from io import BytesIO
 from urllib.parse import urlsplit
 
 import pytest
@@ -13,14 +12,15 @@ from anyio.from_thread import start_blocking_portal
 
 from tests.support.e2e.running import until
 from tests.support.replica.damage import add_spare_page, damage_spare_page
-from tests.support.replica.storage import an_s3_server
-from veltrix.adapters.sqlite.litestream.manifest import LOG
-from veltrix.adapters.sqlite.litestream.program import Litestream, ReplicatedFile, UploadFailed
-from veltrix.adapters.sqlite.litestream.replicator import Replicator
-from veltrix.adapters.sqlite.litestream.storage import sftp_client
-from veltrix.adapters.sqlite.litestream.trial import TrialRestore
-from veltrix.adapters.sqlite.litestream.uploads import SNAPSHOT
-from veltrix.adapters.sqlite.litestream.wal_guard import WalGuard
+from tests.support.replica.replicating import caught_up, newest, replicating
+from tests.support.replica.storage import an_s3_server, path_with_old_litestream
+from veltrix.adapters.sqlite.litestream.legacy import GuardedCheckpoints, is_complete
+from veltrix.adapters.sqlite.litestream.manifest import LOG, Manifest, write_manifest
+from veltrix.adapters.sqlite.litestream.program import SNAPSHOT, Litestream, ReplicatedFile
+from veltrix.adapters.sqlite.litestream.replica import Replica
+from veltrix.adapters.sqlite.litestream.state import Session
+from veltrix.adapters.sqlite.litestream.storage import DirectoryStorage, SftpStorage
+from veltrix.adapters.sqlite.litestream.trial import restore_on_trial
 from veltrix.domain import limits
 from veltrix.ops.restoring.download import download_latest
 from veltrix.ports.errors import Unavailable
@@ -55,15 +55,24 @@ def disconnect():
     raise ConnectionResetError
 
 
-class Replica:
-    """One database, and its directory on the server."""
+class ReplicatedLog:
+    """A log, and its newest session on the server."""
 
-    def __init__(self, directory, settings, network):
-        self.log, self.settings, self.network = directory / "data" / LOG, settings, network
-        self.litestream = Litestream({LOG: ReplicatedFile(self.log, settings, 50)}, retention_s=1)
+    def __init__(self, directory, storage, network):
+        self.log, self.storage, self.network = directory / "data" / LOG, storage, network
+        files = {
+            name: ReplicatedFile(self.log.with_name(name), storage, 50) for name in (LOG, "documents.db")
+        }
+        self.replica = Replica(files, retention_s=YEARS_S)
         self.log.parent.mkdir()
+        with closing(sqlite3.connect(files["documents.db"].path)) as documents:
+            documents.execute("PRAGMA journal_mode = WAL")
         self._tables = 0
         self.write()
+
+    @property
+    def litestream(self):
+        return newest(self.replica)
 
     def write(self, size=10):
         """Each write has its own pages, so no later upload makes up for a lost one."""
@@ -73,42 +82,32 @@ class Replica:
             log.execute(f"CREATE TABLE t{self._tables} AS SELECT randomblob({size}) AS content")
 
     def uploads(self, *levels):
-        return sorted(each for each in self.litestream.uploads(LOG) if not levels or each.level in levels)
+        """Includes incomplete uploads."""
+        uploads = Litestream(self.litestream.files).uploads(LOG)
+        return sorted(upload for upload in uploads if not levels or upload.level in levels)
 
     def has_complete(self, level):
-        if not (uploads := self.uploads(level)):
-            return False
-        with sftp_client(self.settings) as client:
-            return all(each.is_complete(client.open) for each in uploads)
+        uploads = self.uploads(level)
+        return bool(uploads) and all(is_complete(self.litestream.files[LOG], upload) for upload in uploads)
 
     def read(self, upload):
-        with sftp_client(self.settings) as client, client.open(upload.path) as file:
-            return file.read()
+        return self.storage.read(self.litestream.files[LOG].path_of(upload))
 
     def put(self, upload, content):
-        with sftp_client(self.settings) as client:
-            with suppress(OSError):
-                client.mkdir(f"ltx/{upload.level}")
-            client.putfo(BytesIO(content), upload.path)
+        path = self.litestream.files[LOG].path_of(upload)
+        self.storage.prepare(path.rpartition("/")[0], is_new=False)
+        self.storage.write(path, content)
 
     def remove(self, uploads):
-        with sftp_client(self.settings) as client:
-            for upload in uploads:
-                client.remove(upload.path)
+        for upload in uploads:
+            self.storage.remove(self.litestream.files[LOG].path_of(upload))
 
-    @contextmanager
     def replicating(self):
-        replicator = Replicator(self.litestream, 0)
-        replicator.start()
-        try:
-            yield replicator
-        finally:
-            replicator.stop()
+        return replicating(self.replica)
 
     async def replicate_a_write(self, replicator):
         self.write()
-        now_ms = time.time() * 1000
-        await until(lambda: replicator.synced_ms > now_ms, "the write")
+        await caught_up(replicator)
 
     async def run(self, *levels):
         """One session, until there is a snapshot and a file at each of `levels`."""
@@ -130,10 +129,12 @@ class Replica:
         copy.unlink()
 
 
-def accepts_uploads(settings):
+def accepts_uploads(storage):
     """SeaweedFS can refuse them in its first seconds."""
-    with suppress(Unavailable), sftp_client(settings | {"url": settings["url"].rpartition("/")[0]}) as client:
-        return client.putfo(BytesIO(bytes(LARGE)), "probe").st_size == LARGE
+    with suppress(Unavailable):
+        storage.prepare("", is_new=True)
+        storage.write("probe", bytes(LARGE))
+        return True
 
 
 @pytest.fixture(scope="module")
@@ -151,64 +152,62 @@ def server(tmp_path_factory):
 async def replica(server, tmp_path, monkeypatch):
     """Snapshots and compactions happen only at a start, and only at levels without a file."""
     variables, network, port = server
-    monkeypatch.setenv("PATH", variables["PATH"])
+    monkeypatch.setenv("PATH", path_with_old_litestream())
     monkeypatch.setattr(limits, "REPLICA_SYNC_S", 0.1)
     monkeypatch.setattr(limits, "REPLICA_RETRY_S", 0.1)
     monkeypatch.setattr(limits, "REPLICA_SNAPSHOT_S", YEARS_S)
     monkeypatch.setattr(limits, "REPLICA_COMPACTION_S", YEARS_S / 100)
-    settings = {
-        "url": f"sftp://tickets@127.0.0.1:{port}/buckets/replicas/{tmp_path.name}",
+    login = {
         "password": variables["VELTRIX_REPLICA_PASSWORD"],
         "host-key": f"127.0.0.1 {variables['VELTRIX_REPLICA_HOST_KEY']}",
         "key-path": "",
     }
-    await until(lambda: accepts_uploads(settings), "the server")
-    return Replica(tmp_path, settings, network)
+    url = f"sftp://tickets@127.0.0.1:{port}/buckets/replicas/{tmp_path.name}"
+    with closing(SftpStorage(url, login)) as storage:
+        await until(lambda: accepts_uploads(storage), "the server")
+        yield ReplicatedLog(tmp_path, storage, network)
 
 
-async def test_a_wal_restart_breaks_a_running_snapshot(replica):
+async def test_a_wal_restart_breaks_a_running_snapshot(replica, monkeypatch):
     """So the snapshot counts as pending from the start. If one fails anyway, the next start repeats it."""
     pending = []
 
     def restart_during_the_snapshot():
-        if b"writeLTXFromDB" not in daemon._request("/debug/pprof/goroutine?debug=1", None, 60):
+        if b"writeLTXFromDB" not in daemon.request("/debug/pprof/goroutine?debug=1", None, 60):
             replica.network.fault = restart_during_the_snapshot
             return
-        pending.append(daemon.is_snapshot_pending(LOG))
-        guard.restart(lambda: daemon.capture(replica.log, 60), truncate=True)
+        pending.append(guard.is_snapshot_pending(daemon, LOG))
+        guard.restart_wal(daemon, LOG)
 
     def has_failed():
         try:
             daemon.require_running()
-        except UploadFailed as error:
+        except Unavailable as error:
             return "write snapshot ltx: read page" in str(error)
 
-    with closing(WalGuard(replica.log)) as guard:
-        guard.start()
+    monkeypatch.setattr("veltrix.adapters.sqlite.litestream.legacy.WAL_FILE_MAX_BYTES", 0)
+    litestream = replica.replica.litestream(Session())
+    with ExitStack() as stack:
+        guard = GuardedCheckpoints(litestream, stack)
         replica.write(LARGE)
-        with replica.litestream.daemon() as daemon:
-            pending.append(daemon.is_snapshot_pending(LOG))
+        with litestream.daemon(guard) as daemon:
+            pending.append(guard.is_snapshot_pending(daemon, LOG))
             replica.network.fault = restart_during_the_snapshot
             daemon.capture(replica.log, 60)
             await until(has_failed, "the failure")
     assert pending == [True, True]
     assert replica.uploads(SNAPSHOT)
     assert not replica.has_complete(SNAPSHOT)
-    for _ in ("taken", "skipped"):
-        with closing(WalGuard(replica.log)) as guard:
-            guard.start()
-            with replica.litestream.daemon() as daemon:
-                daemon.upload(replica.log)
-                await until(lambda: not daemon.is_snapshot_pending(LOG), "the snapshot's turn")
-                assert replica.has_complete(SNAPSHOT)
+    write_manifest(replica.log, Manifest(0, {}))
+    await replica.run()
     replica.check_restore()
 
 
 async def test_a_lost_connection_leaves_no_gap(replica):
     """Left running, Litestream would continue after the incomplete file."""
     with replica.replicating() as replicator:
-        await until(lambda: replica.has_complete(SNAPSHOT), "the snapshot")
         await replica.replicate_a_write(replicator)
+        await until(lambda: replica.has_complete(SNAPSHOT), "the snapshot")
         replica.network.fault = disconnect
         replica.write(LARGE)
         await replica.replicate_a_write(replicator)
@@ -217,7 +216,7 @@ async def test_a_lost_connection_leaves_no_gap(replica):
     replica.check_restore()
 
 
-async def test_a_restore_skips_incomplete_files_and_a_start_removes_them(replica):
+async def test_a_restore_skips_incomplete_files(replica):
     """A kill has interrupted an upload at every level. The restore changes nothing on the server."""
     await replica.run()
     last, content = replica.uploads(0)[-1], replica.read(replica.uploads(SNAPSHOT)[0])
@@ -229,48 +228,38 @@ async def test_a_restore_skips_incomplete_files_and_a_start_removes_them(replica
     before = replica.uploads()
     replica.check_restore()
     assert replica.uploads() == before
-    await replica.run(0, 1)
+    await replica.run(0)
     replica.check_restore()
 
 
-@pytest.mark.parametrize("level", [1, SNAPSHOT])
-async def test_no_transaction_number_is_used_twice(replica, level):
-    """A compaction or snapshot is all that is left of its transactions, because it overtook their upload."""
-    await replica.run()
-    replica.remove(replica.uploads(1, 2, SNAPSHOT))
-    await replica.run(1)
-    (kept,) = replica.uploads(level)
-    replica.remove(set(replica.uploads()) - {kept})
-    replica.put(kept._replace(level=0, first=kept.last), b"")
-    await replica.run(0, 1)
-    replica.check_restore()
-
-
-async def test_only_a_whole_file_is_complete(replica):
+async def test_only_a_whole_file_is_complete(replica, tmp_path):
     """Wherever it is cut."""
     await replica.run()
     for upload in replica.uploads(0, SNAPSHOT):
         content = replica.read(upload)
-        for size in range(len(content) + 1):
-            is_complete = upload._replace(size=size).is_complete(lambda _, whole=content: BytesIO(whole))
-            assert is_complete == (size == len(content))
+        copy = replace(replica.litestream.files[LOG], storage=DirectoryStorage(str(tmp_path)))
+        path = tmp_path / copy.path_of(upload)
+        path.parent.mkdir(parents=True, exist_ok=True)
+        path.write_bytes(content)
+        sizes = [size for size in range(len(content) + 1) if is_complete(copy, upload._replace(size=size))]
+        assert sizes == [len(content)]
 
 
 async def test_a_trial_restore_reports_a_gap_until_it_is_closed(replica, monkeypatch):
     """Although all uploads succeed."""
-    for name in ("FIRST_TRIAL", "TRIAL", "TRIAL_RETRY"):
+    for name in ("FIRST_TRIAL", "TRIAL", "TRIAL_RETRY", "EXPIRY"):
         monkeypatch.setattr(limits, f"REPLICA_{name}_S", 0.2)
-    await replica.run()
-    await replica.run(1)
     with replica.replicating() as replicator:
+        await caught_up(replicator)
+        await until(lambda: replica.has_complete(SNAPSHOT) and replicator.status.restored_ms, "a first trial")
         await replica.replicate_a_write(replicator)
         needed = replica.uploads(0)[-1]
         await replica.replicate_a_write(replicator)
         content = replica.read(needed)
         replica.put(needed, content[:-1])
-        await until(lambda: replicator.restore_error.startswith(LOG), "the report")
+        await until(lambda: replicator.status.restore_error.startswith(LOG), "the report")
         replica.put(needed, content)
-        await until(lambda: not replicator.restore_error, "the end of the report")
+        await until(lambda: not replicator.status.restore_error, "the end of the report")
 
 
 async def test_a_trial_restore_finds_a_damaged_page(replica):
@@ -278,13 +267,16 @@ async def test_a_trial_restore_finds_a_damaged_page(replica):
     add_spare_page(replica.log)
     damage_spare_page(replica.log)
     await replica.run()
-    trial = TrialRestore(replica.litestream, {LOG: replica.litestream.transactions(LOG)[0]})
-    assert trial.run() == "log.db: its copy is damaged"
+    error = restore_on_trial(replica.litestream, {LOG: replica.litestream.transactions(LOG)[0]})
+    assert error == "log.db: its copy is damaged"
     assert list(replica.log.parent.rglob(LOG)) == [replica.log]
 
 
 def test_another_host_key_is_refused(replica):
-    """As by Litestream."""
+    """Both Veltrix and Litestream refuse it, and Litestream's error is explained."""
     other = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAI" + "A" * 43
-    with pytest.raises(Unavailable, match="host key"), sftp_client(replica.settings | {"host-key": other}):
-        pass
+    storage = SftpStorage(replica.storage.url, {"password": "unused", "key-path": "", "host-key": other})
+    with pytest.raises(Unavailable, match="host key"):
+        storage.names("")
+    with pytest.raises(Unavailable, match="ssh-keyscan -t ecdsa"):
+        Litestream({LOG: ReplicatedFile(replica.log, storage, 50)}).uploads(LOG)

@@ -1,0 +1,63 @@
+"""Keeps the WALs short while Litestream reads them."""
+
+from __future__ import annotations
+
+import os
+from contextlib import ExitStack, closing
+from pathlib import Path
+from typing import Final
+
+from veltrix.adapters.sqlite.database import connect_existing
+from veltrix.adapters.sqlite.litestream.manifest import VAULT
+from veltrix.adapters.sqlite.litestream.program import Daemon, Litestream
+from veltrix.domain import limits
+
+_WAL_HEADER_BYTES: Final = 32
+_FRAME_HEADER_BYTES: Final = 24
+SMALL_WRITE: Final = "INSERT INTO _litestream_seq VALUES (1, 1) ON CONFLICT DO UPDATE SET seq = seq + 1"
+
+
+class Checkpoints:
+    """Litestream takes a checkpoint when it captures a long WAL. Methods block, and raise `sqlite3.Error`."""
+
+    log_level, busy_timeout = "error", "250ms"
+
+    def __init__(self, litestream: Litestream, stack: ExitStack) -> None:
+        self._files = litestream.files
+        self._readers, self._writers = (
+            {
+                name: stack.enter_context(closing(connect_existing(file.path)))
+                for name, file in self._files.items()
+            }
+            for _ in range(2)
+        )
+        for name in self._files:
+            self._prepare(name)
+
+    def is_fatal(self, name: str, line: str) -> bool:
+        return False
+
+    def shorten_wals(self, daemon: Daemon) -> None:
+        """Cut the old frames off the vault's WAL, because they have copies of destroyed keys.
+
+        SQLite does the same with `journal_size_limit`, which Litestream's connection does not set.
+        """
+        path, writer = self._files[VAULT].path, self._writers[VAULT]
+        wal = Path(f"{path}-wal")
+        frame_bytes = _FRAME_HEADER_BYTES + writer.execute("PRAGMA page_size").fetchone()[0]
+        if wal.stat().st_size <= _WAL_HEADER_BYTES + frame_bytes:
+            return
+        daemon.capture(path, limits.REPLICA_UPLOAD_S)
+        with writer:
+            writer.execute("BEGIN IMMEDIATE")
+            _, frames, _ = self._readers[VAULT].execute("PRAGMA wal_checkpoint(PASSIVE)").fetchone()
+            if frames > 0:
+                os.truncate(wal, _WAL_HEADER_BYTES + frames * frame_bytes)
+
+    def _prepare(self, name: str) -> None:
+        """Create Litestream's tables, because Litestream hardly waits for the lock."""
+        self._writers[name].executescript(f"""
+            CREATE TABLE IF NOT EXISTS _litestream_seq (id INTEGER PRIMARY KEY, seq INTEGER);
+            CREATE TABLE IF NOT EXISTS _litestream_lock (id INTEGER);
+            {SMALL_WRITE};
+        """)

@@ -1,0 +1,155 @@
+"""Everything that only Litestream 0.5.10, and the replicas that it wrote, need.
+
+- It captures the WAL and then checkpoints it, without blocking writers. A transaction between these steps
+  never reaches the replica. So an open read transaction prevents every restart of a WAL, and ends only under
+  the write lock.
+- Over SFTP it writes each file under its final name, and then trusts that name. So a failed upload ends the
+  session, and a restore skips incomplete files.
+"""
+
+from __future__ import annotations
+
+import re
+import struct
+import tempfile
+import time
+from collections.abc import Iterator
+from contextlib import ExitStack
+from dataclasses import replace
+from datetime import datetime
+from pathlib import Path
+from typing import Final
+
+from veltrix.adapters.sqlite.database import WAL_FILE_MAX_BYTES
+from veltrix.adapters.sqlite.litestream.checkpoints import SMALL_WRITE, Checkpoints
+from veltrix.adapters.sqlite.litestream.manifest import VAULT
+from veltrix.adapters.sqlite.litestream.program import SNAPSHOT, Daemon, Litestream, ReplicatedFile, Upload
+from veltrix.adapters.sqlite.litestream.storage import DirectoryStorage, S3Storage, SftpStorage
+from veltrix.domain import limits
+from veltrix.ports.errors import Unavailable
+
+VERSION: Final = (0, 5, 10)
+_SNAPSHOT_BEGUN_OR_SKIPPED: Final = re.compile('msg=(snapshot|"no compaction".* level=9) ')
+_SNAPSHOT_FAILED: Final = re.compile('msg="compaction failed".* level=9 ')
+_UPLOAD_FAILED: Final = re.compile('msg=("monitor error"|"compaction failed".* level=1) |^upload failed')
+_HEADER_BYTES: Final = 100
+_TRAILER: Final = struct.Struct(">QQQ")
+"""The size of the page index, an unused checksum, and the file's checksum."""
+_CHECKSUM_FLAG: Final = 1 << 63
+
+
+class GuardedCheckpoints(Checkpoints):
+    log_level, busy_timeout = "debug", "10ms"
+
+    def __init__(self, litestream: Litestream, stack: ExitStack) -> None:
+        super().__init__(litestream, stack)
+        self._started_s = time.time()
+        self._snapshots_s: dict[str, float] = {}
+
+    def is_fatal(self, name: str, line: str) -> bool:
+        if _SNAPSHOT_BEGUN_OR_SKIPPED.search(line):
+            self._snapshots_s[name] = time.time()
+        is_sftp = name in self._files and isinstance(self._files[name].storage, SftpStorage)
+        return bool(_SNAPSHOT_FAILED.search(line) or (is_sftp and _UPLOAD_FAILED.search(line)))
+
+    def shorten_wals(self, daemon: Daemon) -> None:
+        """Restart long WALs, but not during a snapshot, which reads the WAL without a lock."""
+        for name, file in self._files.items():
+            _, frames, _ = self._writers[name].execute("PRAGMA wal_checkpoint(PASSIVE)").fetchone()
+            if frames >= file.checkpoint_pages and not self.is_snapshot_pending(daemon, name):
+                daemon.capture(file.path, limits.REPLICA_UPLOAD_S)  # leaves little to do while writers wait
+                self.restart_wal(daemon, name)
+                daemon.capture(file.path, limits.REPLICA_UPLOAD_S)  # before its position is overwritten
+
+    def is_snapshot_pending(self, daemon: Daemon, name: str) -> bool:
+        """Whether the file's snapshot is due, or any snapshot is running.
+
+        Each file has one turn after the start and one each day. The log tells when that begins, but only the
+        stack traces always tell when it has ended.
+        """
+        soon_s = time.time() + limits.REPLICA_LOCK_S
+        due_s = max(self._started_s, soon_s - soon_s % limits.REPLICA_SNAPSHOT_S)
+        if self._snapshots_s.get(name, 0) < due_s and soon_s < due_s + limits.REPLICA_SNAPSHOT_ROUND_S:
+            return True
+        return b"Snapshot" in daemon.request("/debug/pprof/goroutine?debug=1", None, limits.REPLICA_REQUEST_S)
+
+    def restart_wal(self, daemon: Daemon, name: str) -> None:
+        """After an error, Litestream may have missed a transaction, and the session must end."""
+        writer = self._writers[name]
+        writer.execute(f"PRAGMA journal_size_limit = {0 if name == VAULT else WAL_FILE_MAX_BYTES}")
+        writer.execute("BEGIN IMMEDIATE")
+        try:
+            self._readers[name].execute("ROLLBACK")
+            daemon.capture(self._files[name].path, limits.REPLICA_LOCK_S)
+        finally:
+            self._hold(name)
+            writer.execute("ROLLBACK")
+        writer.execute(SMALL_WRITE)  # the first write after a complete checkpoint restarts the WAL
+
+    def _prepare(self, name: str) -> None:
+        self._hold(name)
+        super()._prepare(name)
+
+    def _hold(self, name: str) -> None:
+        self._readers[name].execute("BEGIN")
+        self._readers[name].execute("SELECT count(*) FROM sqlite_master").fetchall()
+
+
+class TolerantLitestream(Litestream):
+    """Skips the incomplete files on an SFTP server, or in a directory that is a copy from one."""
+
+    def uploads(self, name: str) -> set[Upload]:
+        uploads = super().uploads(name)
+        newest = {upload.level: upload for upload in sorted(uploads)}
+        return uploads - {upload for upload in newest.values() if not is_complete(self.files[name], upload)}
+
+    def restore(self, name: str, target: Path, point: int | str, timeout_s: float | None = None) -> None:
+        try:
+            super().restore(name, target, point, timeout_s)
+        except Unavailable:
+            if isinstance(self.files[name].storage, S3Storage):
+                raise
+            self._restore_complete_uploads(name, target, point)
+
+    def _restore_complete_uploads(self, name: str, target: Path, point: int | str) -> None:
+        """Litestream cannot skip a file, so it gets a local replica with only the files to use."""
+        file, uploads = self.files[name], self.uploads(name)
+        if isinstance(point, str):
+            at = datetime.fromisoformat(point)
+            point = max((upload.last for upload in uploads if upload.created < at), default=0)
+        with tempfile.TemporaryDirectory(dir=target.parent) as directory:
+            for upload in _complete_chain(file, uploads, point):
+                path = Path(directory, file.path_of(upload))
+                path.parent.mkdir(parents=True, exist_ok=True)
+                with path.open("wb") as copy:
+                    file.storage.download(file.path_of(upload), copy)
+            Litestream({name: replace(file, storage=DirectoryStorage(directory))}).restore(
+                name, target, point
+            )
+
+
+def is_complete(file: ReplicatedFile, upload: Upload) -> bool:
+    if isinstance(file.storage, S3Storage):
+        return True
+    if upload.size < _HEADER_BYTES + _TRAILER.size:
+        return False
+    trailer = file.storage.read(file.path_of(upload), upload.size - _TRAILER.size)
+    index_size, unused, checksum = _TRAILER.unpack_from(trailer.ljust(_TRAILER.size, b"\0"))
+    return bool(0 < index_size < upload.size and not unused and checksum & _CHECKSUM_FLAG)
+
+
+def _complete_chain(file: ReplicatedFile, uploads: set[Upload], transaction: int) -> Iterator[Upload]:
+    """The complete files that lead to `transaction`, up to the first gap."""
+    preferred = sorted(
+        uploads, key=lambda upload: (upload.level == SNAPSHOT, upload.last, upload.level), reverse=True
+    )
+    reached = 0
+    while True:
+        following = (
+            upload for upload in preferred if upload.first <= reached + 1 <= upload.last <= transaction
+        )
+        chosen = next((upload for upload in following if is_complete(file, upload)), None)
+        if chosen is None:
+            return
+        yield chosen
+        reached = chosen.last

@@ -1,0 +1,104 @@
+"""The layout of a replica, and its fence.
+
+    generations/SESSION/NAME.db/   Litestream's files. No two runs of Litestream share a folder.
+    generations/SESSION.complete   Written once the session can be restored.
+    files/                         Uploaded files, which all sessions share.
+    NAME.db/                       Written by release 0.9.0.
+
+A restore reads the greatest complete session. A server writes only to its own session, and deletes only
+smaller ones, so a server that has not yet noticed its successor cannot damage the successor's data.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import replace
+from hashlib import sha256
+from typing import Final
+
+from veltrix.adapters.sqlite.database import single_row
+from veltrix.adapters.sqlite.litestream import legacy
+from veltrix.adapters.sqlite.litestream.checkpoints import Checkpoints
+from veltrix.adapters.sqlite.litestream.manifest import LOG, read_manifest
+from veltrix.adapters.sqlite.litestream.program import VERSION, Litestream, ReplicatedFile, installed_version
+from veltrix.adapters.sqlite.litestream.state import Claim, Session, Status
+from veltrix.adapters.sqlite.litestream.storage import Storage
+from veltrix.ports.errors import Mismatch, Unavailable
+
+GENERATIONS: Final = "generations"
+COMPLETE: Final = ".complete"
+
+
+class Superseded(Exception):
+    """Another server owns the replica. That server has this server's data until the log time `until_ms`."""
+
+    def __init__(self, until_ms: int) -> None:
+        self.until_ms = until_ms
+
+
+class Replica:
+    """`files` are by name. Methods block, and raise `Unavailable`."""
+
+    def __init__(self, files: Mapping[str, ReplicatedFile], retention_s: float) -> None:
+        self.files = files
+        self.retention_s = retention_s
+        self.directory = files[LOG].path.parent
+        self.storage = files[LOG].storage
+        self.storages = [*{file.storage for file in files.values()} - {self.storage}, self.storage]
+        version = installed_version()
+        if version != legacy.VERSION and not VERSION <= version < (0, 6):
+            raise Unavailable(
+                f"replica.url needs Litestream {'.'.join(map(str, VERSION))} or a later 0.5 release on the "
+                "PATH; install it, or run veltrix setup"
+            )
+        self.checkpoints = legacy.GuardedCheckpoints if version == legacy.VERSION else Checkpoints
+
+    def litestream(self, session: Session) -> Litestream:
+        prefix = f"{GENERATIONS}/{session}/" if session.started_ms else ""
+        return legacy.TolerantLitestream(
+            {name: replace(file, prefix=prefix) for name, file in self.files.items()}
+        )
+
+    def sessions(self) -> list[Session]:
+        """The complete sessions, the oldest first."""
+        return ([Session()] if self.storage.names(LOG) else []) + marked_sessions(self.storage)
+
+    def log_id(self) -> str:
+        topic_id, *_ = single_row(self.files[LOG].path, "identity") or ("",)
+        return sha256(topic_id.encode()).hexdigest()[:8]
+
+    def require_owner(self, sessions: list[Session]) -> None:
+        """Raise `Superseded` for a later session, and `Mismatch` for other data's replica."""
+        claim = Claim.load(self.directory)
+        if not sessions:
+            return
+        if sessions[-1].log != self.log_id() and (
+            sessions[-1].log or not read_manifest(self.files[LOG].path)
+        ):
+            raise Mismatch("replica.url has a replica of other data; choose an empty destination")
+        if sessions[-1] <= claim.session:
+            return
+        successors = {session.generation: session for session in sessions if session > claim.session}
+        times_ms = [
+            int(self.storage.read(f"{GENERATIONS}/{session}{COMPLETE}")) for session in successors.values()
+        ]
+        if sessions[0] > claim.session:  # the first successor may have expired too
+            times_ms.append((Status.load(self.directory) or Status()).synced_ms)
+        raise Superseded(min(times_ms))
+
+    def publish(self, session: Session) -> None:
+        """Mark a session as complete. The claim comes first, or the marker could fence its own writer."""
+        claim = Claim(session, Claim.load(self.directory).inherited_ms)
+        claim.save(self.directory)
+        for storage in self.storages:
+            storage.write(f"{GENERATIONS}/{session}{COMPLETE}", b"%d" % claim.inherited_ms)
+
+    def close(self) -> None:
+        for storage in self.storages:
+            storage.close()
+
+
+def marked_sessions(storage: Storage) -> list[Session]:
+    """The sessions that are marked as complete, the oldest first. Takes one request."""
+    names = (name.removesuffix(COMPLETE) for name in storage.names(GENERATIONS) if name.endswith(COMPLETE))
+    return sorted(filter(None, map(Session.parse, names)))

@@ -1,0 +1,64 @@
+"""Deletes from a replica what no restore within the retention period needs, and with it erased keys.
+
+Litestream's own retention is off, because it knows only the running session.
+"""
+
+from __future__ import annotations
+
+import json
+import time
+from typing import Final
+
+from veltrix.adapters.sqlite.durable_files import write_durably
+from veltrix.adapters.sqlite.litestream.program import SNAPSHOT, Litestream
+from veltrix.adapters.sqlite.litestream.replica import COMPLETE, GENERATIONS, Replica
+from veltrix.adapters.sqlite.litestream.state import Session
+from veltrix.adapters.sqlite.uploaded_files import FILES, needed_names, stored_names
+
+_DELETED_FILES: Final = "deleted-files.json"
+
+
+def expire(replica: Replica, running: Session) -> None:
+    """Does nothing unless the running session owns the replica. Blocks, and raises `Unavailable`."""
+    sessions, cutoff_s = replica.sessions(), time.time() - replica.retention_s
+    if sessions[-1:] != [running]:
+        return
+    if begun_before := [session for session in sessions if session.started_ms < cutoff_s * 1000]:
+        sessions = sessions[sessions.index(begun_before[-1]) :]
+        _expire_uploads(replica.litestream(sessions[0]), cutoff_s)
+    for storage in reversed(replica.storages):
+        for name in sorted(storage.names(GENERATIONS), reverse=True):  # each marker before its folder
+            session = Session.parse(name.removesuffix(COMPLETE))
+            if session and session < running and session not in sessions:
+                storage.remove(f"{GENERATIONS}/{name}")
+    if Session() in begun_before[:-1]:
+        for name, file in replica.files.items():
+            file.storage.remove(name)
+    _expire_files(replica, cutoff_s)
+
+
+def _expire_uploads(litestream: Litestream, cutoff_s: float) -> None:
+    """Keep the last snapshot before the cutoff and what follows. Litestream needs its newest transaction."""
+    for name, file in litestream.files.items():
+        uploads = litestream.uploads(name)
+        snapshots = (upload for upload in uploads if upload.level == SNAPSHOT)
+        if base := max(
+            (upload for upload in snapshots if upload.created.timestamp() < cutoff_s), default=None
+        ):
+            for upload in uploads - {base}:
+                if upload.last < base.last or (upload.last == base.last and upload.level):
+                    file.storage.remove(file.path_of(upload))
+
+
+def _expire_files(replica: Replica, cutoff_s: float) -> None:
+    """An uploaded file stays for the retention period after its deletion was noticed."""
+    note = replica.directory / _DELETED_FILES
+    noted_s = json.loads(note.read_bytes()) if note.exists() else {}
+    deleted = (
+        set(replica.storage.names(FILES)) - stored_names(replica.directory) - needed_names(replica.directory)
+    )
+    deleted_s = {name: noted_s.get(name, time.time()) for name in deleted}
+    write_durably(note, json.dumps(deleted_s).encode())
+    for name in deleted:
+        if deleted_s[name] < cutoff_s:
+            replica.storage.remove(f"{FILES}/{name}")

@@ -1,0 +1,87 @@
+"""What a data directory remembers about its replica."""
+
+from __future__ import annotations
+
+import fcntl
+import os
+import re
+from pathlib import Path
+from typing import Final, NamedTuple
+
+import msgspec
+
+from veltrix.adapters.sqlite.durable_files import write_durably
+
+_CLAIM: Final = "generation.json"
+_STATUS: Final = "replica.json"
+
+
+class Session(NamedTuple):
+    """One run of Litestream, with its own folder in the replica. The greatest session owns the replica.
+
+    `generation` grows with each restore. `log` tells installations apart. Release 0.9.0 wrote `Session()`.
+    """
+
+    generation: int = 0
+    started_ms: int = 0
+    log: str = ""
+
+    @classmethod
+    def parse(cls, name: str) -> Session | None:
+        match = re.fullmatch(r"(\d{13})-(\d{13})-(\w+)", name)
+        return cls(int(match[1]), int(match[2]), match[3]) if match else None
+
+    def __str__(self) -> str:
+        return f"{self.generation:013}-{self.started_ms:013}-{self.log}"
+
+
+class Claim(msgspec.Struct, frozen=True):
+    """The directory's last session, and the log time until which its restore had the previous generation."""
+
+    session: Session = Session()
+    inherited_ms: int = 0
+
+    @classmethod
+    def load(cls, directory: Path) -> Claim:
+        try:
+            return msgspec.json.decode((directory / _CLAIM).read_bytes(), type=cls)
+        except FileNotFoundError:
+            return cls()
+
+    def save(self, directory: Path) -> None:
+        write_durably(directory / _CLAIM, msgspec.json.encode(self))
+
+
+class Status(msgspec.Struct):
+    """The replica at `urls` has everything before `synced_ms`, and `error` says why it has no more.
+
+    `restored_ms` is the last successful trial restore, and `restore_error` says why a later one failed.
+    `emptied_ms` is when the replica was last found deleted. A time of 0 means never.
+    """
+
+    urls: list[str] = []
+    synced_ms: int = 0
+    error: str = ""
+    restored_ms: int = 0
+    restore_error: str = ""
+    expiry_error: str = ""
+    emptied_ms: int = 0
+
+    @classmethod
+    def load(cls, directory: Path) -> Status | None:
+        try:
+            with (directory / _STATUS).open("rb") as file:
+                fcntl.flock(file, fcntl.LOCK_SH)
+                return msgspec.json.decode(file.read(), type=cls)
+        except (FileNotFoundError, msgspec.DecodeError):
+            return None
+
+    def save(self, directory: Path) -> None:
+        """Overwrite the file in place without fsync, so that frequent saves cost one page per writeback."""
+        with os.fdopen(os.open(directory / _STATUS, os.O_WRONLY | os.O_CREAT, 0o600), "wb") as file:
+            fcntl.flock(file, fcntl.LOCK_EX)
+            file.write(msgspec.json.encode(self).ljust(os.fstat(file.fileno()).st_size))
+
+    @staticmethod
+    def delete(directory: Path) -> None:
+        (directory / _STATUS).unlink(missing_ok=True)

@@ -1,0 +1,78 @@
+"""Keeps the content of uploaded files beside `documents.db`, so that backups and the replica copy it once.
+
+The encrypted parts of an upload (`records/answer_files.py`) are one file, which never changes. Their rows
+stay in the table, without content. The file is written before the rows, and deleted after them.
+"""
+
+from __future__ import annotations
+
+import sqlite3
+from contextlib import closing, suppress
+from hashlib import sha256
+from pathlib import Path
+from typing import Final
+
+import msgspec
+
+from veltrix.adapters.sqlite.database import connect_existing, rows_of
+from veltrix.adapters.sqlite.durable_files import write_durably
+from veltrix.adapters.sqlite.tables import DocumentsFile
+from veltrix.ports.documents import FILE_PART
+from veltrix.ports.errors import Unavailable
+
+FILES: Final = "files"
+_UPLOADS: Final = f"SELECT DISTINCT organizer, about FROM documents WHERE kind = '{FILE_PART}'"
+
+
+def stored_names(directory: Path) -> set[str]:
+    return {path.name for path in (directory / FILES).glob("[!.]*")}
+
+
+def needed_names(directory: Path) -> set[str]:
+    """The files that the directory's `documents.db` refers to."""
+    return {
+        _name(*row) for row in rows_of(directory / "documents.db", DocumentsFile.kind, "documents", _UPLOADS)
+    }
+
+
+def read_parts(directory: Path, organizer: str, about: str) -> dict[str, bytes]:
+    """The contents by document id; empty if the file is lost."""
+    try:
+        content = (directory / FILES / _name(organizer, about)).read_bytes()
+        return msgspec.msgpack.decode(content, type=dict[str, bytes])
+    except (FileNotFoundError, msgspec.DecodeError):
+        return {}
+
+
+def move_out_of_database(directory: Path) -> None:
+    """Convert the uploads of releases up to 0.9.0. After an error, the rest stays readable in the table."""
+    where = f"WHERE organizer = ? AND kind = '{FILE_PART}' AND about = ? AND about <> ''"
+    with (
+        suppress(sqlite3.Error, Unavailable),
+        closing(connect_existing(directory / "documents.db")) as database,
+    ):
+        database.execute("PRAGMA wal_autocheckpoint = 1000")
+        uploads = database.execute(f"{_UPLOADS} AND length(content) > 0").fetchall()
+        for upload in uploads:
+            organizer, about = upload
+            parts = dict(database.execute(f"SELECT id, content FROM documents {where}", upload))
+            write_parts(directory, organizer, about, parts)
+            database.execute(f"UPDATE documents SET content = x'' {where}", upload)
+        if uploads:
+            database.execute("VACUUM")
+
+
+def write_parts(directory: Path, organizer: str, about: str, parts: dict[str, bytes]) -> None:
+    try:
+        (directory / FILES).mkdir(0o700, exist_ok=True)
+        write_durably(directory / FILES / _name(organizer, about), msgspec.msgpack.encode(parts))
+    except OSError as error:
+        raise Unavailable(f"{directory / FILES} cannot be written: {error.strerror}") from error
+
+
+def delete_parts(directory: Path, organizer: str, about: str) -> None:
+    (directory / FILES / _name(organizer, about)).unlink(missing_ok=True)
+
+
+def _name(organizer: str, about: str) -> str:
+    return sha256(f"{organizer}/{about}".encode()).hexdigest()[:32]

@@ -1,0 +1,96 @@
+"""Begins a generation after a restore, and retires a server whose replica has a newer one."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+from pathlib import Path
+from typing import Final
+
+import msgspec
+
+from veltrix.adapters.sqlite.durable_files import write_durably
+from veltrix.adapters.sqlite.litestream.replica import Superseded
+from veltrix.adapters.sqlite.litestream.state import Claim, Session
+from veltrix.app.data_directory import DataDirectory
+from veltrix.config import Config
+from veltrix.observability.logging import get_logger
+from veltrix.ports.errors import Mismatch, PortError
+
+_log = get_logger("problems")
+_MARKER: Final = "superseded"
+
+
+class Retired(Mismatch):
+    """This server was superseded and has sent its alerts, so another start would change nothing."""
+
+
+class Retirement(msgspec.Struct):
+    """The successor has this server's data until the log time `until_ms`. `alerted` are names of settings."""
+
+    until_ms: int
+    alerted: list[str] = []
+
+    @classmethod
+    def load(cls, directory: Path) -> Retirement | None:
+        marker = directory / _MARKER
+        return msgspec.json.decode(marker.read_bytes(), type=cls) if marker.is_file() else None
+
+    def save(self, directory: Path) -> None:
+        write_durably(directory / _MARKER, msgspec.json.encode(self))
+
+
+def begin_generation(directory: Path, inherited_ms: int) -> None:
+    """Let the directory supersede all earlier servers once it replicates. The replica is not touched.
+
+    A generation is the time of its restore, so of two restored copies the later one wins.
+    """
+    claim = Claim.load(directory)
+    if claim.inherited_ms and not claim.session.started_ms:  # a repeated restore has added its own commands
+        inherited_ms = claim.inherited_ms
+    generation = max(int(time.time() * 1000), claim.session.generation + 1)
+    Claim(Session(generation), inherited_ms).save(directory)
+
+
+def refuse_retired(data: DataDirectory) -> None:
+    if Retirement.load(data.path):
+        raise Mismatch(explanation(data))
+
+
+def explanation(data: DataDirectory) -> str:
+    return (
+        "a restored server has taken over the replica, so this server no longer sells or sends mail; "
+        f"`{data.command('restore', '--check')}` lists the orders that only this server has. To give up the "
+        f"other server instead, delete {data.path / _MARKER} and run `{data.command('restore')}`"
+    )
+
+
+@asynccontextmanager
+async def unless_superseded(config: Config) -> AsyncIterator[None]:
+    """Run the block until it raises `Superseded`, and never again afterwards.
+
+    Raises `Retired`, or `Mismatch` while an alert is undelivered, so that a service manager retries.
+    """
+    data = DataDirectory.of(config)
+    if (retirement := Retirement.load(data.path)) is None:
+        try:
+            yield
+        except Superseded as superseded:
+            retirement = Retirement(superseded.until_ms)
+            retirement.save(data.path)
+        else:
+            return
+    from veltrix.app.problems.destinations import alert_destinations  # takes long to import
+
+    failure: type[Mismatch] = Retired
+    for name, send in alert_destinations(config).items():
+        if name not in retirement.alerted:
+            try:
+                await send("Problem: an old server has stopped", f"Problem: {explanation(data)}")
+                retirement.alerted.append(name)
+                retirement.save(data.path)
+            except PortError as error:
+                _log.warning("alert_not_sent", setting=name, error=str(error))
+                failure = Mismatch
+    raise failure(explanation(data))

@@ -1,0 +1,79 @@
+"""Names the orders that a restore leaves in need of attention."""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator
+from contextlib import suppress
+from typing import TYPE_CHECKING, Final
+
+from veltrix.domain.event import Event
+from veltrix.domain.identifiers import partition_of
+from veltrix.domain.registration import Registration
+from veltrix.domain.rules.restores import invoice_range
+from veltrix.encoding.encryption import DecryptionError
+from veltrix.encoding.file_answers import file_name
+from veltrix.encoding.requested_files import files_by_id
+from veltrix.ops.open_items import OpenItem, ReadOnlyStores
+from veltrix.ops.restoring.precautions import event_batches, event_item
+from veltrix.ops.restoring.repair import RestoreReport, Stores
+from veltrix.ports.paging import registration_pages
+from veltrix.ports.queries import Filter, Queries
+from veltrix.schemas.personal_data import decrypt_registrations
+from veltrix.schemas.registration_responses import format_timestamp
+
+if TYPE_CHECKING:
+    from veltrix.ops.restoring.session import RestoreSession
+
+_ASK_FOR_FILE: Final = "The organizer asks for each file again. The event lists it among its missing files."
+_CHECK_INVOICE: Final = (
+    "The lost server may have mailed another invoice for this payment, so the mail with ticket and invoice "
+    "is held. Release it if the buyer has no ticket. Otherwise drop it, and note both numbers in the books."
+)
+_ENTER_AGAIN: Final = "The organizer looks for each order on the new server, and enters or refunds it there."
+
+
+async def review_orders(stores: Stores, report: RestoreReport, session: RestoreSession) -> None:
+    """The last step: decrypt all uploaded files, and hold the mails of invoices for recovered payments."""
+    base, restore = session.base, await session.base.stores.restores.last()
+    assert restore is not None, "the first step has saved it"
+    new_range = invoice_range(restore.restored_ms)
+    async for event, order in _orders(base.ports.queries):
+        if names := [invoice.name for invoice in order.invoices or () if invoice.range == new_range]:
+            text = f"invoice {names[-1]} may replace a lost one"
+            report.open_items.append(_item("held_invoice", event, order, text, _CHECK_INVOICE))
+            if head := await stores.ledger.head(partition_of(event.id)):
+                await stores.notices.hold(head.partition, head.next_seq - 1)
+                report.unplanned += 1
+        if event.spec.form.file_keys:
+            with suppress(DecryptionError):  # `losses.py` names these orders
+                (data,) = await decrypt_registrations(base.ports.vault, [order])
+                for answer in files_by_id(order, data).values():
+                    if not await base.stores.answer_files.verify_restored(event.organizer, answer, order.id):
+                        text = f"the file {file_name(answer)} is missing"
+                        report.open_items.append(_item("missing_file", event, order, text, _ASK_FOR_FILE))
+
+
+async def later_orders(stores: ReadOnlyStores, after_ms: int) -> list[OpenItem]:
+    """The orders that a superseded server took or changed after the state that its successor restored."""
+    items = []
+    async for event, order in _orders(stores.queries):
+        if order.changed_ms > after_ms:
+            (data,) = await decrypt_registrations(stores.vault, [order])
+            buyer = f"{data.person.name} <{data.person.email}>" if data.person else "erased"
+            text = (
+                f"{buyer}, {len(order.seats)} ticket(s), {order.status}, {format_timestamp(order.changed_ms)}"
+            )
+            items.append(_item("later_order", event, order, text, _ENTER_AGAIN))
+    return items
+
+
+async def _orders(queries: Queries) -> AsyncIterator[tuple[Event, Registration]]:
+    async for views in event_batches(queries):
+        for view in views:
+            async for page in registration_pages(queries, Filter(view.event.id)):
+                for order in page:
+                    yield view.event, order
+
+
+def _item(kind: str, event: Event, order: Registration, text: str, remedy: str) -> OpenItem:
+    return event_item(kind, event, f"{order.id}: {text}", remedy, registration=order.id)

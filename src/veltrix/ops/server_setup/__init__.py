@@ -1,0 +1,1 @@
+"""`veltrix setup`: turns a Debian or Ubuntu machine into a server."""

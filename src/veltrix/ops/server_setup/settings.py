@@ -1,0 +1,83 @@
+"""Adds the settings that a server lacks to its configuration file, and changes none that the file has."""
+
+from __future__ import annotations
+
+import json
+import os
+import re
+import tomllib
+from collections.abc import Mapping
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any, Final
+
+from veltrix.config import Config, load
+from veltrix.config.loading import read_sections
+from veltrix.config.model import SETTINGS
+from veltrix.ports.errors import Mismatch
+
+_HEADING: Final = (
+    "# `veltrix config reference` lists all settings. After a change: systemctl restart veltrix\n"
+)
+_LOGINS: Final = ("smtp", "replica", "vault_replica")
+
+
+@dataclass(frozen=True, slots=True)
+class SettingsChange:
+    """`kept` are requested settings that the file sets differently. `passwords` has the files to create, by
+    section. `config` is the result, with placeholders for these passwords."""
+
+    added: dict[str, str]
+    kept: list[str]
+    passwords: dict[str, Path]
+    text: str
+    config: Config
+
+
+def plan_settings(file: Path, domain: str, email: str, options: Mapping[str, str]) -> SettingsChange:
+    """Writes nothing. Raises `ConfigError` if the result would be invalid."""
+    sections = read_sections(file) if file.exists() else {}
+    existing = {
+        f"{section}.{name}": value for section in sections for name, value in sections[section].items()
+    }
+    requested = {"http.public_url": f"https://{domain}", **options}
+    defaults = {"data.directory": "/var/lib/veltrix", "http.trusted_proxies": "127.0.0.1/32,::1/128"}
+    values = requested | existing
+    if "smtp.host" in values and values.get("notification.channel") != "spool":
+        user = values.get("smtp.username", "")
+        sender = user if "@" in user else email
+        defaults |= {"notification.channel": "smtp", "notification.sender": sender, "alerts.mail_to": email}
+    added = {key: value for key, value in (defaults | requested).items() if key not in existing}
+    passwords = {
+        name: file.with_name(f"{name}-password") for name in _LOGINS if _lacks_password(name, values)
+    }
+    placeholders = {f"{section}.password": "placeholder" for section in passwords}
+    overrides = {key: ("veltrix setup", value) for key, value in (added | placeholders).items()}
+    config = load(file if sections else Path(os.devnull), overrides, environ={}).config
+    added |= {f"{section}.password_file": str(path) for section, path in passwords.items()}
+    kept = [key for key, value in requested.items() if str(values[key]).lower() != value.lower()]
+    text = file.read_text("utf-8") if file.exists() else _HEADING
+    for key, value in added.items():
+        text = _with_setting(text, key, value)
+    try:
+        tomllib.loads(text)
+    except tomllib.TOMLDecodeError:  # the operator has written a section as dotted keys or an inline table
+        raise Mismatch(f"{file} cannot be extended; add {', '.join(added)} yourself") from None
+    return SettingsChange(added, kept, passwords, text, config)
+
+
+def _lacks_password(section: str, values: Mapping[str, Any]) -> bool:
+    needs_login = f"{section}.username" in values or values.get(f"{section}.url", "").startswith(
+        ("s3:", "sftp:")
+    )
+    return needs_login and not any(
+        f"{section}.{name}" in values for name in ("password", "password_file", "ssh_key_file")
+    )
+
+
+def _with_setting(text: str, key: str, value: str) -> str:
+    section, _, name = key.partition(".")
+    line = f"\n{name} = {json.dumps(SETTINGS[key].kind.from_text(value), ensure_ascii=False)}"
+    if header := re.search(rf"^[ \t]*\[\s*{section}\s*\].*", text, re.MULTILINE):
+        return text[: header.end()] + line + text[header.end() :]
+    return f"{text}\n[{section}]{line}\n"

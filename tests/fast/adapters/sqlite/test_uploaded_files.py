@@ -1,0 +1,31 @@
+"""The content of uploaded files is beside `documents.db`."""
+
+import os
+
+from veltrix.adapters.sql.documents import SqlDocuments
+from veltrix.adapters.sqlite import DocumentsFile
+from veltrix.adapters.sqlite.dump import Dump
+from veltrix.adapters.sqlite.uploaded_files import move_out_of_database, stored_names
+from veltrix.app.sqlite_documents import SqliteDocuments
+from veltrix.ports.documents import FILE_PART, Document, Selection
+
+
+async def test_an_upload_of_an_earlier_release_moves_out_and_is_deleted_with_its_rows(tmp_path):
+    """It is readable before and after the move, and a move into a cluster gets its content."""
+    parts = [Document("acme", FILE_PART, f"form.{n}", os.urandom(200_000), 1, about="form") for n in (1, 0)]
+    earlier = SqlDocuments(await DocumentsFile.open(tmp_path / "documents.db"))
+    await earlier.add(parts)
+    await earlier.close()
+    for is_moved in (False, True):
+        documents = await SqliteDocuments.open(tmp_path)
+        assert await documents.documents(Selection("acme", FILE_PART, about="form"), 9) == parts
+        await documents.close()
+        assert ((tmp_path / "documents.db").stat().st_size < 200_000) == is_moved
+        move_out_of_database(tmp_path)
+    (rows,) = Dump(tmp_path).rows("registration.documents")
+    assert [row[-1] for row in reversed(rows)] == [part.content for part in parts]
+
+    documents = await SqliteDocuments.open(tmp_path)
+    assert (await documents.forget("other", "form"), len(stored_names(tmp_path))) == (0, 1)
+    assert (await documents.forget("acme", "form"), len(stored_names(tmp_path))) == (2, 0)
+    await documents.close()

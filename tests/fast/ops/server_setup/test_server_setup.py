@@ -1,0 +1,75 @@
+"""The parts of `veltrix setup` that need no server. `tests/system/docs/test_server.py` runs the command."""
+
+import platform
+import tarfile
+from hashlib import sha256
+
+import pytest
+
+from tests.support.paths import ROOT
+from veltrix.config import ConfigError, load
+from veltrix.ops.server_setup import litestream
+from veltrix.ops.server_setup.settings import plan_settings
+from veltrix.ports.errors import Mismatch, Unavailable
+
+SERVER = "tickets.example.org", "you@example.org"
+MAIL = {"smtp.host": "mail.example.org", "smtp.username": "tickets@example.org", "smtp.port": "2525"}
+
+
+def test_settings_are_added_once_and_the_operators_lines_stay(tmp_path):
+    """Mail brings the alerts with it."""
+    file = tmp_path / "veltrix.toml"
+    own_lines = ["[http] # ours", 'public_url = "https://example.org"', "port = 9000"]
+    file.write_text("\n".join(own_lines))
+
+    change = plan_settings(file, *SERVER, MAIL)
+    file.write_text(change.text)
+    change.passwords["smtp"].write_text("secret\n")
+
+    config = load(file, environ={}).config
+    assert set(own_lines) < set(change.text.splitlines())
+    assert (change.kept, config.http.trusted_proxies) == (["http.public_url"], ("127.0.0.1/32", "::1/128"))
+    assert (config.smtp.port, config.smtp.password.reveal(), config.alerts.mail_to) == (
+        2525,
+        "secret",
+        SERVER[1],
+    )
+    assert plan_settings(file, *SERVER, MAIL).text == change.text
+
+
+def test_settings_that_cannot_work_are_refused_before_anything_is_written(tmp_path):
+    """The error names the setting to add."""
+    file = tmp_path / "veltrix.toml"
+    with pytest.raises(ConfigError, match="access_key_id"):
+        plan_settings(file, *SERVER, {"replica.url": "s3://bucket/tickets"})
+    file.write_text("http.port = 9000")
+    with pytest.raises(Mismatch, match="public_url"):
+        plan_settings(file, *SERVER, {})
+
+
+def test_litestream_is_installed_only_with_the_pinned_checksum(tmp_path, monkeypatch):
+    """The archive comes from a directory."""
+    archive, target = (
+        tmp_path / f"litestream-{litestream.RELEASE}-linux-x86_64.tar.gz",
+        tmp_path / "installed",
+    )
+    (tmp_path / "program").write_text("program")
+    with tarfile.open(archive, "w:gz") as file:
+        file.add(tmp_path / "program", "litestream")
+    monkeypatch.setattr(litestream, "URL", tmp_path.as_uri())
+    monkeypatch.setattr(platform, "machine", lambda: "x86_64")
+    with pytest.raises(Unavailable, match="checksum"):
+        litestream.install_litestream(target)
+    assert not target.exists()
+
+    monkeypatch.setitem(litestream.ARCHIVES, "x86_64", ("x86_64", sha256(archive.read_bytes()).hexdigest()))
+    litestream.install_litestream(target)
+    assert (target.read_text(), target.stat().st_mode & 0o777) == ("program", 0o755)
+
+
+@pytest.mark.parametrize(
+    "file", ["scripts/engines.sh", "deploy/image/Dockerfile", "docs/operators/server.md"]
+)
+def test_tests_image_and_manual_have_the_litestream_that_setup_installs(file):
+    """Raising the version means changing all of them."""
+    assert litestream.RELEASE in (ROOT / file).read_text("utf-8")

@@ -1,0 +1,221 @@
+"""A replica has one owner: restored servers take it over, and trial copies and old servers leave it alone."""
+
+import asyncio
+import json
+import random
+import shutil
+import time
+from contextlib import AsyncExitStack, suppress
+from itertools import count
+
+import httpx
+import pytest
+
+from tests.support.e2e.running import until
+from tests.support.observability.chat import Chat
+from tests.support.replica.disaster import a_sale
+from tests.support.replica.machine import a_machine
+from tests.support.replica.storage import PATH, an_s3_server, path_with_old_litestream, replica_settings
+from tests.support.serving import served_app
+
+PROMISED_LOSS_S = 2
+
+
+async def later_orders(machine):
+    code, out = await machine.run("restore", "--check", "--json")
+    assert code == 1, out
+    return {item["details"]["registration"] for item in json.loads(out)["open_items"]}
+
+
+async def test_an_old_server_sells_without_storage_and_stops_when_it_sees_its_successor(tmp_path):
+    """The old server alerts once, lists its later order, and can take the replica back only on purpose."""
+    chat = Chat()
+    async with served_app(chat) as chat_url, an_s3_server(tmp_path) as s3, AsyncExitStack() as stack:
+        settings = s3.settings("one") | {"VELTRIX_ALERTS_CHAT_URL": chat_url}
+        old = await stack.enter_async_context(a_machine(tmp_path, settings))
+        key = await old.key()
+        event = await old.open_event(key)
+        await old.order(event, 1)
+        await old.replicated()
+        await old.crash()
+        new = old.another("new")
+        await new.restore()
+        await new.start()
+        stack.push_async_callback(new.stop)
+        await new.order(event, 2)
+        await new.stop()
+
+        s3.is_away = True
+        await old.start()
+        later = await old.order(event, 3)
+        s3.is_away = False
+
+        assert await old.process.wait() == 2
+        assert await later_orders(old) == {later["registration"]["id"]}
+        for code, out in (
+            await old.run("serve", "--port", "0"),
+            await old.run("restore"),
+            await old.doctor(),
+        ):
+            assert code and "has taken over the replica" in out, out
+        assert chat.about("has taken over the replica") == ["Problem"]
+
+        shutil.rmtree(new.directory)
+        await new.restore()
+        await new.start()
+        assert [f"person{n}@" in str(await new.export(key, event)) for n in (1, 2, 3)] == [True, True, False]
+        await new.stop()
+        (old.directory / "superseded").unlink()
+        assert (await old.run("restore"))[0] == 0
+        await old.start()
+        await old.replicated()
+        assert (await new.run("serve", "--port", "0"))[0] == 2
+
+
+async def test_a_trial_copy_contacts_nobody_and_begins_no_generation(tmp_path):
+    """One listener stands for the mail server, the provider, the chat, the heartbeat and a webhook."""
+    connections = []
+    listener = await asyncio.start_server(
+        lambda _, writer: connections.append(writer.close()), "127.0.0.1", 0
+    )
+    port = listener.sockets[0].getsockname()[1]
+    settings = replica_settings(tmp_path / "replica") | {"VELTRIX_WEBHOOKS_ALLOW_NETWORKS": "127.0.0.1/32"}
+    async with listener, a_sale(tmp_path, settings) as sale, AsyncExitStack() as stack:
+        original, url = sale.machine, f"http://127.0.0.1:{port}"
+        async with original.organizer(sale.key) as organizer:
+            (await organizer.post("/v1/endpoints", json={"url": url})).raise_for_status()
+        await original.stop()
+        assert (await original.run("restore", "--replica", "--trial"))[0] == 2
+        connections.clear()
+        replica_before = sorted((tmp_path / "replica").rglob("*"))
+        trial = original.another("trial")
+        outside = dict.fromkeys(("PAYMENTS_STRIPE_URL", "ALERTS_CHAT_URL", "ALERTS_HEARTBEAT_URL"), url)
+        outside |= {"SMTP_HOST": "127.0.0.1", "SMTP_PORT": str(port), "SMTP_SECURITY": "none"}
+        outside |= {"NOTIFICATION_CHANNEL": "smtp", "NOTIFICATION_SENDER": "tickets@example.org"}
+        trial.settings |= {f"VELTRIX_{name}": value for name, value in outside.items()}
+
+        assert (await trial.restore("--trial"))["verdict"] == "PASS"
+        await trial.start()
+        stack.push_async_callback(trial.stop)
+        await trial.order(sale.event, 1, payment="at_door")
+        await until(lambda: trial.mails("person1@"), "the spooled mail")
+        _, report = await trial.doctor()  # asks the provider about the account
+        async with trial.organizer(sale.key) as organizer:
+            webhooks = await organizer.get("/v1/notices", params={"channel": "webhook"})
+
+        assert "out of reach for a trial copy" in webhooks.text
+        assert "its notice: not sent" in report
+        assert (connections, sorted((tmp_path / "replica").rglob("*"))) == ([], replica_before)
+        await original.start()
+        await original.replicated()
+
+
+async def test_a_replica_without_generations_is_restored_and_taken_over(tmp_path):
+    """Litestream 0.5.10 has written it, and its databases are in the root as with release 0.9.0."""
+    replica = tmp_path / "replica"
+    async with a_machine(
+        tmp_path, replica_settings(replica) | {"PATH": path_with_old_litestream()}
+    ) as machine:
+        key = await machine.key()
+        event = await machine.open_event(key)
+        await machine.order(event, 1)
+        await machine.stop()
+        for database in list(replica.glob("generations/*/*.db")):
+            database.rename(replica / database.name)
+        shutil.rmtree(replica / "generations")
+        (machine.directory / "generation.json").unlink()
+        machine.directory.rename(tmp_path / "old")
+        machine.settings["PATH"] = PATH
+
+        await machine.restore()
+        await machine.start()
+        await machine.replicated()
+
+        assert "person1@" in str(await machine.export(key, event))
+        assert (await machine.another("old").run("serve", "--port", "0"))[0] == 2
+
+
+class Story:
+    """People order all the time. `orders` has the time of each order that the live server must have."""
+
+    def __init__(self, machine, key, event, seed):
+        self.live, self.key, self.event = machine, key, event
+        self.random, self.numbers = random.Random(seed), count(1)
+        self.orders, self.former, self.losses_s = {}, [], []
+
+    async def sell(self):
+        with suppress(httpx.TransportError):
+            for _ in range(2_000):
+                order = await self.live.order(self.event, next(self.numbers))
+                self.orders[order["registration"]["id"]] = time.time()
+                await asyncio.sleep(0.1)
+
+    async def crash_while_selling(self):
+        selling = asyncio.create_task(self.sell())
+        await asyncio.sleep(self.random.uniform(0.2, 4))
+        killed_s = await self.live.crash()
+        await selling
+        return killed_s
+
+    async def missing_orders(self):
+        rows = await self.live.export(self.key, self.event)
+        assert all("@example.org" in str(row) for row in rows)
+        return self.orders.keys() - {row["id"] for row in rows}
+
+    async def kill(self):
+        await self.crash_while_selling()
+        await self.live.start()
+        assert not await self.missing_orders()
+
+    async def loss(self):
+        killed_s, lost_machine = await self.crash_while_selling(), self.live
+        successor = self.live.another(f"machine{next(self.numbers)}")
+        assert (await successor.restore())["verdict"] == "PASS"
+        self.live = successor
+        await self.live.start()
+        lost = await self.missing_orders()
+        self.losses_s.append(killed_s - min([killed_s, *map(self.orders.pop, lost)]))
+        self.former.append((lost_machine, lost))
+
+    async def trial(self):
+        copy = self.live.another(f"trial{next(self.numbers)}")
+        assert (await copy.restore("--trial"))["verdict"] == "PASS"
+        await copy.start()
+        try:
+            await copy.order(self.event, next(self.numbers))
+        finally:
+            await copy.stop()
+
+    async def comeback(self):
+        machine, lost = self.random.choice(self.former)
+        assert (await machine.run("serve", "--port", "0"))[0] == 2
+        listed = await later_orders(machine)
+        assert lost <= listed and not listed & self.orders.keys()
+
+
+@pytest.mark.slow
+@pytest.mark.timeout(1800)
+@pytest.mark.parametrize(("storage", "seed"), [("directory", 1), ("s3", 2)])
+async def test_random_kills_restores_trials_and_comebacks_lose_two_seconds_at_most(
+    tmp_path, storage, seed, record_property
+):
+    """Every other order stays readable, and a returning machine lists exactly what its successor lacks."""
+    async with AsyncExitStack() as stack:
+        settings = replica_settings(tmp_path / "replica")
+        if storage == "s3":
+            settings = (await stack.enter_async_context(an_s3_server(tmp_path))).settings("one")
+        machine = await stack.enter_async_context(a_machine(tmp_path, settings))
+        key = await machine.key()
+        event = await machine.open_event(key, pools=[{"key": "main", "capacity": 100_000}])
+        await machine.replicated()
+        story = Story(machine, key, event, seed)
+        steps = [story.kill, story.loss, story.trial, story.comeback] * 2
+        story.random.shuffle(steps)
+        try:
+            for step in (story.loss, *steps, story.loss):
+                await step()
+        finally:
+            await story.live.stop()
+    record_property("lost", f"at most {max(story.losses_s):.1f} s; {len(story.orders)} orders remain")
+    assert story.orders
+    assert max(story.losses_s) <= PROMISED_LOSS_S

@@ -1,0 +1,95 @@
+"""A restore brings back the files of orders, and names the orders that need attention."""
+
+import json
+import shutil
+
+from tests.support.e2e.running import until
+from tests.support.replica.disaster import a_sale
+from tests.support.replica.machine import a_machine
+from tests.support.replica.storage import replica_settings
+
+FORM = {"questions": [{"key": "form", "label": "Form", "kind": "file"}]}
+PDF = b"%PDF-1.7\n" + bytes(300_000)
+SELLER = {"name": "Acme", "street": "Quay 1", "postal_code": "20457", "city": "Hamburg", "country": "DE"}
+
+
+async def order_with_file(machine, event, number):
+    async with machine.public() as http:
+        upload = await http.post(f"/v1/events/{event}/answer-files?name=form.pdf", content=PDF)
+    return await machine.order(event, number, answers={"form": upload.json()["answer"]})
+
+
+async def file_of(machine, order):
+    async with machine.public() as http:
+        return (await http.get(f"/v1/registrations/{order['link']}/answer-file?question=form")).content
+
+
+def named_orders(report):
+    return [(item["kind"], item["details"]["registration"]) for item in report["open_items"]]
+
+
+async def test_files_are_copied_once_and_a_lost_file_is_named(tmp_path):
+    """Two backups share each file. The organizer's list has the file that the replica lacks."""
+    async with a_machine(tmp_path, replica_settings(tmp_path / "replica")) as machine:
+        key = await machine.key()
+        event = await machine.open_event(key, form=FORM)
+        unlucky = await order_with_file(machine, event, 1)
+        (lost_file,) = machine.directory.glob("files/*")
+        lucky = await order_with_file(machine, event, 2)
+        for _ in range(2):
+            await machine.run("backup", str(tmp_path / "backups"))
+        assert [copy.stat().st_nlink for copy in tmp_path.glob("backups/*/files/*")] == [2] * 4
+        await machine.stop()
+        shutil.rmtree(machine.directory / "files")
+        assert "VERDICT PASS" in (await machine.run("restore"))[1]
+        shutil.rmtree(machine.directory)
+        (tmp_path / "replica/files" / lost_file.name).unlink()
+
+        assert named_orders(await machine.restore()) == [("missing_file", unlucky["registration"]["id"])]
+        await machine.start()
+        async with machine.organizer(key) as organizer:
+            (missing,) = (await organizer.get(f"/v1/events/{event}/answer-files")).json()["missing"]
+        assert (missing["registration"], await file_of(machine, lucky)) == (
+            unlucky["registration"]["id"],
+            PDF,
+        )
+
+        later = await order_with_file(machine, event, 3)
+        await machine.lose()
+        await machine.run("restore", "--from", str(max(tmp_path.glob("backups/*"))))
+        await machine.start()
+        assert await file_of(machine, unlucky) == PDF
+        async with machine.public() as http:
+            lost, cut = [(await http.get(f"/r/{link}")).text for link in (later["link"], later["link"][:-5])]
+        assert ["technical failure" in lost, "cut off" in lost, "cut off" in cut] == [True, False, True]
+
+
+async def test_the_invoice_of_a_recovered_payment_is_not_mailed_again(tmp_path):
+    """The backup has the order, but neither its payment nor the invoice that the buyer has."""
+    async with a_sale(tmp_path, {}) as sale:
+        machine = sale.machine
+        async with machine.organizer(sale.key) as organizer, machine.public() as http:
+            seller = SELLER | {"vat_id": "DE123456788"}
+            (await organizer.put("/v1/invoice-details", json=seller)).raise_for_status()
+            ticket = {"key": "std", "price": {"amount_minor": 5000, "currency": "EUR"}, "tax_percent": 19}
+            event = await machine.open_event(
+                sale.key, slug="gala", categories=[ticket], payment={"online": {}}
+            )
+            order = await machine.order(event, 1, payment="online", invoice={})
+            await machine.run("backup", str(tmp_path / "backups"))
+            checkout = await http.post(
+                f"/v1/registrations/{order['link']}/online-payments", headers={"prefer": "wait=30"}
+            )
+            sale.provider.pay(checkout.json()["url"].rpartition("/")[2])
+        await machine.stop()
+        shutil.rmtree(machine.directory)
+
+        _, out = await machine.run("restore", "--json", "--from", str(max(tmp_path.glob("backups/*"))))
+        assert named_orders(json.loads(out)) == [("held_invoice", order["registration"]["id"])]
+        await machine.start()
+        await machine.wait_for_checker()
+        _, out = await machine.doctor()
+        assert "mails are held" in out
+        assert not machine.mails("person1@")
+        await machine.run("notice", "release", "--organizer", "acme")
+        await until(lambda: machine.mails("person1@"), "the released mail")
