@@ -196,6 +196,7 @@ class Costs:
     `page` is the event's page with its files, and `form` the second step of a paid event. An order is
     refused, or accepted as free or paid; each `question` adds to it. `ticket` is the order's own page.
     `renderings` is for all people: what a process needs to keep the forms of one paid event in its cache.
+    `fsync_s` is how long a commit waits for the disk of the data directory.
 
     Calibration runs without a cluster, so two costs are from `python -m benchmarks.cluster events`: that of
     a `batch` of any size, and that of a `stored_order` in PostgreSQL.
@@ -221,6 +222,7 @@ class Costs:
     restart_s: float
     batch: Cost = _BATCH
     stored_order: Cost = _STORED_ORDER
+    fsync_s: float = 0.0
 
 
 @dataclass(frozen=True, slots=True)

@@ -19,6 +19,7 @@ from veltrix.domain.mail.budget import UNLIMITED, MailBudget
 from veltrix.domain.mail.spec import Priority
 from veltrix.planning.inputs import Cost, Costs, Payment, Setup, Situation, Tls
 from veltrix.planning.results import Resource, WaitKind
+from veltrix.ports.payment_provider import RateLimit
 
 _POLL_EVERY_S: Final = 25.0  # an open form asks for the free seats: checkout_base.js
 _TICKS: Final = 400
@@ -26,6 +27,8 @@ _TICKS_PER_S_MAX: Final = 20
 _PEOPLE_FOR_ALL_FORMS: Final = 250  # so many ask for an event's form in all languages and quantities
 _ORDERS_TOGETHER: Final = 50  # an HTTP process starts so many at once: commands/intake.py
 _MAILS_SHARE: Final = 0.5  # of the time, when mails and requests compete
+PROVIDER_LATENCY_S: Final = 0.3
+_PAYMENT_FSYNCS: Final = 10  # a worker waits for seven commits, and for about half of the one before each
 _NOBODY: Final = 1e-6
 
 Load = dict[Resource, float]
@@ -161,6 +164,14 @@ def load_of(cost: Cost, setup: Setup, events: int) -> Load:
     }
 
 
+def _payments_per_s(setup: Setup, fsync_s: float) -> float:
+    """The provider's limit, unless all workers of `OnlinePayments` are waiting for a slow disk."""
+    fastest_per_s = max(setup.payments_per_s, RateLimit(limits.STRIPE_LIVE_RATE).buyers_per_s)
+    workers = 2 * fastest_per_s * limits.PROVIDER_STEP_S  # one half for the queue, and one for webhooks
+    payment_s = 2 * PROVIDER_LATENCY_S + _PAYMENT_FSYNCS * fsync_s
+    return min(setup.payments_per_s, max(1, setup.http_processes) * workers / payment_s)
+
+
 class _Queue:
     """Groups by their rank, and then in order of arrival. A lane for each request lets others pass one
     that is blocked."""
@@ -244,7 +255,10 @@ class _Run:
 
         self._situation = situation
         self._loads = {name: load(cost) for name, cost in request_costs(situation, setup, costs).items()}
-        payments_per_s, mails_per_s = setup.payments_per_s, setup.mails_per_s or math.inf
+        payments_per_s, mails_per_s = (
+            _payments_per_s(setup, costs.fsync_s * slowdown),
+            setup.mails_per_s or math.inf,
+        )
         self._payments = _Backlog(load(costs.online_payment), payments_per_s, situation.hold_s)
         mail = load(Cost(decider_s=costs.mail_s))
         if setup.has_notice_process:

@@ -245,3 +245,13 @@ def test_impossible_numbers_are_named(wrong):
     """The error begins with the field."""
     with pytest.raises(ValueError, match=f"^{next(iter(wrong))} is "):
         Situation(**{"people": 1, "seats": 1} | wrong)
+
+
+def test_only_a_very_slow_disk_limits_payments():
+    """Payments share their commits, so the provider stays the limit until all workers wait for the disk."""
+    sale, setup = (
+        Situation(people=1_000, seats=2_000, payment=Payment.ONLINE),
+        replace(PLAIN, http_processes=1),
+    )
+    fast, network, slow = (simulate(sale, setup, only(fsync_s=fsync_s)).paid_s for fsync_s in (0, 0.01, 2))
+    assert fast == network < slow / 2

@@ -22,7 +22,7 @@ from veltrix.cli.common.output import console, warn
 from veltrix.cli.common.stores import store_exists
 from veltrix.config import Config
 from veltrix.domain.mail.budget import UNLIMITED
-from veltrix.lab.calibration.machine import machine_name, recovery_in, setup_of
+from veltrix.lab.calibration.machine import machine_name, measure_fsync_s, recovery_in, setup_of
 from veltrix.ops.stores import documents, opened_paths
 from veltrix.planning.events import arrival_at, situation_of
 from veltrix.planning.inputs import CLUSTER_PARTITIONS, Arrival, Calibration, Costs, Setup, Situation
@@ -176,7 +176,7 @@ async def _current(config: Config, kept: Calibration | None, setup: Setup, *, ag
             version=__version__,
             machine=machine,
             measured_ms=time.time_ns() // 10**6,
-            costs=costs,
+            costs=replace(costs, fsync_s=measure_fsync_s(config.data.directory)),
             setup=setup,
         )
     if kept is None or again:

@@ -6,8 +6,11 @@ import math
 import os
 import platform
 import re
+import time
 from contextlib import suppress
 from pathlib import Path
+from statistics import median
+from tempfile import TemporaryFile
 from typing import Final
 
 from veltrix.app.connections import connections_of
@@ -20,6 +23,8 @@ from veltrix.planning.inputs import Recovery, Setup
 
 _CGROUP: Final = Path("/sys/fs/cgroup")
 _PROCESSOR: Final = re.compile(r"^model name\s*: (.+)$", re.MULTILINE)
+_FSYNCS: Final = 15
+_COMMIT_BYTES: Final = 40 * 1024
 _PROCESS_FAULTS: Final = ("processing-kill", "kafka-leader-kill", "postgres-primary-kill")
 _NODE_FAULTS: Final = ("postgres-node-kill", "host-cut", "host-deaf", "host-mute")
 
@@ -52,6 +57,18 @@ def setup_of(config: Config) -> Setup:
         configured_payments_per_s=buyers_per_s,
         partitions=config.log.partitions,
     )
+
+
+def measure_fsync_s(directory: Path) -> float:
+    """Return the median time of an fsync in this directory, or in the temporary one if it is not writable."""
+    durations_s = []
+    with TemporaryFile(dir=directory if os.access(directory, os.W_OK) else None, buffering=0) as file:
+        for _ in range(_FSYNCS):
+            file.write(bytes(_COMMIT_BYTES))
+            began_s = time.monotonic()
+            os.fsync(file.fileno())
+            durations_s.append(time.monotonic() - began_s)
+    return median(durations_s)
 
 
 def recovery_in(directory: Path) -> Recovery:
