@@ -55,8 +55,16 @@ def is_outage(error: Exception) -> bool:
     return isinstance(error, Unavailable | OutcomeUnknown)
 
 
+def is_due_or_leased(record: Record[_T], now_ms: int) -> bool:
+    return record.document.due_ms <= now_ms + limits.WORK_LEASE_S * 1000
+
+
 def _message(name: str, kind: WorkKind) -> str:
     return _RELEASED_MESSAGES.get((name, kind), name)
+
+
+def _key(record: Record[_T]) -> tuple[str, str]:
+    return record.document.organizer, record.id
 
 
 def _is_logged(failures: int) -> bool:
@@ -125,6 +133,11 @@ class DueWork(Generic[_T]):
         self._leased = leased
         self._stalls_as = stalls_as or (lambda _: kind)
         self._wake = asyncio.Event()
+        self._running: dict[tuple[str, str], asyncio.Task[None]] = {}
+        """The steps of `run_overlapping`, by organizer and record."""
+        self._urgent: set[tuple[str, str]] = set()
+        """The running steps that `start_now` has started. They have `at_once` places of their own."""
+        self._is_overlapping = False
         self.caught_up_ms = 0
         """All records that were due by this time have been taken up, here or by another process."""
 
@@ -138,26 +151,54 @@ class DueWork(Generic[_T]):
 
     async def run_overlapping(self, prepare: Callable[[], Awaitable[None]]) -> None:
         """Like `run`, but each step that ends makes room for the next. For steps that mostly wait."""
-        running: dict[tuple[str, str], asyncio.Task[None]] = {}
+        self._is_overlapping = True
+        try:
+            await self._repeat(self._start_due_steps, prepare, 0.0)
+        finally:
+            self._is_overlapping = False
+            for task in self._running.values():
+                task.cancel()
+            await asyncio.gather(*self._running.values(), return_exceptions=True)
+            self._running.clear()
 
-        async def start_steps() -> int:
-            ended = [running.pop(key) for key, task in list(running.items()) if task.done()]
-            await asyncio.gather(*ended)  # raises if the store of records failed
-            for record in await self._due(self._at_once - len(running)):
-                if (key := (record.document.organizer, record.id)) not in running:
-                    running[key] = asyncio.create_task(work_on(record))
-            return 0
+    async def start_now(self, record: Record[_T]) -> bool:
+        """Store a record's new value and its lease in one write, and start its step ahead of the queue.
 
-        async def work_on(record: Record[_T]) -> None:
-            await self._work_on(record)
+        Returns False and writes nothing if the record has changed, or this process cannot take the step.
+        """
+        if not self._is_overlapping or _key(record) in self._running or len(self._urgent) >= self._at_once:
+            return False
+        claim = asyncio.create_task(self._claim(record))
+        self._urgent.add(_key(record))
+        self._start(record, claim)
+        return await asyncio.shield(claim) is not None
+
+    async def join(self, record: Record[_T], timeout_s: float) -> bool:
+        """Wait for the step that this process is running on a record. False if there is none."""
+        if task := self._running.get(_key(record)):
+            await asyncio.wait([task], timeout=timeout_s)
+        return task is not None
+
+    async def _start_due_steps(self) -> int:
+        running = self._running
+        ended = [running.pop(key) for key, task in list(running.items()) if task.done()]
+        self._urgent &= running.keys()
+        await asyncio.gather(*ended)  # raises if the store of records failed
+        free = self._at_once - len(running) + len(self._urgent)
+        due = await self._due(free)
+        for record in due:
+            if _key(record) not in running:
+                self._start(record)
+        if len(due) == free:
+            await asyncio.sleep(limits.WORK_GATHER_S)
+        return 0
+
+    def _start(self, record: Record[_T], claim: Awaitable[Record[_T] | None] | None = None) -> None:
+        async def work() -> None:
+            await self._work_on(record, claim)
             self.wake()
 
-        try:
-            await self._repeat(start_steps, prepare, 0.0)
-        finally:
-            for task in running.values():
-                task.cancel()
-            await asyncio.gather(*running.values(), return_exceptions=True)
+        self._running[_key(record)] = asyncio.create_task(work())
 
     async def _repeat(
         self, work: Callable[[], Awaitable[int]], prepare: Callable[[], Awaitable[None]] | None, poll_s: float
@@ -204,14 +245,16 @@ class DueWork(Generic[_T]):
             self.caught_up_ms = now_ms
         return due
 
-    async def _work_on(self, record: Record[_T]) -> None:
-        unclaimed = record.document
-        if self._leased:
-            lease_end_ms = self._clock.now_ms() + round(limits.WORK_LEASE_S * 1000)
-            claimed = await self._records.change(record, record.value, due_ms=lease_end_ms)
-            if claimed is None:
-                return
-            record = claimed
+    async def _claim(self, record: Record[_T]) -> Record[_T] | None:
+        if not self._leased:
+            return record
+        lease_end_ms = self._clock.now_ms() + round(limits.WORK_LEASE_S * 1000)
+        return await self._records.change(record, record.value, due_ms=lease_end_ms)
+
+    async def _work_on(self, due: Record[_T], claim: Awaitable[Record[_T] | None] | None = None) -> None:
+        record, unclaimed = await (claim or self._claim(due)), due.document
+        if record is None:
+            return
         try:
             stored = await self._step(record)
         except Exception as error:

@@ -33,3 +33,22 @@ async def test_neither_a_slow_step_nor_a_defect_stops_the_others():
         worker.cancel()
         await asyncio.wait([worker])
         assert started == ["0", "1", "2", "3", "4"]
+
+
+@in_simulated_time
+async def test_steps_that_start_at_once_are_bounded_and_leased():
+    """A record that cannot start keeps its due time."""
+    async with a_simulated_house() as house:
+        base = house.service.base
+        records = RecordStore(base.ports.documents, base.signer, base.ports.entropy, "example", int)
+        urgent = [records.new("acme", str(number), number, 1) for number in range(3)]
+        await records.add(*urgent)
+        work = DueWork(WorkKind.PAYMENT, records, lambda _: asyncio.sleep(9), base.stores.retries, at_once=2)
+        assert not await work.start_now(urgent[0])
+        worker = asyncio.create_task(work.run_overlapping(lambda: asyncio.sleep(0)))
+        await asyncio.sleep(1)
+        assert [await work.start_now(record) for record in urgent] == [True, True, False]
+        stored = [await records.get("acme", record.id) for record in urgent]
+        assert [record.document.due_ms > 0 for record in stored] == [True, True, False]
+        worker.cancel()
+        await asyncio.wait([worker])

@@ -2,13 +2,17 @@
 
 from __future__ import annotations
 
+import asyncio
 import re
 from collections.abc import Awaitable, Callable
 from functools import lru_cache
 from typing import Any, TypeVar
 
-from veltrix.adapters.sqlite.database import Kind
+from veltrix.adapters.sqlite.database import Database, Kind
 from veltrix.adapters.sqlite.store import FileStore
+from veltrix.adapters.sqlite.writer import Statement, uninterrupted
+from veltrix.domain import limits
+from veltrix.ports.errors import Rejected
 
 T = TypeVar("T")
 Run = Callable[..., Awaitable[list[Any]]]
@@ -17,13 +21,36 @@ Run = Callable[..., Awaitable[list[Any]]]
 class TablesFile(FileStore):
     """Runs statements that are written for PostgreSQL."""
 
+    def __init__(self, database: Database) -> None:
+        super().__init__(database)
+        self._group: list[Statement] = []
+        self._commit: asyncio.Task[list[list[Any]]] | None = None
+        """Commits `_group`. None once the group takes no more statements."""
+
     async def read(self, query: str, *values: Any) -> list[Any]:
         """The rows that a query finds."""
         return self._snapshots.rows(_translated(query), values)
 
     async def write(self, statement: str, *values: Any) -> list[Any]:
-        """Run one statement, and return what it returns."""
-        return await self.transaction(lambda run: run(statement, *values))
+        """Run one statement, and return its rows once it is durable.
+
+        Statements that arrive during a commit share the next transaction, and so one fsync.
+        """
+        if self._commit is None or self._commit.done() or len(self._group) >= limits.GROUP_COMMIT_MAX:
+            self._group = []
+            self._commit = asyncio.create_task(self._commit_group(self._group))
+        position = len(self._group)
+        self._group.append((_translated(statement), values))
+        try:
+            return (await uninterrupted(self._commit))[position]
+        except Rejected:  # nothing was written, perhaps because of another statement
+            return await self.transaction(lambda run: run(statement, *values))
+
+    async def _commit_group(self, group: list[Statement]) -> list[list[Any]]:
+        async with self._writer.transaction() as connection:
+            if group is self._group:
+                self._commit = None
+            return [connection.execute(*statement).fetchall() for statement in group]
 
     async def transaction(self, work: Callable[[Run], Awaitable[T]]) -> T:
         """Run all statements of `work`, or none."""

@@ -25,7 +25,7 @@ from functools import lru_cache
 from itertools import chain
 from pathlib import Path
 from queue import SimpleQueue
-from typing import Final
+from typing import Final, TypeVar
 
 from veltrix.adapters.sqlite.database import Database
 from veltrix.adapters.sqlite.faults import NO_MEMORY, reason
@@ -43,6 +43,7 @@ _SURELY_NOT: Final = frozenset(
 
 _log = logging.getLogger(__name__)
 
+T = TypeVar("T")
 Done = Callable[[PortError | None], None]
 _Job = Callable[[], PortError | None]
 Work = Callable[[sqlite3.Connection], object]
@@ -332,10 +333,15 @@ async def _until_done(submit: Callable[[Done], None]) -> PortError | None:
     """Submit and return the outcome. A cancellation takes effect after that."""
     future: asyncio.Future[PortError | None] = asyncio.get_running_loop().create_future()
     submit(future.set_result)
+    return await uninterrupted(future)
+
+
+async def uninterrupted(future: asyncio.Future[T]) -> T:
+    """Return the future's result. A cancellation takes effect after the future is done."""
     cancelled: asyncio.CancelledError | None = None
     while not future.done():
         try:
-            await asyncio.shield(future)
+            await asyncio.wait([future])
         except asyncio.CancelledError as error:
             cancelled = error
     if cancelled is not None:

@@ -33,7 +33,7 @@ from veltrix.domain.registration import (
 from veltrix.domain.statement import statement_of
 from veltrix.encoding.change_webhooks import ChangeData, ChangeKind, PublicRefund
 from veltrix.encoding.public_facts import public_registration
-from veltrix.jobs.due_work import DueWork, Retries
+from veltrix.jobs.due_work import DueWork, Retries, is_due_or_leased
 from veltrix.jobs.stalls import WorkKind
 from veltrix.messaging.record_webhooks import RecordWebhooks
 from veltrix.observability.logging import get_logger
@@ -137,7 +137,6 @@ class OnlinePayments:
             ports, links.signer, records, failures, self.refunds, purchases.submit
         )
         self._throttles: dict[str, ProviderThrottle] = {}
-        self._requested_polls = RequestedPolls(ports.clock, self._throttle, self.advance, self._latest)
         buyers_per_s = max(rate.buyers_per_s for rate in (RateLimit(), *rates.values()))
         self.work = DueWork(
             WorkKind.PAYMENT,
@@ -146,6 +145,9 @@ class OnlinePayments:
             retries,
             at_once=round(buyers_per_s * limits.PROVIDER_STEP_S),
             stalls_as=_work_kind,
+        )
+        self._requested_polls = RequestedPolls(
+            ports.clock, self.work, self._throttle, self.advance, self._latest
         )
         self._to_check: dict[tuple[str, str], dict[str, int]] = {}
         """The versions of registrations whose facts call for a check, by organizer and payment."""
@@ -241,7 +243,7 @@ class OnlinePayments:
         """`check` for a payer who is back. No webhook may come, so a first poll that cannot be made now goes
         to the front of the queue."""
         record, now_ms = await self.check(record), self._ports.clock.now_ms()
-        is_due = _is_due_or_leased(record, now_ms)
+        is_due = is_due_or_leased(record, now_ms)
         if record.value.stage is Stage.OPEN and not record.value.looked_ms and not is_due:
             record = await self._store(record, record.value, await self._front_of_queue_ms(now_ms) or now_ms)
             self.work.wake()
@@ -380,7 +382,7 @@ class OnlinePayments:
         if record is None or record.value.stage is not Stage.OPEN:
             return
         quiet_ms = now_ms - max(record.value.looked_ms, record.document.created_ms)
-        is_due = _is_due_or_leased(record, now_ms)
+        is_due = is_due_or_leased(record, now_ms)
         if quiet_ms >= _JUST_LOOKED_MS and not is_due and self._throttle(organizer).wait_s <= _PATIENCE_S:
             await self.records.change(record, record.value, due_ms=now_ms)
             self.work.wake()
@@ -408,8 +410,15 @@ class OnlinePayments:
                 record.value.saw(registration, version)
             due_ms = now_ms
             if versions is None:
-                due_ms = await self._due_after_webhook(record, now_ms)
+                # Anybody can repeat an unsigned webhook, so only the first one gives priority.
+                is_urgent = record.value.stage is Stage.OPEN and not record.value.had_webhook
                 record.value.looked_ms, record.value.had_webhook = 0, True
+                if not is_urgent:
+                    due_ms = self._due_after_webhook(record, now_ms)
+                elif await self.work.start_now(record):
+                    return
+                else:
+                    due_ms = await self._front_of_queue_ms(now_ms) or now_ms
             if await self.records.change(record, record.value, due_ms=due_ms) is not None:
                 break  # otherwise a worker has just stored it, perhaps without the news
         if record is None and versions is None:
@@ -423,13 +432,10 @@ class OnlinePayments:
             return first.document.due_ms - (0 if first.value.has_unread_webhook else 1)
         return None
 
-    async def _due_after_webhook(self, record: Record[PaymentRecord], now_ms: int) -> int:
-        """In a rush, confirmations come first, then new checkouts, then further polls of paid payments.
-        Anybody can repeat an unsigned webhook, so only the first one gives priority."""
+    def _due_after_webhook(self, record: Record[PaymentRecord], now_ms: int) -> int:
+        """In a rush, further polls of paid payments come after the new checkouts."""
         if record.value.stage is Stage.OPEN:
-            if record.value.had_webhook:
-                return min(now_ms, record.document.due_ms or now_ms)
-            return await self._front_of_queue_ms(now_ms) or now_ms
+            return min(now_ms, record.document.due_ms or now_ms)
         wait_s = self._throttle(record.document.organizer).wait_s
         if record.value.stage is not Stage.PAID or wait_s <= _PATIENCE_S:
             return now_ms
@@ -660,7 +666,8 @@ class OnlinePayments:
     async def _paid(
         self, record: Record[PaymentRecord], bought: Sequence[Registration], status: ProviderPayment
     ) -> Record[PaymentRecord]:
-        """Record the money, and request refunds of what came too late."""
+        """Record the money, and request refunds of what came too late. A payment that leaves nothing to do
+        rests until its next poll; any other stays due."""
         recorded = await self.purchases.paid(record, bought, status.paid_minor)
         if recorded is None:
             return await self._store(record, record.value, self._ports.clock.now_ms() + _SOON_MS)
@@ -670,7 +677,14 @@ class OnlinePayments:
             value = await self._with_money(record, status, recorded)
             if record.document.version != read_version:  # a webhook may have news that `status` lacks
                 value.looked_ms = 0
-            changed = await self.records.change(record, value, due_ms=value.paid_ms)
+            due_ms = value.paid_ms
+            if (
+                value.is_settled
+                and not record.value.versions
+                and all(share.only_pays_tickets(record.id) for share in recorded)
+            ):
+                due_ms = self.refunds.next_poll_ms(Record(value, record.document))
+            changed = await self.records.change(record, value, due_ms=due_ms)
             if changed is not None:
                 return changed
             latest = await self.records.get(record.document.organizer, record.id)
@@ -780,10 +794,6 @@ class OnlinePayments:
         if organizer not in self._throttles:
             self._throttles[organizer] = ProviderThrottle(self._ports.clock)
         return self._throttles[organizer]
-
-
-def _is_due_or_leased(record: Record[PaymentRecord], now_ms: int) -> bool:
-    return record.document.due_ms <= now_ms + limits.WORK_LEASE_S * 1000
 
 
 def _work_kind(payment: PaymentRecord) -> WorkKind:

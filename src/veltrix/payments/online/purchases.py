@@ -21,6 +21,7 @@ from veltrix.commands.event_cache import EventCache
 from veltrix.commands.feature_interfaces import OnlineSales
 from veltrix.commands.gateway import DecidedCommand
 from veltrix.domain import limits
+from veltrix.domain.account import Pot
 from veltrix.domain.commands import ClosePayment, Command, OpenPayment, RecordPayment
 from veltrix.domain.facts import FactKind, NumberedFact
 from veltrix.domain.money.bookings import awaits_payment, is_held_until_paid, is_incomplete
@@ -45,6 +46,17 @@ class RecordedPaymentResult(NamedTuple):
     registration: Registration
     amount_minor: int
     decided: DecidedCommand
+
+    def only_pays_tickets(self, payment_id: str) -> bool:
+        """Whether the whole share pays prices. False for a repeated command, whose result may be outdated."""
+        after = None if self.decided.own is None else self.decided.own.fact.registration
+        if after is None or after.account is UNSET or after.version <= self.registration.version:
+            return False
+        return self.amount_minor == sum(
+            funds.amount_minor
+            for funds in after.account.funds
+            if funds.payment == payment_id and funds.pot is Pot.PRICE
+        )
 
 
 class Purchases:

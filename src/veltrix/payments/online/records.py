@@ -231,6 +231,14 @@ class PaymentRecord(msgspec.Struct):
         """Whether the provider has news of an open checkout, which mostly means that it was paid."""
         return self.stage is Stage.OPEN and self.had_webhook and not self.looked_ms
 
+    @property
+    def is_settled(self) -> bool:
+        """Whether the provider's latest news is read, and no refund, dispute or reversal follows."""
+        has_dispute = self.dispute_status is not None or self.withdrawn_minor > 0
+        return bool(self.looked_ms) and not (
+            self.refunds or self.refunds_unread or has_dispute or self.needs_reversal
+        )
+
     def is_of_holder(self, registration: Registration) -> bool:
         """False if the registration was transferred after the checkout began. The provider's page has the
         previous holder's address and link, and what is paid there counts as theirs."""

@@ -139,7 +139,7 @@ class OnlineRefundProcessor:
 
     async def schedule_poll(self, record: Record[PaymentRecord]) -> Record[PaymentRecord]:
         """Let the payment rest until its next poll, unless it has changed since it was read."""
-        return await self._records.change(record, record.value, due_ms=self._next_poll_ms(record)) or record
+        return await self._records.change(record, record.value, due_ms=self.next_poll_ms(record)) or record
 
     async def notify_payer(
         self, record: Record[PaymentRecord], refund: OnlineRefund, holding: Holding
@@ -153,7 +153,7 @@ class OnlineRefundProcessor:
     async def _store(self, draft: Record[PaymentRecord], due_in_ms: int) -> Record[PaymentRecord] | None:
         return await self._records.change(draft, draft.value, due_ms=self._clock.now_ms() + due_in_ms)
 
-    def _next_poll_ms(self, record: Record[PaymentRecord]) -> int:
+    def next_poll_ms(self, record: Record[PaymentRecord]) -> int:
         """Polls only make up for lost webhooks, and providers ration reads. So the pause is as long as the
         time since the payment or its last refund, and up to twice that, which spreads the payments of a rush.
         0 once nothing can change."""

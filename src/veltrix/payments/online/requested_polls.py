@@ -11,6 +11,7 @@ import asyncio
 from collections.abc import Awaitable, Callable
 
 from veltrix.domain import limits
+from veltrix.jobs.due_work import DueWork
 from veltrix.payments.online.records import PaymentRecord, Stage
 from veltrix.payments.online.throttle import ProviderThrottle
 from veltrix.ports.system import Clock
@@ -21,9 +22,15 @@ _Step = Callable[[Record[PaymentRecord]], Awaitable[Record[PaymentRecord]]]
 
 class RequestedPolls:
     def __init__(
-        self, clock: Clock, throttle_of: Callable[[str], ProviderThrottle], advance: _Step, reload: _Step
+        self,
+        clock: Clock,
+        work: DueWork[PaymentRecord],
+        throttle_of: Callable[[str], ProviderThrottle],
+        advance: _Step,
+        reload: _Step,
     ) -> None:
         self._clock = clock
+        self._work = work
         self._throttle_of = throttle_of
         self._advance = advance
         self._reload = reload
@@ -31,13 +38,10 @@ class RequestedPolls:
         """By organizer and payment. The event is set when the poll has ended."""
 
     async def poll(self, record: Record[PaymentRecord]) -> Record[PaymentRecord]:
-        for pause_s in limits.CONFIRMATION_PAUSES_S if record.value.has_unread_webhook else ():
-            await asyncio.sleep(pause_s)  # a worker, perhaps of another process, is already asking
-            record = await self._reload(record)
+        if record.value.has_unread_webhook:
+            record = await self._await_worker(record)
             if record.value.stage is not Stage.OPEN:
                 return record
-            if record.value.looked_ms:
-                break
         organizer = record.document.organizer
         pending, throttle = self._pending.setdefault(organizer, {}), self._throttle_of(organizer)
         if (ended := pending.get(record.id)) is not None:
@@ -55,3 +59,14 @@ class RequestedPolls:
         finally:
             del pending[record.id]
             ended.set()
+
+    async def _await_worker(self, record: Record[PaymentRecord]) -> Record[PaymentRecord]:
+        """Wait briefly for the worker that a webhook has started, in this process or in another one."""
+        if await self._work.join(record, sum(limits.CONFIRMATION_PAUSES_S)):
+            return await self._reload(record)
+        for pause_s in limits.CONFIRMATION_PAUSES_S:
+            await asyncio.sleep(pause_s)
+            record = await self._reload(record)
+            if not record.value.has_unread_webhook:
+                break
+        return record

@@ -14,7 +14,7 @@ from typing import Any, Final, NamedTuple
 from msgspec import UNSET, defstruct
 
 from veltrix.domain import limits
-from veltrix.domain.account import Account, SeatCharge
+from veltrix.domain.account import Account, Funds, ReceivedPayment, SeatCharge
 from veltrix.domain.event import Event, QuestionKind
 from veltrix.domain.money.payment_reference import payment_reference
 from veltrix.domain.registration import AddOn, Origin, Registration, Seat
@@ -47,11 +47,14 @@ def _fields_except(kind: type, names: str) -> Callable[[Any], object]:
 
 
 _ORDER: Final = _fields_except(
-    Registration, "id arrival person box seats decided_ms changed_ms hold_deadline_ms account origin"
+    Registration,
+    "id arrival person box seats decided_ms changed_ms hold_deadline_ms account origin external_ref",
 )
 _SEAT: Final = _fields_except(Seat, "number addon spot wished_spot")
 _ADDON: Final = _fields_except(AddOn, "ticket arrival")
-_ACCOUNT: Final = _fields_except(Account, "order charges")
+_ACCOUNT: Final = _fields_except(Account, "order charges funds payments")
+_FUNDS: Final = _fields_except(Funds, "payment seat order")
+_RECEIVED: Final = _fields_except(ReceivedPayment, "id payer reference at_ms")
 _CHARGE: Final = _fields_except(SeatCharge, "seat order")
 _ORIGIN: Final = _fields_except(Origin, "network mailbox")
 _PERSON: Final = _fields_except(Person, "name email attendees answers seat_answers consents")
@@ -192,7 +195,7 @@ def _blank_order(order: Registration, event: Event) -> object:
         [_blank_seat(seat, first) for seat in order.seats],
         _rounded(order.decided_ms, event),
         _rounded(order.changed_ms, event),
-        None if account is UNSET else _blank_account(account, first),
+        None if account is UNSET else _blank_account(account, first, event),
         None if order.origin is UNSET else _ORIGIN(order.origin),
     )
 
@@ -202,11 +205,30 @@ def _blank_seat(seat: Seat, first: int) -> object:
     return _SEAT(seat), seat.number - first, addon, bool(seat.spot)
 
 
-def _blank_account(account: Account, first: int) -> object:
+def _blank_account(account: Account, first: int, event: Event) -> object:
     charges = [
         (_CHARGE(charge), charge.seat - first, charge.order == account.order) for charge in account.charges
     ]
-    return _ACCOUNT(account), charges
+    numbers = {payment.id: number for number, payment in enumerate(account.payments)}
+    funds = [
+        (
+            _FUNDS(part),
+            numbers.get(part.payment),
+            part.seat - first if part.seat else None,
+            part.order == account.order,
+        )
+        for part in account.funds
+    ]
+    payments = [
+        (
+            _RECEIVED(payment),
+            payment.payer == account.order,
+            payment.reference == payment.id or payment.reference,
+            _rounded(payment.at_ms, event),
+        )
+        for payment in account.payments
+    ]
+    return _ACCOUNT(account), charges, funds, payments
 
 
 def _rounded(at_ms: int, event: Event) -> int:

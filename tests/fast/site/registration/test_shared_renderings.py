@@ -11,6 +11,7 @@ import pytest
 
 from tests.support.house import a_house, person
 from tests.support.invoices.business import SELLER
+from tests.support.payments.shop import begun
 from tests.support.site.conference import ACCOUNT
 from tests.support.site.ticket_form import CONFERENCE
 from tests.support.spots import THEATRE
@@ -36,6 +37,7 @@ SALES = {
     "at the door": PRICED | {"payment": {"at_door": True}},
     "bank transfer": PRICED | {"payment": {"transfer": ACCOUNT}},
     "online": PRICED | {"payment": {"online": {}}},
+    "paid online": PRICED | {"payment": {"online": {}}},
     "add-ons": ROOMY | {"payment": {"at_door": True}},
     "seats": THEATRE | {"hall": "= Stalls\n[main]\nA-H: 1-5"},
 }
@@ -134,6 +136,11 @@ async def test_skeletons_give_the_plain_rendering(sale):
         await house.organizer.put("/v1/payment-account", json={"provider": "practice"})
         event = await house.open_event(**SALES[sale])
         orders = [(await house.register(event, random_order(chance, sale, n))).json() for n in range(16)]
+        for order in orders if sale == "paid online" else ():
+            payment = await begun(house, order["link"])
+            await house.public.post(f"/practice-payments/{payment['id']}", data={"do": "pay"})
+            back = await house.public.get(f"/r/{order['link']}/paid")
+            assert back.headers["location"].endswith("done=paid")
         languages = chance.sample(["en", "de", "fr"], 2)
         paths = [f"/r/{order['link']}?done=register&lang={tag}" for order in orders for tag in languages]
 

@@ -1,0 +1,113 @@
+"""A payment writes little, and a crash at any of its writes neither loses nor doubles it."""
+
+import asyncio
+from contextlib import asynccontextmanager
+
+import pytest
+
+from tests.support.outages import a_simulated_house, in_simulated_time
+from tests.support.payments.shop import TERMS, begun, bought, noticed, status
+from veltrix.domain import limits
+from veltrix.lab.simulator.payment_provider import SimulatedProvider
+
+REFUNDABLE = {"returning": True, "refund_steps": [{"hours": 0, "percent": 100}]}
+STAGES = ["waiting", "open", "open", "paid"]
+"""The stage of each write. The third write stores the webhook and claims the payment."""
+
+
+class Purchase:
+    """One buyer's payment, whose requests and workers die `crash_at` a write: (number, is_stored)."""
+
+    def __init__(self, house, provider, link, crash_at):
+        self.house, self.provider, self.link, self.crash_at = house, provider, link, crash_at
+        self.payments = house.service.features.online_payments
+        self.stages, self.crashed, self.request = [], asyncio.Event(), None
+        records = self.payments.records
+        add, change = records.add, records.change
+        records.add = lambda record: self._write(record.value, lambda: add(record))
+        records.change = lambda old, new, **fields: self._write(new, lambda: change(old, new, **fields))
+
+    async def _write(self, value, write):
+        number = len(self.stages)
+        self.stages.append(value.stage)
+        await self._crash_if_at((number, False))
+        result = await write()
+        await self._crash_if_at((number, True))
+        return result
+
+    async def _crash_if_at(self, point):
+        if point == self.crash_at:
+            self.crashed.set()
+            await asyncio.Future()
+
+    async def restart_after_crash(self):
+        await self.crashed.wait()
+        (worker,) = (task for task in asyncio.all_tasks() if task.get_name() == "registration/payments")
+        self.request.cancel()
+        worker.cancel()
+        await asyncio.wait([worker])
+        await self.payments.run()
+
+    async def send(self, request, *arguments):
+        """Buyers and providers repeat a request that got no response."""
+        self.request = asyncio.create_task(request(self.house, *arguments))
+        await asyncio.wait([self.request])
+        return await request(self.house, *arguments) if self.request.cancelled() else self.request.result()
+
+
+@asynccontextmanager
+async def a_purchase(crash_at=None):
+    provider = SimulatedProvider()
+    async with a_simulated_house(payment_providers={"stripe": provider}) as house:
+        await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"})
+        registration, link = await bought(house, await house.open_event(**TERMS | REFUNDABLE))
+        purchase = Purchase(house, provider, link, crash_at)
+        restart = asyncio.create_task(purchase.restart_after_crash())
+        try:
+            payment = (await purchase.send(begun, link))["id"]
+            provider.pay(payment)
+            yield purchase, registration, payment
+        finally:
+            restart.cancel()
+            await asyncio.wait([restart])
+
+
+@in_simulated_time
+async def test_an_ordinary_payment_is_written_four_times():
+    """It then rests until the poll that makes up for lost webhooks."""
+    async with a_purchase() as (purchase, registration, payment):
+        await purchase.send(noticed, payment)
+        await asyncio.sleep(5)
+        assert await status(purchase.house, registration) == "confirmed"
+        assert purchase.stages == STAGES
+        record = await purchase.payments.records.get("acme", payment)
+        assert 1 <= (record.document.due_ms - record.value.paid_ms) / limits.DAY_MS <= 2
+
+
+@pytest.mark.parametrize("is_stored", [False, True])
+@pytest.mark.parametrize("number", range(len(STAGES)))
+@in_simulated_time
+async def test_a_crash_at_any_write_records_the_payment_once(number, is_stored):
+    """Although the buyer never returns from the provider."""
+    async with a_purchase((number, is_stored)) as (purchase, registration, payment):
+        await purchase.send(noticed, payment)
+        await asyncio.sleep(limits.WORK_LEASE_S + 5)
+        assert purchase.crashed.is_set()
+        order = await purchase.house.service.base.ports.queries.registration(registration)
+        assert order.status == "confirmed"
+        assert [received.arrived_minor for received in order.account.payments] == [2500]
+        assert len(purchase.provider.pages) == 1
+        assert (await purchase.payments.records.get("acme", payment)).value.stage == "paid"
+
+
+@in_simulated_time
+async def test_money_that_became_owed_during_a_crash_is_refunded():
+    """The repeated command's decision does not show the cancellation, whose fact was lost too."""
+    async with a_purchase((STAGES.index("paid"), False)) as (purchase, _, payment):
+        await purchase.send(noticed, payment)
+        await purchase.crashed.wait()
+        purchase.payments.due_now = lambda *_: asyncio.sleep(0)
+        cancelled = await purchase.house.public.post(f"/v1/registrations/{purchase.link}/cancel")
+        assert cancelled.status_code == 200, cancelled.text
+        await asyncio.sleep(limits.WORK_LEASE_S + 10)
+        assert purchase.provider.page_of(payment).refunded_minor == 2500
