@@ -2,9 +2,10 @@
 
 import argparse
 import os
+import shutil
 import sys
 from collections.abc import Callable, Coroutine, Iterator, Sequence
-from contextlib import ExitStack
+from contextlib import ExitStack, nullcontext
 from pathlib import Path
 from typing import Any, Protocol
 
@@ -29,6 +30,7 @@ from benchmarks import (
     throughput,
 )
 from benchmarks.sales import paid, seats
+from benchmarks.slow_disk import delayed_fsync
 from veltrix.app.process import raise_file_limit, run_on_fast_loop
 from veltrix.lab.browsers.browser import ErrorPage
 from veltrix.lab.browsers.connection import ConnectionLost
@@ -135,7 +137,10 @@ def arguments() -> argparse.Namespace:
     parser.add_argument(
         "--data", type=Path, help="directory for the data (default: the system's temporary one)"
     )
+    parser.add_argument("--fsync-ms", type=float, default=0, help="delay each fsync, like a network disk")
     chosen = parser.parse_args()
+    if chosen.fsync_ms < 0 or (chosen.fsync_ms and not shutil.which("cc")):
+        parser.error("--fsync-ms takes a positive number, and needs the C compiler cc")
     if unknown := set(chosen.parts) - set(PARTS):
         parser.error(f"there is no part {', '.join(sorted(unknown))}; there are {', '.join(PARTS)}")
     if not all("=" in setting for setting in chosen.set):
@@ -262,7 +267,10 @@ def main() -> int:
     raise_file_limit()
     facts = machine.facts()
     say = Console(stderr=True, highlight=False).print
-    sections = [rows_of(part, coroutine, say) for part, coroutine in measure(chosen, say)]
+    if chosen.fsync_ms:
+        facts.append(("slow disk", f"each fsync of a server takes {chosen.fsync_ms:g} ms longer"))
+    with delayed_fsync(chosen.fsync_ms) if chosen.fsync_ms else nullcontext():
+        sections = [rows_of(part, coroutine, say) for part, coroutine in measure(chosen, say)]
     table = Table(box=SIMPLE_HEAD, pad_edge=False, title="Veltrix benchmarks", title_justify="left")
     for name in ("what", "measured", ""):
         table.add_column(name, overflow="fold")

@@ -12,8 +12,8 @@ import sys
 import tempfile
 import time
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
-from dataclasses import dataclass, field
+from contextlib import ExitStack, contextmanager
+from dataclasses import dataclass, field, replace
 from pathlib import Path
 from statistics import mean, median
 from urllib.request import urlopen
@@ -25,23 +25,25 @@ from rich.table import Table
 
 from benchmarks import machine
 from benchmarks.metrics import Histogram, Page
+from benchmarks.sales import paid
 from veltrix.adapters.postgres.connections import connect, find_primary
 from veltrix.app.engines import postgres_settings
 from veltrix.app.process import raise_file_limit, run_on_fast_loop
 from veltrix.lab.browsers.command import execute as browse
 from veltrix.lab.browsers.options import BrowserOptions
-from veltrix.lab.cluster.local import ClusterError, LocalCluster
-from veltrix.lab.cluster.plan import Profile
+from veltrix.lab.cluster.local import PLAN_FILE, ClusterError, LocalCluster
+from veltrix.lab.cluster.plan import LOOPBACK, Profile, free_ports, with_ports
 from veltrix.lab.cluster.tools import Tools
 from veltrix.lab.load.client import ClientError
 from veltrix.lab.load.command import execute
 from veltrix.lab.load.options import SINGLES_ONLY, LoadOptions, Payment
 from veltrix.lab.load.report import LoadReport
-from veltrix.lab.rehearsal.commands import new_key
+from veltrix.lab.rehearsal.commands import ORGANIZER, new_key
 from veltrix.ops.cluster_files.postgres import SUPERUSER
 from veltrix.ops.cluster_files.topology import SERVICES, Kind
+from veltrix.planning.model import PROVIDER_LATENCY_S
 
-PARTS = ("small", "events", "pair", "ha")
+PARTS = ("small", "events", "pair", "ha", "paid")
 Row = tuple[str, str, str]
 STEPS = ("append", "queue", "load", "decide", "commit", "publish", "reply")
 _SETTLE_S = 1.0
@@ -62,11 +64,12 @@ class Sizes:
     ha_rates: tuple[float, ...] = (500.0, 1_000.0)
     crowd: int = 10_000
     turns: int = 3
+    buyers: int = 400
 
     @classmethod
     def quick(cls) -> "Sizes":
         """Return sizes that show that it works, not how fast."""
-        return cls(20, 120, 3, 2.0, (60.0,), (30.0,), 200, 1)
+        return cls(20, 120, 3, 2.0, (60.0,), (30.0,), 200, 1, 10)
 
 
 @dataclass(frozen=True)
@@ -84,7 +87,15 @@ class Bench:
     cluster: LocalCluster
     key: str
     say: Callable[[str], None]
+    round_trip_ms: int = 0
     rows: list[Row] = field(default_factory=list)
+
+    def delay_engines(self, round_trip_ms: int) -> None:
+        """Set the latency between the services and the engines' test host."""
+        if round_trip_ms:
+            self.cluster.delay(self.cluster.plan.hosts[0].name, round_trip_ms // 2)
+        else:
+            self.cluster.heal()
 
     @property
     def doors(self) -> list[str]:
@@ -340,6 +351,19 @@ async def connections(bench: Bench) -> None:
     bench.rows.append(("by services, since they started", f"mean {mean_ms:.1f} ms", remark))
 
 
+async def paid_sale(bench: Bench, doubles: paid.Doubles, sizes: Sizes) -> None:
+    """Measure a rush that pays online. Sales with and without the latency take turns."""
+    shop = paid.Shop(bench.doors[0], bench.key, lambda: sum(bench.look().cpu_s.values()))
+    await paid.sell(shop, doubles, "warming", sizes.buyers // 4)
+    comparison = paid.Comparison({})
+    for number, round_trip_ms in enumerate(sorted({0, bench.round_trip_ms}) * sizes.turns):
+        bench.delay_engines(round_trip_ms)
+        figures = await paid.sell(shop, doubles, f"sale-{number}", sizes.buyers)
+        comparison.rounds.setdefault(f"latency {round_trip_ms} ms", []).append(figures)
+        bench.say(f"latency {round_trip_ms} ms: {sizes.buyers:,} buyers have their ticket")
+    bench.rows += comparison.rows()
+
+
 async def measure(part: str, bench: Bench, sizes: Sizes) -> None:
     """Run one part on its cluster."""
     if part == "pair":
@@ -360,35 +384,67 @@ async def measure(part: str, bench: Bench, sizes: Sizes) -> None:
     await connections(bench)
 
 
+def new_cluster(part: str, home: Path, *, has_engine_host: bool) -> LocalCluster:
+    """Plan a part's cluster. The services stay on the loopback, also if the engines get a test host."""
+    profile = Profile.HA if part == "ha" else Profile.SMALL
+    processing = 2 if part == "pair" else 0
+    cluster, obstacle = LocalCluster.create(home, Tools.here(), profile, int(has_engine_host), processing)
+    if obstacle:
+        raise ClusterError(f"--round-trip-ms needs a network namespace: {obstacle}")
+    nodes = [
+        node if node.kind.is_engine else replace(node, host="", address=LOOPBACK)
+        for node in cluster.plan.nodes
+    ]
+    plan = with_ports(replace(cluster.plan, nodes=nodes), free_ports)
+    plan.write(home / PLAN_FILE)
+    return replace(cluster, plan=plan)
+
+
 @contextmanager
-def running(part: str, directory: Path | None, say: Callable[[str], None]) -> Iterator[Bench]:
-    """Start a cluster for a part and remove it afterwards; or use the one that runs in `directory`."""
-    if directory is not None and (directory / "cluster.json").exists():
-        there = LocalCluster.open(directory, Tools.here())
+def running(
+    part: str, chosen: argparse.Namespace, variables: dict[str, str], say: Callable[[str], None]
+) -> Iterator[Bench]:
+    """Start a cluster for a part and remove it afterwards; or use the one that runs in `--data`."""
+    if is_cluster(chosen.data):
+        there = LocalCluster.open(chosen.data, Tools.here())
         yield Bench(there, new_key(there), say)
         return
-    home = Path(tempfile.mkdtemp(prefix="veltrix-bench-", dir=directory or "/var/tmp"))
-    profile = Profile.HA if part == "ha" else Profile.SMALL
-    cluster, _ = LocalCluster.create(home, Tools.here(), profile, processing=2 if part == "pair" else 0)
+    home = Path(tempfile.mkdtemp(prefix="veltrix-bench-", dir=chosen.data or "/var/tmp"))
+    cluster = replace(new_cluster(part, home, has_engine_host=chosen.round_trip_ms > 0), variables=variables)
     say(f"{part}: starting {len(cluster.plan.nodes)} processes …")
     try:
         cluster.up()
-        yield Bench(cluster, new_key(cluster), say)
+        bench = Bench(cluster, new_key(cluster), say, chosen.round_trip_ms)
+        bench.delay_engines(chosen.round_trip_ms)
+        yield bench
     finally:
         cluster.down()
         cluster.remove()
         shutil.rmtree(home, ignore_errors=True)
 
 
-def rows_of(part: str, directory: Path | None, sizes: Sizes, say: Callable[[str], None]) -> list[Row]:
+def is_cluster(directory: Path | None) -> bool:
+    return directory is not None and (directory / PLAN_FILE).exists()
+
+
+def rows_of(part: str, chosen: argparse.Namespace, sizes: Sizes, say: Callable[[str], None]) -> list[Row]:
     """Run a part. A failure becomes a row with the reason, so that the other results are not lost."""
-    rows: list[Row] = [(f"cluster: {part}", "", "")]
+    latency = f"{chosen.round_trip_ms} ms to the engines and back" if chosen.round_trip_ms else ""
+    rows: list[Row] = [(f"cluster: {part}", "", latency)]
+
+    async def sell() -> None:
+        async with paid.running_doubles("stripe", PROVIDER_LATENCY_S, ORGANIZER) as doubles:
+            with ExitStack() as stack:  # starting a cluster blocks, and its services call the doubles
+                cluster = running(part, chosen, doubles.settings, say)
+                bench = await asyncio.to_thread(stack.enter_context, cluster)
+                await paid_sale(replace(bench, rows=rows), doubles, sizes)
+
     try:
-        with running(part, directory, say) as bench:
-            try:
-                run_on_fast_loop(measure(part, bench, sizes))
-            finally:
-                rows += bench.rows
+        if part == "paid":
+            run_on_fast_loop(sell())
+        else:
+            with running(part, chosen, {}, say) as bench:
+                run_on_fast_loop(measure(part, replace(bench, rows=rows), sizes))
     except (ClientError, ClusterError, OSError) as error:
         rows.append((part, "failed", f"{type(error).__name__}: {error}"))
     return rows
@@ -403,7 +459,16 @@ def arguments() -> argparse.Namespace:
     parser.add_argument(
         "--data", type=Path, help="where the clusters are made (default: /var/tmp), or a running one"
     )
+    parser.add_argument(
+        "--round-trip-ms", type=int, default=0, help="latency between services and engines; needs root"
+    )
     chosen = parser.parse_args()
+    if chosen.round_trip_ms < 0 or chosen.round_trip_ms % 2:
+        parser.error("--round-trip-ms takes an even number, such as 2")
+    if is_cluster(chosen.data):
+        if chosen.round_trip_ms or "paid" in chosen.parts:
+            parser.error("paid and --round-trip-ms start their own cluster; choose another --data")
+        chosen.parts = chosen.parts or [part for part in PARTS if part != "paid"]
     if unknown := set(chosen.parts) - set(PARTS):
         parser.error(f"there is no part {', '.join(sorted(unknown))}; there are {', '.join(PARTS)}")
     return chosen
@@ -416,7 +481,7 @@ def main() -> int:
     facts = machine.facts()
     say = Console(stderr=True, highlight=False).print
     sizes = Sizes.quick() if chosen.quick else Sizes()
-    sections = [rows_of(part, chosen.data, sizes, say) for part in chosen.parts or PARTS]
+    sections = [rows_of(part, chosen, sizes, say) for part in chosen.parts or PARTS]
     failed = any(row[1] == "failed" for section in sections for row in section)
     if chosen.json:
         rows = [

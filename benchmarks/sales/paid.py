@@ -6,8 +6,8 @@ The provider is a double that enforces rate limits, and mails go out by SMTP.
 import asyncio
 import re
 import time
-from collections.abc import Callable, Mapping, Sequence
-from contextlib import closing
+from collections.abc import AsyncIterator, Callable, Mapping, Sequence
+from contextlib import asynccontextmanager, closing
 from dataclasses import dataclass
 from pathlib import Path
 from random import Random
@@ -16,7 +16,7 @@ from typing import Any, NamedTuple
 
 from benchmarks.events import asked, event_with
 from benchmarks.notify_sinks import SmtpSink
-from benchmarks.servers import Server, veltrix
+from benchmarks.servers import veltrix
 from tests.payment_doubles.mollie import MollieDouble
 from tests.payment_doubles.stripe import StripeDouble
 from veltrix.app.process import raise_file_limit
@@ -51,6 +51,22 @@ class Sale(NamedTuple):
     latency_s: float
     directory: Path | None
     settings: Mapping[str, str]
+
+
+class Shop(NamedTuple):
+    """A server or a cluster, with an organizer's API key and the CPU time that its processes have used."""
+
+    url: str
+    key: str
+    cpu_s: Callable[[], float]
+
+
+class Doubles(NamedTuple):
+    """The provider and the mail server, with the settings that connect a shop to them."""
+
+    provider: Any
+    mailed_s: dict[str, float]
+    settings: dict[str, str]
 
 
 @dataclass(frozen=True)
@@ -116,10 +132,21 @@ async def compare(sale: Sale, against: Sequence[Path], rounds: int, say: Callabl
 
 
 async def _measure(sale: Sale, checkout: Path | None) -> dict[str, float]:
-    double, secret, per_second = PROVIDERS[sale.provider]
+    async with running_doubles(sale.provider, sale.latency_s, "bench") as doubles:
+        with veltrix(sale.directory, "paid", {**doubles.settings, **sale.settings}, checkout) as server:
+            assert server.platform is not None
+            key = server.platform.new_key("bench", ("write", "admin"))
+            shop = Shop(server.url, key, ProcessTree(server.pid).cpu_s)
+            await sell(shop, doubles, "warming", _WARMING)
+            return await sell(shop, doubles, "sale", sale.buyers)
+
+
+@asynccontextmanager
+async def running_doubles(provider_name: str, latency_s: float, organizer: str) -> AsyncIterator[Doubles]:
+    double, secret, per_second = PROVIDERS[provider_name]
     provider, mailed_s = double(per_second, per_endpoint=_PER_ENDPOINT), dict[str, float]()
-    provider.secret, provider.latency_s = secret, sale.latency_s
-    provider.endpoint = f"http://{_HOST}/payment-notices/{provider.name}/bench"
+    provider.secret, provider.latency_s = secret, latency_s
+    provider.endpoint = f"http://{_HOST}/payment-notices/{provider.name}/{organizer}"
     smtp = await asyncio.get_running_loop().create_server(lambda: _Mailbox(mailed_s), "127.0.0.1", 0)
     settings = {
         f"VELTRIX_PAYMENTS_{provider.name.upper()}_URL": provider.url,
@@ -130,20 +157,15 @@ async def _measure(sale: Sale, checkout: Path | None) -> dict[str, float]:
         "VELTRIX_SMTP_PORT": str(smtp.sockets[0].getsockname()[1]),
         "VELTRIX_SMTP_SECURITY": "none",
         "VELTRIX_SMTP_HELLO_NAME": _HOST,
-        **sale.settings,
     }
-    with closing(provider), closing(smtp), veltrix(sale.directory, "paid", settings, checkout) as server:
-        async with asyncio.timeout(PATIENCE_S):
-            await _sell(server, provider, mailed_s, "warming", _WARMING)
-            return await _sell(server, provider, mailed_s, "sale", sale.buyers)
+    with closing(provider), closing(smtp):
+        yield Doubles(provider, mailed_s, settings)
 
 
-async def _sell(
-    server: Server, provider: Any, mailed_s: dict[str, float], slug: str, buyers: int
-) -> dict[str, float]:
-    assert server.platform is not None
-    target, processes = Target.of(server.url), ProcessTree(server.pid)
-    organizer = HttpClient(target, server.platform.new_key("bench", ("write", "admin")))
+async def sell(shop: Shop, doubles: Doubles, slug: str, buyers: int) -> dict[str, float]:
+    """Sell the tickets of a new event, and return the sale's figures."""
+    target, provider, mailed_s = Target.of(shop.url), doubles.provider, doubles.mailed_s
+    organizer = HttpClient(target, shop.key)
     await asked(organizer, "PUT", "/v1/payment-account", provider.account)
     event = await find_event(organizer, await event_with(organizer, slug, 0, _EVENT))
     await organizer.close()
@@ -152,7 +174,7 @@ async def _sell(
     async def wait_for_start(step: Step) -> None:
         nonlocal began_s, cpu_s
         if step is Step.ORDER and not began_s and await forms.wait() == 0:
-            began_s, cpu_s = time.monotonic(), processes.cpu_s()
+            began_s, cpu_s = time.monotonic(), shop.cpu_s()
 
     def note_checkout(request: Any, step: str) -> None:
         if request.key and step == "after":  # checks of the account have no idempotency key
@@ -173,14 +195,15 @@ async def _sell(
             await asyncio.sleep(0.5)
         return mailed_s[visit.person.email] - browser.paid_s
 
-    waits_s = await asyncio.gather(*map(buy, range(buyers)))
+    async with asyncio.timeout(PATIENCE_S):
+        waits_s = await asyncio.gather(*map(buy, range(buyers)))
     assert len(opened_s) == buyers, "everybody has one checkout"
     return {
         "everybody has a ticket after, s": max(mailed_s.values()) - began_s,
         "checkouts a second": (buyers - 1) / (opened_s[-1] - opened_s[0]),
         "from payment to ticket mail, median, s": median(waits_s),
         "from payment to ticket mail, longest, s": max(waits_s),
-        "CPU from order to ticket mail, ms": (processes.cpu_s() - cpu_s) / buyers * 1000,
+        "CPU from order to ticket mail, ms": (shop.cpu_s() - cpu_s) / buyers * 1000,
         "provider requests for each buyer": len(provider.asked) / buyers,
         "requests refused with 429": provider.refused_as_too_many,
     }

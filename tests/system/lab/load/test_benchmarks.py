@@ -105,6 +105,16 @@ def test_a_quick_run_measures_the_simulator():
     assert "FAILED" not in done.stdout
 
 
+@pytest.mark.slow
+@pytest.mark.timeout(400)
+def test_a_slow_disk_delays_the_ticket_mail():
+    """A payment, its command and its mail wait for several commits in a row, however fast the machine is."""
+    command = [sys.executable, "-m", "benchmarks", "paid", "--quick", "--latency=0", "--fsync-ms=200"]
+    done = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stdout + done.stderr
+    assert float(done.stdout.partition("ticket mail, median, s")[2].split()[0]) >= 0.8
+
+
 def test_an_unknown_part_is_refused():
     """A part that is not there is named, with those that are."""
     done = subprocess.run(
