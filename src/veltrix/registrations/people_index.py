@@ -21,11 +21,11 @@ from msgspec import UNSET
 
 from veltrix.domain import limits
 from veltrix.domain.event import Event
-from veltrix.domain.events.programme import row_key_of
 from veltrix.domain.facts import ERASURE, FactKind, NumberedFact
 from veltrix.domain.identifiers import partition_of
 from veltrix.domain.money.payment_reference import payment_references
 from veltrix.domain.registration import ACTIVE, SEATED, PaymentState, Registration, RegistrationStatus
+from veltrix.domain.slots.timetable import event_slots
 from veltrix.domain.spots.hall import TABLE_MARK
 from veltrix.domain.statement import Statement, statement_of, without_test_money
 from veltrix.encoding.encryption import Answer, Person, PersonalData
@@ -156,8 +156,8 @@ class PeopleIndex:
             entries = [entry for entry in entries if query.pending.applies(event, entry.registration)]
         if query.registrations is not None:
             entries = [entry for entry in entries if entry.registration.id in query.registrations]
-        if query.slot:
-            entries = [entry for entry in entries if _has_slot(entry.registration, query.slot)]
+        if query.slot and index.event:
+            entries = _booked_into(entries, index.event, query.slot)
         if query.tags:
             tags = set(map(fold_name, query.tags))
             tagged = {key for key, note in notes.items() if not tags.isdisjoint(note.tags)}
@@ -401,10 +401,17 @@ class PeopleIndex:
         return status_by_version.get(last_active_version) in ACTIVE - SEATED
 
 
-def _has_slot(registration: Registration, key: str) -> bool:
-    """`key` names a slot or its row."""
-    slots = (seat.slot for seat in registration.seats if seat.active and seat.slot)
-    return registration.status in ACTIVE and any(key in (slot, row_key_of(slot)) for slot in slots)
+def _booked_into(entries: list[_IndexEntry], event: Event, key: str) -> list[_IndexEntry]:
+    """The active orders in the slot or row with this key. Once all of it is cancelled, former bookings
+    count, so that the organizer can still reach those people."""
+    slots = {slot.key: slot for slot in event_slots(event.spec) if key in (slot.key, slot.row.key)}
+    is_cancelled = all(slot.is_closed for slot in slots.values())
+    return [
+        entry
+        for entry in entries
+        if entry.registration.status in ACTIVE
+        if any(seat.slot in slots for seat in entry.registration.seats if seat.active or is_cancelled)
+    ]
 
 
 def _has_value(pairs: Iterable[tuple[str, str]], key: str, text: str) -> bool:

@@ -73,7 +73,8 @@ SEARCHES: Final = (
     ),
     QueryParam(
         "slot",
-        "Only people who have or wait for this time slot (`maths/7`), or any slot of this row (`maths`).",
+        "Only people who have or wait for this time slot (`maths/7`), or any slot of this row (`maths`). "
+        "A cancelled slot or row selects the active registrations that had it.",
         {"type": "string", "maxLength": limits.SEARCH_TEXT_MAX_CHARS},
     ),
     METADATA_PARAM,

@@ -7,6 +7,7 @@ of them replaced. `Patch.places` says which entry of a list came from which row,
 from __future__ import annotations
 
 from collections.abc import Mapping
+from contextlib import suppress
 from datetime import datetime
 from typing import Any, Final, NamedTuple
 from zoneinfo import ZoneInfo
@@ -114,10 +115,21 @@ def _about(fields: Fields, event: _EVENT) -> Patch:
     for name, text in texts.items():
         if text and event[name]:  # a merge patch removes what is null
             text["values"] = dict.fromkeys(event[name]["values"]) | text["values"]
-    body = texts | {"time_zone": fields.get("time_zone", ""), **times_of(fields)}
+    body = texts | {"time_zone": fields.get("time_zone", ""), **_times(fields, event)}
     body["join_url"] = fields.get("join_url", "").strip() or None
     body["languages"] = [each for each in LANGUAGES if fields.get(f"language.{each}")]
     return Patch(body, {"/starts_at": "begins", "/ends_at": "ends"})
+
+
+def _times(fields: Fields, event: _EVENT) -> dict[str, str]:
+    """Start and end. If the start passes an unchanged end, the event keeps its duration."""
+    times = times_of(fields)
+    with suppress(ValueError, OverflowError, TypeError):
+        start, end = map(datetime.fromisoformat, (times["starts_at"], times["ends_at"]))
+        if not event["days"] and start >= end == datetime.fromisoformat(event["ends_at"]):
+            end += start - datetime.fromisoformat(event["starts_at"])
+            times["ends_at"] = f"{end:%Y-%m-%dT%H:%M}"
+    return times
 
 
 def _rules(fields: Fields, event: _EVENT) -> Patch:

@@ -205,6 +205,18 @@ async def test_a_camp_has_its_days_and_asks_only_the_parent(meets, days):
         assert "q.guardian" in page and "s1.email" not in page and "€324" in page
 
 
+async def test_a_camp_order_is_edited_with_the_childs_name():
+    """The label is that of the checkout, and does not suggest that the parent attends."""
+    async with a_console() as (house, _, browser):
+        event = await opened(house, await browser(), CAMP)
+        path = f"/e/{event['id']}"
+        fields = form_of((await house.public.get(f"{path}?step=details&n.ticket=1")).text)
+        fields |= {"name": "Bo", "email": "bo@example.org", "q.phone": "030123456", "q.guardian": "true"}
+        fields |= {"s0.attendee": "Cy", "s0.q.born": "2022-01-01"}
+        placed = await house.public.post(path, data=fields, follow_redirects=True)
+        assert "Child’s name" in (await house.public.get(f"{placed.url.path}/change")).text
+
+
 async def test_people_and_messages_are_selected_by_slot_or_by_row():
     """Processes of the last release cannot send such a message, so pinned rules refuse it."""
     async with a_console(rules_version=12) as (house, _, browser):

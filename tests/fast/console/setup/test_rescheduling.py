@@ -35,6 +35,18 @@ async def test_the_confirmation_counts_what_follows():
         assert (await show.slot_starts())["visit/2"] == "2031-10-04T20:30"
 
 
+async def test_an_unchanged_end_follows_a_start_that_passes_it():
+    """A rain date needs only the new start. A later start on the same evening keeps the end."""
+    async with a_console() as (house, _, sign_in):
+        show, browser = await a_show(house), await sign_in()
+        await show.buy()
+        for start, end in ("2031-10-04T20:00", "2031-10-04T22:00"), ("2031-10-05T20:00", "2031-10-05T22:00"):
+            await browser.open(f"{show.console}/settings/time")
+            await browser.send({"begins": start, "ends": "2031-10-04T22:00"})
+            event = await show.call("GET")
+            assert (event["starts_at"], event["ends_at"]) == (start, end)
+
+
 async def test_all_days_move_with_the_start():
     """The dialog of an event with days asks for no end."""
     async with a_console() as (house, _, sign_in):

@@ -71,6 +71,29 @@ async def test_a_parents_evening():
         await eventually(order_shows_the_cancellation)
 
 
+async def test_the_people_of_a_cancelled_host_can_still_be_written_to():
+    """A host who still has other slots is left with only the people who are coming."""
+    async with a_console() as (house, _, browser):
+        ada, event = await browser(), await house.open_event(**EVENING)
+        base = f"/console/events/{event}"
+        await submit(ada, f"{base}/slots/new", TALKS)
+        for name, row, number in ("Bo", "art", 1), ("Cy", "maths", 1), ("Di", "maths", 2):
+            await order(house, event, "n.std=1", name, {f"s0.t.{row}": f"{row}/{number}"})
+        for path in "art/cancel", "maths/cancel?slot=maths/1":
+            await submit(ada, f"{base}/slots/rows/{path}", {})
+
+        async def names(slot):
+            orders = (await house.organizer.get(f"/v1/events/{event}/registrations?slot={slot}")).json()
+            return [order["contact"]["name"] for order in orders["items"]]
+
+        async def bookings_are_cancelled():
+            return await names("maths") == ["Di"] and ">Bo<" not in await ada.open(f"{base}/slots/rows/art")
+
+        await eventually(bookings_are_cancelled)
+        assert (await names("art"), await names("maths/1")) == (["Bo"], ["Cy"])
+        assert "/messages/new?slot=art" in await ada.open(f"{base}/slots/rows/art")
+
+
 @pytest.mark.parametrize(
     ("time", "heading"), [("19:14", "Too early"), ("19:15", "Welcome"), ("20:00", "Too late")]
 )
