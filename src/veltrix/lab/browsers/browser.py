@@ -103,7 +103,7 @@ class Browser:
                     return None
                 address = parts._replace(scheme="", netloc="", fragment="").geturl()
             response = await self.request(step, address, _NAVIGATION + headers, form)
-            if _pause_s(response):
+            if _pause_s(response) is not None:
                 response = await self._wait_while_busy(address, form, response)
             if response.status not in _REDIRECTS:
                 self.address = address
@@ -159,7 +159,7 @@ class Browser:
     async def _wait_while_busy(self, address: str, form: str | None, response: Response) -> Response:
         """A waiting page is no error: it loads itself again, or resubmit.js submits its form."""
         until_s = time.monotonic() + PATIENCE_S
-        while pause_s := _pause_s(response):
+        while (pause_s := _pause_s(response)) is not None:
             if time.monotonic() > until_s:
                 raise ErrorPage("the server stays busy")
             await self.load_files(Step.FILES, _page_of(response).files)
@@ -236,10 +236,12 @@ class Browser:
 _AFTER_ORDER: Final = frozenset({Step.LINE, Step.PAYMENT, Step.OWN_PAGE})
 
 
-def _pause_s(response: Response) -> float:
-    """How long a waiting page pauses; 0 for other responses."""
+def _pause_s(response: Response) -> float | None:
+    """How long a waiting page pauses; None for other responses."""
     headers = response.headers
-    return float(headers.get(b"refresh", headers[b"retry-after"] if b"veltrix-waiting" in headers else 0))
+    if b"refresh" in headers:
+        return float(headers[b"refresh"])
+    return float(headers[b"retry-after"]) if b"veltrix-waiting" in headers else None
 
 
 def _page_of(response: Response) -> Page:

@@ -31,6 +31,7 @@ _SEATS_OFTEN_S: Final = 3.0
 _SOLD_OUT: Final = frozenset({"full", "waitlist_full"})
 _OUTAGES: Final = (":unavailable", ":outcome_unknown")
 _STREAM_RETRY_S: Final = 1.5
+_PAYMENT_CHECKS_MAX: Final = 30
 _PAYMENT_CHECK_S: Final = 2.0
 _SEAT_CATEGORY: Final = re.compile(r"s\d+\.category")
 _ANSWERS: Final = {"number": "1", "date": "2000-01-01", "tel": "+44 20 7946 0000"}
@@ -361,18 +362,22 @@ class Visitor:
     async def _wait_for_change(self, order: Mapping[str, str]) -> Page | None:
         """Stay on "We're checking your payment" until its stream has a newer version of the order."""
         browser, until_s = self._browser, time.monotonic() + PATIENCE_S
-        while time.monotonic() < until_s:
-            try:
-                async with asyncio.timeout(_PAYMENT_CHECK_S if "data-path" in order else None):
-                    await self._wait_for_version(order)
-                return await browser.open(Step.OWN_PAGE, order["data-page"])
-            except TimeoutError:
-                browser.close()
+        checks = asyncio.create_task(self._check_payment(order.get("data-path", "")))
+        try:
+            while time.monotonic() < until_s:
                 with suppress(ConnectionLost):
-                    await browser.fetch(Step.PAYMENT, order["data-path"])
-            except ConnectionLost:
+                    await self._wait_for_version(order)
+                    return await browser.open(Step.OWN_PAGE, order["data-page"])
                 await asyncio.sleep(self._pause_s(_STREAM_RETRY_S, 0))
+        finally:
+            checks.cancel()
         raise ErrorPage(f"{Step.PAYMENT}: no result")
+
+    async def _check_payment(self, path: str) -> None:
+        if path and self._habits.in_background is not None:
+            for _ in range(_PAYMENT_CHECKS_MAX):
+                await asyncio.sleep(_PAYMENT_CHECK_S)
+                self._habits.in_background(Step.PAYMENT, path)
 
     async def _wait_for_version(self, order: Mapping[str, str]) -> None:
         browser, version = self._browser, order["data-version"]
