@@ -10,6 +10,7 @@ from tests.support.house import EVENT, a_house, person
 from tests.support.matrix.shop import Client
 from tests.support.money_stories.in_process import run_in_process
 from tests.support.site.ticket_form import details, registrations, shown, total, words
+from veltrix.domain.rules.billing import charged_to
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
 
@@ -152,3 +153,14 @@ async def test_buyers_read_that_a_sale_is_final(euros):
     async with a_house() as house:
         event = await house.open_event(returning=False, categories=[priced("std", euros)])
         assert ("Tickets cannot be cancelled." in await details(house, event, "n.std=1")) == bool(euros)
+
+
+async def test_an_invoice_lists_a_group_ticket_once():
+    """Its further people are not additional free tables."""
+    async with a_house() as house:
+        event = await house.open_event(**GALA)
+        response = await house.register(event, person("Ada", 2, "table"))
+        registration = await house.ledger.registration(response.json()["registration"]["id"])
+        view = await house.ledger.event(event)
+        lines = charged_to(registration.account.order, view.event, registration, "en").lines
+        assert [(len(line.seats), line.price_minor) for line in lines] == [(2, 10_000)]

@@ -61,7 +61,10 @@ def charged_to(
         charges += [
             SeatCharge(seat.number, order, Pot.PRICE, 0, seat.category, ((0, 1),))
             for seat in registration.seats
-            if not seat.price_minor and not seat.covered_minor and is_charged(registration, seat)
+            if seat.part_of is UNSET
+            and not seat.price_minor
+            and not seat.covered_minor
+            and is_charged(registration, seat)
         ]
     downgraded = {
         seat.number
