@@ -4,6 +4,8 @@ opens all drafts.
 The organizer edits one occurrence like any event. Its differences from the series' template are then applied
 to the later ones, except to those that were edited manually and are not explicitly included. Each attendee
 gets one mail about all their occurrences.
+
+Updates of a series run one after another, because an occurrence looks manually edited while it is updated.
 """
 
 from __future__ import annotations
@@ -46,7 +48,7 @@ from veltrix.ports.vault import Vault
 from veltrix.schemas.event_parsing import parse_event_spec
 from veltrix.schemas.events import EventIn, editable_fields, event_out
 from veltrix.schemas.personal_data import decrypt_payloads, decrypt_registrations
-from veltrix.schemas.recurrence import truncate_recurrence
+from veltrix.schemas.recurrence import LOCAL_TIME_FORMAT, truncate_recurrence
 from veltrix.schemas.registration_responses import format_timestamp
 from veltrix.series.occurrence_generator import (
     OccurrenceGenerator,
@@ -60,6 +62,7 @@ from veltrix.web.links import Links
 from veltrix.web.problems import FieldFault, Problem, invalid_body
 
 _RECENT_JOBS: Final = 5
+_QUEUE_POLL_MS: Final = 500
 _API_NAMES: Final = {"starts_local": "starts_at", "ends_local": "ends_at"}
 _PER_OCCURRENCE_FIELDS: Final = ("slug", "series", "full_refund", "archived", "codes_by_category", "metadata")
 NOTIFIED_FIELDS: Final = frozenset({"starts_at", "ends_at", "time_zone", "venue", "join_url"})
@@ -75,6 +78,14 @@ class What(StrEnum):
     CHANGE = "change"
     CANCEL = "cancel"
     OPEN = "open"
+
+
+class Inclusion(msgspec.Struct):
+    """Which manually edited occurrences an update covers: the events in `also`, and with `merge` those that
+    were edited only in other fields."""
+
+    also: list[str]
+    merge: bool
 
 
 class SeriesUpdateParams(msgspec.Struct):
@@ -99,6 +110,8 @@ class SeriesUpdateParams(msgspec.Struct):
     """Of all that attendees are notified of, only the link to join changes."""
     announcement: dict[str, Any] | UnsetType = UNSET
     """`change_note` and `notify` of the first patch, which apply to all occurrences."""
+    queued: Inclusion | UnsetType = UNSET
+    """Set if other updates were in progress. The job then selects its occurrences again after them."""
 
 
 class SeriesUpdateProgress(msgspec.Struct, omit_defaults=True):
@@ -109,6 +122,7 @@ class SeriesUpdateProgress(msgspec.Struct, omit_defaults=True):
     source_fields: dict[str, Any] = msgspec.field(default_factory=dict, name="body")
     source_at: str = msgspec.field(default="", name="at")
     previous_starts: dict[str, str] | UnsetType = msgspec.field(default=UNSET, name="before")
+    occurrences: list[int] | UnsetType = UNSET
 
 
 _Context = JobContext[SeriesUpdateParams, SeriesUpdateProgress]
@@ -261,11 +275,7 @@ class SeriesUpdates:
         now_ms, opens = self._clock.now_ms(), what is What.OPEN
         affected = []
         for candidate in upcoming_occurrences(series, now_ms) if opens else series.dates:
-            in_range = (
-                opens
-                or candidate.at > occurrence.at
-                or (what is What.CANCEL and candidate.at == occurrence.at)
-            )
+            in_range = opens or _is_in_range(candidate, occurrence, what)
             candidate_view = (
                 await self._queries.event(candidate.event) if in_range and candidate.event else None
             )
@@ -327,21 +337,19 @@ class SeriesUpdates:
         merge: bool = False,
     ) -> str:
         """Start the job and return its id. With `first`, the mails also cover the edit of that occurrence."""
+        pending = await self._pending_updates(organizer, series_id)
         names, affected = await self.find_affected(organizer, series_id, event, what)
         other_fields = set(names) - (frozenset() if first is None else first.fields)
+        other_fields -= {name for update in pending if update.event == event for name in update.fields}
         if first is not None:
             names = {name: old for name, old in names.items() if name in first.fields}
         elif what is What.CHANGE and not names:
             raise invalid_body(FieldFault("/event", "like_others"))
-        skips_edited = what is not What.CANCEL
-        if merge:
-            also = [*also, *await self._edited_elsewhere(organizer, series_id, affected, names.keys())]
-        numbers = [
-            item.date.number
-            for item in affected
-            if not (skips_edited and item.by_hand) or item.date.event in also
-        ]
-        params = SeriesUpdateParams(series_id, event, what, list(names), numbers, refund)
+        inclusion = Inclusion(list(also), merge)
+        params = SeriesUpdateParams(series_id, event, what, list(names), [], refund)
+        params.occurrences = await self._select(organizer, params, affected, inclusion)
+        if pending:
+            params.queued = inclusion
         if first is not None:
             params.previous_starts = {event: first.began}
             params.notify = bool(NOTIFIED_FIELDS & first.fields)
@@ -354,9 +362,40 @@ class SeriesUpdates:
             params.only_link = True
         key = series_api_key(organizer, series_id)
         job = await self._jobs.start(
-            key, self.job_kind, params, about=series_id, total=len(numbers), once=once
+            key, self.job_kind, params, about=series_id, total=len(params.occurrences), once=once
         )
         return job.id
+
+    async def _pending_updates(
+        self, organizer: str, series_id: str, before: tuple[int, str] | None = None
+    ) -> list[SeriesUpdateParams]:
+        """The updates that still have to write to the series. Sending mails holds up no other update."""
+        records = await self._jobs.records.page(organizer, _RECENT_JOBS, about=series_id, before=before)
+        return [
+            self.job_kind.params_of(job)
+            for job in (record.value for record in records)
+            if job.status not in FINAL_JOB_STATUSES
+            and (job.done < job.total or not self.job_kind.progress_of(job).begun)
+        ]
+
+    async def _select(
+        self,
+        organizer: str,
+        params: SeriesUpdateParams,
+        affected: Sequence[AffectedOccurrence],
+        inclusion: Inclusion,
+    ) -> list[int]:
+        """The numbers of the occurrences to update."""
+        included = set(inclusion.also)
+        if inclusion.merge:
+            included.update(
+                await self._edited_elsewhere(organizer, params.series, affected, set(params.fields))
+            )
+        return [
+            item.date.number
+            for item in affected
+            if params.what is What.CANCEL or not item.by_hand or item.date.event in included
+        ]
 
     async def _edited_elsewhere(
         self, organizer: str, series_id: str, affected: Sequence[AffectedOccurrence], names: AbstractSet[str]
@@ -375,10 +414,20 @@ class SeriesUpdates:
         params, progress, job = context.params, context.progress, context.job
         series = (await self._store.find(context.organizer, params.series)).value
         if not progress.begun:
+            if params.queued is not UNSET:
+                record = await self._jobs.records.get(context.organizer, context.id)
+                if record and await self._pending_updates(context.organizer, params.series, record.position):
+                    return self._clock.now_ms() + _QUEUE_POLL_MS
+                _, affected = await self.find_affected(
+                    context.organizer, params.series, params.event, params.what
+                )
+                progress.occurrences = await self._select(context.organizer, params, affected, params.queued)
+                job.total = len(progress.occurrences)
             await self._update_series(context, series)
             progress.begun, progress.previous_starts = True, dict(params.previous_starts or {})
             return 0
-        remaining = params.occurrences[job.done :]
+        numbers = params.occurrences if progress.occurrences is UNSET else progress.occurrences
+        remaining = numbers[job.done :]
         for number in remaining[: limits.SERIES_CHUNK]:
             await context.give_way()
             occurrence = next((candidate for candidate in series.dates if candidate.number == number), None)
@@ -411,9 +460,7 @@ class SeriesUpdates:
 
         def change(current: Series) -> Series:
             if params.what is What.CANCEL:
-                return msgspec.structs.replace(
-                    current, calendar=truncate_recurrence(current.calendar, occurrence.at, current.zone)
-                )
+                return _ended_before(current, occurrence)
             offset = datetime.fromisoformat(current.model) - datetime.fromisoformat(occurrence.at)
             template = current.template | shifted_fields(progress.source_fields, params.fields, offset)
             occurrences = [
@@ -595,6 +642,29 @@ class SeriesUpdates:
                 if person is not None:
                     people.append((person, booked._replace(link=link, transferred=True)))
         return people
+
+
+def _is_later(occurrence: Occurrence, other: Occurrence) -> bool:
+    """Occurrences are ordered as organizers see them: by their actual start."""
+    return (occurrence.starts, occurrence.at) > (other.starts, other.at)
+
+
+def _is_in_range(candidate: Occurrence, first: Occurrence, what: What) -> bool:
+    """A change also covers what was planned after `first`, because it may have moved `first` past that."""
+    if what is What.CANCEL:
+        return not _is_later(first, candidate)
+    return candidate.at > first.at or (candidate.starts > first.at and _is_later(candidate, first))
+
+
+def _ended_before(series: Series, occurrence: Occurrence) -> Series:
+    """End the recurrence at an occurrence, but keep all that take place before it."""
+    ends = [
+        f"{datetime.fromisoformat(earlier.at) + timedelta(minutes=1):{LOCAL_TIME_FORMAT}}"
+        for earlier in series.dates
+        if _is_later(occurrence, earlier)
+    ]
+    calendar = truncate_recurrence(series.calendar, max([occurrence.at, *ends]), series.zone)
+    return msgspec.structs.replace(series, calendar=calendar)
 
 
 def _cancelled_by_series(view: EventView) -> bool:

@@ -4,6 +4,10 @@ by hand.
 
 from __future__ import annotations
 
+import asyncio
+
+import pytest
+
 from tests.support.house import a_house, notices_of, person, strong_key
 from tests.support.payments.shop import a_shop, eventually, noticed
 from tests.support.payments.shop import begun as begun_payment
@@ -14,6 +18,7 @@ from tests.support.series.priced_dates import PRICED, TIMES
 from tests.support.series.series import a_series, dates, settled
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.notices import addressees, fan_out
+from veltrix.series.occurrence_generator import OccurrenceGenerator
 from veltrix.series.updates import SeriesUpdates
 from veltrix.web.problems import Problem
 
@@ -232,3 +237,48 @@ async def test_a_new_link_for_later_dates_is_news_only_to_those_who_may_join():
         ((to, subject, text),) = letters(house)[before:]
         assert (to, subject.partition(":")[0]) == ("ada@example.org", "New link to join")
         assert "meet.example.org/new" in text
+
+
+@pytest.mark.parametrize("delay_s", [0.2, 4])
+async def test_changes_in_quick_succession_reach_every_date(monkeypatch, delay_s):
+    """An update does not mistake the work of another for manual edits, even if the other is slow."""
+    save = OccurrenceGenerator.update_occurrence
+
+    async def save_slowly(*arguments):
+        await asyncio.sleep(delay_s)
+        return await save(*arguments)
+
+    async with a_house() as house:
+        series = await a_series(house)
+        first = (await dates(house, series))[0]["event"]
+        monkeypatch.setattr(OccurrenceGenerator, "update_occurrence", save_slowly)
+        for patch in ({"seats_per_registration": 2}, {"seats_per_registration": 3}, {"venue": "Quay 12"}):
+            body = {"event": first, "patch": patch, "merge": True}
+            assert (await house.organizer.post(f"/v1/series/{series}/changes", json=body)).is_success
+            await asyncio.sleep(delay_s / 2)
+        await asyncio.sleep(20 * delay_s)
+        await settled(house, series)
+        for date in await dates(house, series):
+            event = (await house.organizer.get(f"/v1/events/{date['event']}")).json()
+            assert not date["by_hand"]
+            assert (event["seats_per_registration"], event["venue"]["values"]["en"]) == (3, "Quay 12")
+
+
+async def test_later_dates_are_those_that_take_place_later():
+    """A postponed date follows changes to the dates before it, and its cancellation spares them."""
+    async with a_house() as house:
+        series = await a_series(house)
+        first, second, *_, last = [date["event"] for date in await dates(house, series)]
+        times = {"starts_at": "2031-04-16T19:00", "ends_at": "2031-04-16T21:00"}
+        assert (await house.organizer.patch(f"/v1/events/{first}", json=times)).is_success
+        for body in (
+            {"event": second, "patch": {"seats_per_registration": 2}, "merge": True},
+            {"event": first, "what": "cancel"},
+        ):
+            assert (await house.organizer.post(f"/v1/series/{series}/changes", json=body)).is_success
+            await settled(house, series)
+        assert (await house.organizer.get(f"/v1/events/{last}")).json()["status"] == "cancelled"
+        assert (await house.organizer.patch(f"/v1/series/{series}", json={})).is_success
+        await settled(house, series)
+        assert [date["status"] for date in await dates(house, series)] == ["open"] * 4 + ["cancelled"]
+        assert (await house.organizer.get(f"/v1/events/{first}")).json()["seats_per_registration"] == 2

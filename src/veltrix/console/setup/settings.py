@@ -252,12 +252,13 @@ async def _question(visitor: Visitor, event: EventOut, fields: Fields, patch: Pa
     if not (fields.get("later_dates") and event.series) or "later_dates" in answered:
         return None
     path = f"/v1/series/{event.series}/changes"
-    later = (await visitor.api.read(LaterDates, path, event=event.id, what="cancel")).dates  # with this one
-    dates = [date for date in later if date.event == event.id or not date.by_hand]
+    later = await visitor.api.read(LaterDates, path, event=event.id)
+    including_this = await visitor.api.read(LaterDates, path, event=event.id, what="cancel")
+    dates = [date for date in including_this.dates if date.event == event.id] + later.dates
     preview = {
         "new": changes_in(visitor, event_json(event), patch.body),
         "dates": dates,
-        "by_hand": [date for date in later if date not in dates],
+        "by_hand": later.by_hand,
     }
     booked = sum(date.taken + date.waiting for date in dates)
     return ask(visitor, event, fields, "later_dates", 0, who=str(booked), preview=preview)
