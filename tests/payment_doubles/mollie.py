@@ -181,7 +181,7 @@ class MollieDouble(Double):
                 return self._listed("payments", pages, asked, self._payment)
             case "GET", "settlements":
                 return self._listed("settlements", self.payouts, asked, self._settlement)
-            case "GET", "settlements", payout:
+            case "GET", "settlements", payout if payout in {known.id for known in self.payouts}:
                 return next(self._settlement(each) for each in self.payouts if each.id == payout)
             case "GET", "settlements", payout, part:
                 kind = _PARTS[part]

@@ -45,7 +45,8 @@ class Target(NamedTuple):
 class HttpClient:
     """Connections are reused for a while, and limited for each host. No redirect is followed.
 
-    `allowed` is None for URLs that the operator has chosen. `body_max_bytes` is as for `Exchange`.
+    `allowed` is None for URLs that the operator has chosen. `body_max_bytes` and `silence_s` are as for
+    `Exchange`; `silence_s` also replaces the usual time to connect.
     """
 
     def __init__(
@@ -56,6 +57,7 @@ class HttpClient:
         names: Names | None = None,
         tls_context: ssl.SSLContext | None = None,
         timeout_s: float = limits.OUTBOUND_TIMEOUT_S,
+        silence_s: float | None = None,
         body_max_bytes: int | None = None,
     ) -> None:
         self._body_max_bytes = body_max_bytes
@@ -64,7 +66,8 @@ class HttpClient:
         self._names = names
         self._tls_context = tls_context
         self._timeout_s = timeout_s
-        self._connect_s = min(limits.OUTBOUND_CONNECT_S, timeout_s)
+        self._silence_s = silence_s
+        self._connect_s = min(silence_s or limits.OUTBOUND_CONNECT_S, timeout_s)
         self._idle: dict[tuple[bool, str, int], list[Exchange]] = {}
         self._slots: WeakValueDictionary[tuple[str, int], asyncio.Semaphore] = WeakValueDictionary()
         self._sweeping: asyncio.TimerHandle | None = None
@@ -209,7 +212,7 @@ class HttpClient:
             connected = await self._socket(target.host, target.port, guard)
         try:
             _, exchange = await asyncio.get_running_loop().create_connection(
-                lambda: Exchange(self._body_max_bytes),
+                lambda: Exchange(self._body_max_bytes, self._silence_s),
                 sock=connected,
                 ssl=self._tls() if target.secure else None,
                 server_hostname=target.host.rstrip(".") if target.secure else None,

@@ -29,9 +29,11 @@ class Answered:
 
 class Exchange(asyncio.Protocol):
     """A connection. With `body_max_bytes`, an answer counts only with its whole body. Without, the status is
-    enough, and only an excerpt of the body is read."""
+    enough, and only an excerpt of the body is read. `silence_s` limits each wait for more of the answer."""
 
-    def __init__(self, body_max_bytes: int | None = None) -> None:
+    def __init__(self, body_max_bytes: int | None = None, silence_s: float | None = None) -> None:
+        self._silence_s = silence_s
+        self._deadline_s = 0.0
         self._needs_body = body_max_bytes is not None
         self._body_max_bytes = body_max_bytes or limits.WEBHOOK_EXCERPT_BYTES
         self.idle_since_s = 0.0
@@ -63,7 +65,8 @@ class Exchange(asyncio.Protocol):
         self._begin()
         self._parser = httptools.HttpResponseParser(self)
         self._answer = loop.create_future()
-        self._timer = loop.call_later(timeout_s, self._cut_off, "no answer in time")
+        self._deadline_s = loop.time() + timeout_s
+        self._timer = self._restart_timer(self._silence_s or timeout_s)
         try:
             self._transport.write(request)
             return await self._answer
@@ -75,6 +78,13 @@ class Exchange(asyncio.Protocol):
             self._answer = None
             if not self._reusable:
                 self.close()
+
+    def _restart_timer(self, wait_s: float) -> asyncio.TimerHandle:
+        """Cut the answer off after this time, or at the request's deadline."""
+        if self._timer is not None:
+            self._timer.cancel()
+        loop = asyncio.get_running_loop()
+        return loop.call_at(min(self._deadline_s, loop.time() + wait_s), self._cut_off, "no answer in time")
 
     def close(self) -> None:
         """Close the connection at once."""
@@ -105,11 +115,9 @@ class Exchange(asyncio.Protocol):
                 self._fail("no answer: its headers are too long")
         elif not (self._answer.done() or self._hurried or self._needs_body):
             self._hurried = True  # the outcome is known, so wait only briefly for the body
-            assert self._timer is not None
-            loop = asyncio.get_running_loop()
-            latest_s = min(self._timer.when(), loop.time() + limits.WEBHOOK_EXCERPT_S)
-            self._timer.cancel()
-            self._timer = loop.call_at(latest_s, self._cut_off, "")
+            self._timer = self._restart_timer(limits.WEBHOOK_EXCERPT_S)
+        if self._silence_s and not (self._answer.done() or self._hurried):
+            self._timer = self._restart_timer(self._silence_s)
 
     def eof_received(self) -> bool:
         """The end of a body without a length."""

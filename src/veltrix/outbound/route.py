@@ -53,7 +53,7 @@ class Route:
         if self.proxy:
             direct = dict.fromkeys(f"https://*{host}" for host in self.direct_hosts)
             options["mounts"] = direct | {"https://": httpx2.AsyncHTTPTransport(proxy=self.proxy, **options)}
-        timeout = httpx2.Timeout(limits.OUTBOUND_TIMEOUT_S, connect=limits.OUTBOUND_CONNECT_S)
+        timeout = httpx2.Timeout(limits.OUTBOUND_SILENCE_S)
         return options | {"timeout": timeout, "trust_env": False}
 
 

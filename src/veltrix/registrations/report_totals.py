@@ -17,6 +17,7 @@ from zoneinfo import ZoneInfo
 from msgspec import UNSET
 
 from veltrix.domain import limits
+from veltrix.domain.account import Pot
 from veltrix.domain.registration import (
     SEATED,
     AddOnStatus,
@@ -86,7 +87,7 @@ class ReportTotals:
             row[state] += times
             if state == _SEATED:
                 row[_UNPAID] += times * unpaid
-                row[_AMOUNT] += times * seat.price_minor
+                row[_AMOUNT] += times * (seat.price_minor - _test_money_minor(registration, seat))
             if state != _CANCELLED:
                 ticket = seat.number if seat.addon is UNSET else seat.addon.ticket
                 tickets.setdefault(ticket, []).append((seat.category, state))
@@ -212,6 +213,18 @@ def _seat_state(registration: Registration, seat: Seat) -> int | None:
         seat.addon is not UNSET and seat.addon.status is not AddOnStatus.GIVEN
     )
     return None if is_excluded else _CANCELLED
+
+
+def _test_money_minor(registration: Registration, seat: Seat) -> int:
+    """The part of a seat's price that was paid with a test key."""
+    account = registration.account
+    if account is UNSET or not (tests := account.test_payments):
+        return 0
+    return sum(
+        funds.amount_minor
+        for funds in account.funds
+        if funds.payment in tests and funds.seat == seat.number and funds.pot is Pot.PRICE
+    )
 
 
 def _add_sales(total: Sales, row: list[int]) -> None:

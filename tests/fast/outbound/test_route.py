@@ -137,3 +137,8 @@ def test_an_unusable_proxy_is_refused_without_its_password(url, tmp_path):
     with pytest.raises(Wrong) as refusal:
         ProxyUrl().parse(url, tmp_path)
     assert "hidden" not in str(refusal.value)
+
+
+def test_wallets_and_sign_in_have_20_seconds_for_each_step():
+    """Connecting is such a step."""
+    assert set(Route().client_options()["timeout"].as_dict().values()) == {20}

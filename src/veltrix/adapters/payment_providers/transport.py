@@ -11,7 +11,13 @@ from veltrix.ports.errors import OutcomeUnknown, Unavailable
 class Transport:
     def __init__(self, name: str, route: Route = DIRECT) -> None:
         self._name = name
-        self._client = HttpClient(None, route, body_max_bytes=limits.PROVIDER_RESPONSE_MAX_BYTES)
+        self._client = HttpClient(
+            None,
+            route,
+            timeout_s=limits.PROVIDER_TIMEOUT_S,
+            silence_s=limits.OUTBOUND_SILENCE_S,
+            body_max_bytes=limits.PROVIDER_RESPONSE_MAX_BYTES,
+        )
 
     async def send(self, method: str, url: str, headers: dict[str, str], body: bytes) -> tuple[int, bytes]:
         """The response's status and body. Raises `Unavailable` without a connection, or `OutcomeUnknown`."""

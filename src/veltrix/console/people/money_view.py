@@ -160,10 +160,12 @@ def _arranged_lines(visitor: Visitor, order: Order) -> Iterator[MoneyLine]:
 def _origin(visitor: Visitor, order: Order, money: MoneyOut) -> str:
     """How and when a payment arrived, and from which previous holder."""
     at = money.day or money.time
+    is_test = any(online.id == money.reference and online.mode == "test" for online in order.online)
     parts = (
         visitor.text["payments"]["sources"][money.source],
         visitor.fmt.day(at, order.event.time_zone, short=True) if at else "",
         money.paid_by.name if money.paid_by else "",
+        visitor.text["payment_account"]["test"] if is_test else "",
     )
     return ", ".join(filter(None, parts))
 

@@ -24,7 +24,7 @@ from veltrix.payments.online.problems import WaitingSum
 from veltrix.payments.online.records import PaymentMode, PaymentRecord, Stage
 from veltrix.ports.access import Scope
 from veltrix.ports.errors import OutcomeUnknown, Rejected, Unavailable
-from veltrix.ports.payment_books import BookedProvider, Payout, PayoutState
+from veltrix.ports.payment_books import BookedProvider, Page, Payout, PayoutState
 from veltrix.ports.payment_provider import Movement, MovementKind
 from veltrix.records.store import Record, RecordStore
 from veltrix.schemas.registration_responses import format_timestamp
@@ -176,11 +176,8 @@ class OnlineAccountingOperations:
     )
     async def payouts(self, request: HttpRequest, query: Query) -> PayoutList:
         """A page of the provider's, or a part of it. The cursor is then the provider's, `~`, and ours."""
-        account = await self.account(request)
         after, _, within = query.pop("cursor", "").partition("~")
-        if not _PROVIDER_CURSOR.fullmatch(after):
-            raise Problem("bad_cursor")
-        page = await told(self.provider(account).payouts(account.opened, after))
+        page = await told(self._payout_page(await self._payout_accounts(request), after))
         payouts, rest = paginate(
             page.items, attrgetter("id"), request, query | ({"cursor": within} if within else {})
         )
@@ -199,8 +196,7 @@ class OnlineAccountingOperations:
     )
     async def payout(self, request: HttpRequest, organizer: str, payout_id: str) -> PayoutShown:
         """The parts of a payout, by event."""
-        account = await self.account(request)
-        payout = await told(self.provider(account).payout(account.opened, payout_id))
+        account, payout = await told(self.find_payout(request, payout_id))
         parts: dict[tuple[str, MovementKind], PayoutPart] = {}
         pages, rest_minor = 0, payout.amount_minor
         async for page in self.movements(account, payout):
@@ -223,6 +219,42 @@ class OnlineAccountingOperations:
         order = list(MovementKind)
         listed = sorted(parts.values(), key=lambda each: (each.title or "\uffff", order.index(each.kind)))
         return PayoutShown(_payout_out(payout), listed, rest_minor)
+
+    async def _payout_accounts(self, request: HttpRequest) -> list[StoredProviderAccount]:
+        """The current account, then the earlier live ones."""
+        current, *earlier = (await self.account(request)).by_id.values()
+        return [current, *(account for account in earlier if not account.test)]
+
+    async def _payout_page(self, accounts: list[StoredProviderAccount], cursor: str) -> Page[Payout]:
+        """The payouts of one account after another. The cursor has a `!` for each finished account."""
+        after = cursor.lstrip("!")
+        finished = len(cursor) - len(after)
+        if finished >= len(accounts) or not _PROVIDER_CURSOR.fullmatch(after):
+            raise Problem("bad_cursor")
+        payouts = list[Payout]()
+        for index, account in enumerate(accounts[finished:], finished):
+            try:
+                page = await self.provider(account).payouts(
+                    account.opened, after if index == finished else ""
+                )
+            except Rejected:
+                if index == 0:
+                    raise
+                continue  # an earlier key may have been revoked
+            payouts += page.items
+            if page.after:
+                return Page(payouts, "!" * index + page.after)
+        return Page(payouts)
+
+    async def find_payout(self, request: HttpRequest, payout_id: str) -> tuple[StoredProviderAccount, Payout]:
+        """A payout with its account. Raises the current account's refusal if no account has the payout."""
+        refusals = []
+        for account in await self._payout_accounts(request):
+            try:
+                return account, await self.provider(account).payout(account.opened, payout_id)
+            except Rejected as refusal:
+                refusals.append(refusal)
+        raise refusals[0]
 
     def paid(self, organizer: str, event: str) -> AsyncIterator[list[Record[PaymentRecord]]]:
         return paid_records(self._payments.records, organizer, event)

@@ -103,8 +103,8 @@ class OnlineAccountingExports:
         self, request: HttpRequest, organizer: str, payout_id: str, query: Query
     ) -> StreamingResponse:
         """What moved for a payout."""
-        form, account = _format_of(query), await self._books.account(request)
-        payout = await told(self._books.provider(account).payout(account.opened, payout_id))
+        form = _format_of(query)
+        account, payout = await told(self._books.find_payout(request, payout_id))
         rows = self._moved(organizer, account, payout)
         return await self._answer(request, query, f"payout-{payout.id}", _OF_PAYOUT, rows, form, "UTC")
 

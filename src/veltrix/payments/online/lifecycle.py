@@ -747,6 +747,10 @@ class OnlinePayments:
 
     async def _all_wanted(self, record: Record[PaymentRecord], bought: Sequence[Registration]) -> bool:
         """Whether the checkout may still be completed."""
+        if record.value.is_test:
+            account = await self.accounts.of(record.document.organizer)
+            if account is not None and not account.test:
+                return False
         if not all([await self._is_wanted(record, registration) for registration in bought]):
             return False
         transferred = record.value.transferred

@@ -91,3 +91,40 @@ async def test_two_profiles_of_a_mollie_organization_have_one_balance():
         shop.double.secret, shop.double.payments = "live_2", {}
         await shop.save_account(books_secret="")
         assert balance(await shop.books(MARCH)) == before
+
+
+@in_simulated_time
+async def test_payouts_of_an_earlier_account_stay_readable():
+    """The last payout arrives after the switch. A revoked key hides only its own payouts."""
+    async with a_restored_shop() as shop:
+        await shop.buy("Ada")
+        first = await shop.connect("rk_live_2")
+        first.listed = 2
+        payouts = [double.pay_out("eur").id for double in (first, first, first, shop.double)]
+        for limit in (1, 10):
+            listed, cursor = [], ""
+            while cursor is not None:
+                page = await shop.get(f"/v1/payouts?limit={limit}&cursor={cursor}")
+                listed += [payout["id"] for payout in page["items"]]
+                cursor = page["next_cursor"]
+            assert listed == payouts[::-1]
+        (part,) = (await shop.get(f"/v1/payouts/{payouts[0]}"))["parts"]
+        assert (part["event"], part["amount_minor"]) == (shop.event, 2500)
+        assert ",2500," in (await shop.house.organizer.get(f"/v1/payouts/{payouts[0]}/file?format=csv")).text
+        first.secret = "rk_live_rolled"
+        assert [payout["id"] for payout in (await shop.get("/v1/payouts"))["items"]] == payouts[-1:]
+
+
+@in_simulated_time
+async def test_nobody_is_sent_to_a_test_page_after_the_live_key_is_saved():
+    """That page would give a valid ticket without money."""
+    async with a_restored_shop() as shop:
+        live = await shop.connect("rk_test_1")
+        ada = await shop.buy("Ada")
+        await shop.refund(ada, 1000)
+        path = f"/v1/registrations/{ada.id}/online-payments"
+        assert (await shop.house.organizer.post(path, json={})).json()["mode"] == "test"
+        test, shop.double = shop.double, live
+        await shop.save_account()
+        assert (await shop.house.organizer.post(path, json={})).json()["mode"] == "live"
+        assert "open" not in {page.state for page in test.payments.values()}

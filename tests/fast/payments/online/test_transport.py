@@ -97,3 +97,32 @@ async def test_a_timeout_after_sending_has_an_unknown_outcome(trusted, monkeypat
     monkeypatch.setattr(loop, "time", lambda: time() + 60)
     with pytest.raises(OutcomeUnknown, match="in time"):
         await request
+
+
+@pytest.mark.parametrize("pauses_s", [(18, 0, 0), (0, 18, 0), (18, 18, 18)])
+async def test_a_slow_provider_has_20_seconds_for_each_step(pauses_s, monkeypatch):
+    """The steps are the connection, the response's head, and its body."""
+    loop, pauses, connect = asyncio.get_running_loop(), iter(pauses_s), transport.HttpClient._connect
+
+    async def pause():
+        await asyncio.sleep(0.01)
+        time, pause_s = loop.time, next(pauses)
+        monkeypatch.setattr(loop, "time", lambda: time() + pause_s)
+        await asyncio.sleep(0.01)
+
+    async def connect_slowly(client, target):
+        await pause()
+        return await connect(client, target)
+
+    async def serve(reader, writer):
+        with closing(writer):
+            await reader.readuntil(b"\r\n\r\n")
+            for part in (RESPONSES["/ok"][:-2], b"{}"):
+                await pause()
+                writer.write(part)
+
+    monkeypatch.setattr(transport.HttpClient, "_connect", connect_slowly)
+    with closing(await asyncio.start_server(serve, "127.0.0.1", 0)) as server:
+        client, url = transport.Transport("Stripe"), f"http://127.0.0.1:{server.sockets[0].getsockname()[1]}"
+        assert await client.send("GET", url, {}, b"") == (200, b"{}")
+        await client.close()

@@ -155,3 +155,30 @@ async def test_a_test_key_sells_under_pinned_rules_and_is_reversed_afterwards():
         await shop.start_again()
         await shop.skip_days(5)
         assert await cash_minor(shop) == 0
+
+
+@in_simulated_time
+async def test_the_sales_report_counts_only_real_money():
+    """The ticket counts, but not the part of its price that test money pays for."""
+    async with a_restored_shop() as shop:
+        await shop.connect("rk_test_1")
+        ada = await shop.buy("Ada")
+        await shop.refund(ada, 1000)
+        await shop.post(f"/v1/registrations/{ada.id}/payments", amount_minor=1000)
+        assert await cash_minor(shop) == 1000
+        report = await shop.get(f"/v1/events/{shop.event}/report")
+        for rows in (report["tickets"], report["days"]):
+            assert [(row["places"], row["amount_minor"]) for row in rows if row["places"]] == [(1, 1000)]
+
+
+@in_simulated_time
+async def test_the_order_page_marks_test_money():
+    """Otherwise the organizer might refund it with real money. A sample invoice never has XML."""
+    async with a_restored_shop() as shop:
+        real = await shop.buy("Ada")
+        await shop.connect("rk_test_1")
+        trial = await shop.buy("Trial")
+        await invoice(shop, trial)
+        page = await shop.console(f"/people/{trial.id}")
+        assert ("no real money" in page, "two decimals" in page) == (True, False)
+        assert "no real money" not in await shop.console(f"/people/{real.id}")
