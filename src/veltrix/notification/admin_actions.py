@@ -95,7 +95,8 @@ class AdminActionRunner:
         if action.kind in (AdminActionKind.DROP, AdminActionKind.REPLAY) and action.target and action.wanted:
             is_final = action.kind is AdminActionKind.DROP
             due_ms = None if is_final else self.clock.now_ms() + limits.SENDING_LIMIT_RETRY_MS
-            await self.action_executor.mark_returned(action.wanted.ids[0], action.target, due_ms)
+            for notice_id in action.wanted.ids:
+                await self.action_executor.mark_returned(notice_id, action.target, due_ms)
         if self.router is not None:
             await self.router.assign(notices)
             if action.kind is AdminActionKind.ENABLE and action.target == account_target(action.organizer):

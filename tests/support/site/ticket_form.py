@@ -77,7 +77,7 @@ async def registrations(house: House, event: str) -> list[dict[str, Any]]:
 KINDS = {
     "text": ("a", "a"),
     "long_text": ("a\r\nb", "a\nb"),
-    "number": ("1,5", "1,5"),
+    "number": ("1,5", "1.5"),
     "date": ("2027-03-01", "2027-03-01"),
     "country": ("DE", "DE"),
     "email": ("a@example.org", "a@example.org"),
