@@ -1,0 +1,84 @@
+"""After each step of a random story, the Money tab has the same lists and sums as without its caches."""
+
+from contextlib import asynccontextmanager
+from unittest.mock import patch
+
+import pytest
+
+from tests.support.money_stories.in_process import run_in_process
+from tests.support.money_stories.mutants import planted
+from tests.support.money_stories.player import Player
+from tests.support.money_stories.story import BOOKS_SEEDS, DAYS_EVERY, PARTIAL_REFUNDS_EVERY, play
+from tests.support.simulator.mutants.planting import Patch
+from veltrix.payments.bank.refund_list import BankRefundList
+from veltrix.payments.lists import PaymentListOperations
+from veltrix.registrations.people_index import PeopleIndex
+
+SEEDS = (*BOOKS_SEEDS[:2], 1, 2, 6, PARTIAL_REFUNDS_EVERY, DAYS_EVERY)
+STALE_CACHES = {
+    "payments": Patch("veltrix.registrations.people_index", "self.movements = None", "pass"),
+    "journal": Patch("veltrix.payments.lists", "[event.id] = position, rows", "[event.id] = position, []"),
+    "refunds": Patch("veltrix.payments.bank.refund_list", "in found.registrations]", "in ()]"),
+}
+
+
+@asynccontextmanager
+async def without_caches():
+    """Read from the ledger and the whole journal. The caches stay as they are, and so grow old."""
+    new_indexes, updated_index = {}, PeopleIndex._updated_index
+
+    def from_new_index(index, event):
+        return updated_index(new_indexes.setdefault(index, PeopleIndex(index._queries, index._vault)), event)
+
+    def from_ledger(refunds, *query):
+        return refunds._queries.registrations(*query)
+
+    with (
+        patch.object(PeopleIndex, "_updated_index", from_new_index),
+        patch.object(PaymentListOperations, "_scanned", property(lambda _: {}), create=True),
+        patch.object(BankRefundList, "_registrations", from_ledger),
+    ):
+        yield
+    for index in new_indexes.values():
+        await index.close()
+
+
+async def read_money_tab(player: Player, event: str) -> dict:
+    return {
+        "sums": (await player.read(f"/v1/events/{event}/summary")).get("payments"),
+        "payments": await player.read(f"/v1/events/{event}/payments"),
+        "refunds": await player.read(f"/v1/events/{event}/transfer-refunds"),
+    }
+
+
+def play_and_compare(seed: int):
+    """Return the story, and each of its Money tabs with and without caches."""
+    tabs, observe = [], Player.observe
+
+    async def observe_money_tabs(player):
+        snapshot = await observe(player)
+        for event in sorted({registration.event.id for registration in snapshot.registrations}):
+            cached = await read_money_tab(player, event)
+            async with without_caches():
+                tabs.append((cached, await read_money_tab(player, event)))
+        return snapshot
+
+    with patch.object(Player, "observe", observe_money_tabs):
+        return run_in_process(seed, lambda transport: play(transport, seed)), tabs
+
+
+@pytest.mark.parametrize("seed", SEEDS)
+def test_cached_money_tab_equals_the_uncached_one(seed):
+    """The stories have payments, refunds, chargebacks and cancellations."""
+    story, tabs = play_and_compare(seed)
+    assert not story.violations, str(story)
+    assert any(uncached["payments"]["items"] for _, uncached in tabs)
+    for cached, uncached in tabs:
+        assert cached == uncached, str(story)
+
+
+@pytest.mark.parametrize("cache", STALE_CACHES)
+def test_a_planted_bug_in_a_cache_causes_a_difference(cache):
+    """The stories reach each of the three caches."""
+    with planted(STALE_CACHES[cache]):
+        assert any(cached != uncached for seed in SEEDS for cached, uncached in play_and_compare(seed)[1])
