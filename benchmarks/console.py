@@ -19,6 +19,7 @@ from veltrix.lab.load.options import SINGLES_ONLY, LoadOptions
 _TIMEOUT_S = 300.0
 _ASKED = 20
 _EVENTS = 300
+_EXPORTS = 3
 
 
 @dataclass
@@ -28,6 +29,7 @@ class Console:
     people: int
     pages_ms: dict[str, list[float]] = field(default_factory=dict)
     first_page_ms: list[float] = field(default_factory=list)
+    busy_first_page_ms: list[float] = field(default_factory=list)
     alone_per_s: list[float] = field(default_factory=list)
     beside_per_s: list[float] = field(default_factory=list)
 
@@ -49,6 +51,11 @@ class Console:
                 f"console with {_EVENTS} events: first page",
                 f"{median(self.first_page_ms):.0f} ms",
                 f"longest {max(self.first_page_ms):.0f} ms; goal: 100 ms",
+            ),
+            (
+                "  during exports and messages",
+                f"{median(self.busy_first_page_ms):.0f} ms",
+                f"longest {max(self.busy_first_page_ms):.0f} ms; goal: 150 ms",
             ),
             ("registrations, the console unused", f"{alone:,.0f}/s", ""),
             ("registrations beside console work", f"{beside:,.0f}/s", work),
@@ -73,6 +80,8 @@ async def measure(veltrix: Server, stored: int, people: int, connections: int, r
             console.beside_per_s.append(await _register(veltrix, people, connections, 2 * number + 1))
             working.cancel()
             await asyncio.gather(working, return_exceptions=True)
+        async with signed_in(veltrix) as member:
+            console.busy_first_page_ms = await measure_busy_first_page(organizer, member, path)
     return console
 
 
@@ -92,6 +101,14 @@ async def measure_first_page(veltrix: Server) -> list[float]:
         await filling.close()
         assert "1 application" in (await member.get("/console")).text
         return await _times_ms(member, "/console")
+
+
+async def measure_busy_first_page(
+    organizer: httpx.AsyncClient, member: httpx.AsyncClient, path: str
+) -> list[float]:
+    """Time the first page while the event at `path` is exported and everybody in it gets messages."""
+    await asyncio.gather(*(_start_jobs(organizer, path, f"Update {number}") for number in range(_EXPORTS)))
+    return await _times_ms(member, "/console")
 
 
 @asynccontextmanager
@@ -145,12 +162,16 @@ async def _register(veltrix: Server, people: int, connections: int, seed: int) -
     return report.figures.registering_rate_per_s
 
 
-async def _work(organizer: httpx.AsyncClient, path: str, number: int) -> None:
-    """Do what a busy organizer does until cancelled."""
-    text = {"subject": f"News {number}", "text": "Hello {{ name }}, see you soon."}
+async def _start_jobs(organizer: httpx.AsyncClient, path: str, subject: str) -> None:
+    text = {"subject": subject, "text": "Hello {{ name }}, see you soon."}
     message = {"to": {}, "texts": {"en": text}, "send": {"when": "now"}}
     (await organizer.post(f"{path}/messages", json=message)).raise_for_status()
     (await organizer.post(f"{path}/exports", json={"format": "xlsx"})).raise_for_status()
+
+
+async def _work(organizer: httpx.AsyncClient, path: str, number: int) -> None:
+    """Do what a busy organizer does until cancelled."""
+    await _start_jobs(organizer, path, f"News {number}")
     while True:
         for part in ("mull", "g1234", "kowalski 9"):
             (await organizer.get(f"{path}/registrations", params={"q": part})).raise_for_status()

@@ -87,6 +87,7 @@ ORDER BY d.first_seq + d.facts, f.id LIMIT ?4
 _FACTS: Final = "SELECT data FROM facts WHERE id > ? AND id <= ? ORDER BY id LIMIT ?"
 _COMMITTED: Final = "SELECT committed_ms FROM decisions WHERE id = ?"
 _PUBLISHED: Final = "SELECT at_ms FROM published WHERE id BETWEEN ? AND ? ORDER BY id LIMIT 1"
+_NEXT_OFFSET: Final = "SELECT next_offset FROM partitions WHERE partition = ?"
 _POOLS: Final = "SELECT pool, capacity, taken FROM pools WHERE event = ?"
 _WAITING: Final = "SELECT count(*) FROM registrations WHERE event = ? AND status = 'waitlisted'"
 _PAGE: Final = f"""
@@ -157,10 +158,8 @@ class SqliteQueries:
     async def event(self, event: str) -> EventView | None:
         """One event with its numbers. They are cached until the next batch."""
         known = self._views.get(event)
-        if known is not None:
-            with self._snapshots.now() as connection:
-                if _next_offset(connection, known.partition) == known.next_offset:
-                    return known
+        if known and self._snapshots.rows(_NEXT_OFFSET, (known.partition,)) == [(known.next_offset,)]:
+            return known
         return self._one_event(f"{_EVENT} WHERE e.id = ? AND {_THERE}", event)
 
     async def open_event_ids(self, limit: int) -> list[str]:
@@ -233,12 +232,8 @@ class SqliteQueries:
             return dict(connection.execute(TAKEN_SPOTS, (event,)))
 
     async def waiting_ahead(self, registration: Registration) -> int:
-        with self._snapshots.now() as connection:
-            row = connection.execute(
-                f"{_WAITING} AND arrival < ?", (registration.event, registration.arrival)
-            ).fetchone()
-        ahead: int = row[0]
-        return ahead
+        rows = self._snapshots.rows(f"{_WAITING} AND arrival < ?", (registration.event, registration.arrival))
+        return int(rows[0][0])
 
     async def earlier(self, registrations: Sequence[Registration]) -> dict[str, str]:
         asked = json_of([(each.id, each.event, each.person, each.arrival) for each in registrations])
@@ -326,10 +321,12 @@ class SqliteQueries:
             return None if row is None else self._view(connection, row)
 
     def _view(self, connection: sqlite3.Connection, row: tuple[Any, ...]) -> EventView:
+        (next_offset,) = connection.execute(_NEXT_OFFSET, (row[1],)).fetchone()
+        if (known := self._views.get(row[0])) and known.next_offset == next_offset:
+            return known
         event = self._decode_event(row)
         pools, slots_taken = pool_views(event, connection.execute(_POOLS, (event.id,)))
         (waiting,) = connection.execute(_WAITING, (event.id,)).fetchone()
-        next_offset = _next_offset(connection, row[1])
         addons = dict(connection.execute(_WAITING_ADDONS, (event.id,)).fetchall())
         view = EventView(
             event, pools, waiting, row[1], next_offset, decode_uses(row[12]), addons, slots_taken
@@ -361,12 +358,6 @@ def pools_of(connection: sqlite3.Connection, event: Event) -> list[tuple[str, in
     """(key, capacity, taken) of an event's pools, in the order of its specification."""
     rows: dict[str, tuple[str, int, int]] = {row[0]: row for row in connection.execute(_POOLS, (event.id,))}
     return [rows[key] for key in pool_capacities(event.spec) if key in rows]
-
-
-def _next_offset(connection: sqlite3.Connection, partition: int) -> int:
-    query = "SELECT next_offset FROM partitions WHERE partition = ?"
-    next_offset: int = connection.execute(query, (partition,)).fetchone()[0]
-    return next_offset
 
 
 def _keep(kept: dict[str, _Kept], key: str, value: _Kept) -> None:

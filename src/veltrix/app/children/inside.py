@@ -47,12 +47,13 @@ class SharedVault(SqliteVault):
 
 
 class SharedDocuments(Far):
-    """Reads single and due documents from the file. The deciding process does the rest, and all writing."""
+    """Reads documents from the file, and leaves writing to the deciding process."""
 
     def __init__(self, link: Link, file: DocumentsFile) -> None:
         super().__init__(link, "documents")
         local = SqlDocuments(file)
         self.document, self.due = local.document, local.due
+        self.documents, self.latest = local.documents, local.latest
 
 
 def inherited(number: int) -> socket.socket:

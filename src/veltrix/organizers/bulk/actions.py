@@ -67,7 +67,7 @@ CHANGED: Final = "changed"
 REFUSED: Final = "refused"
 _SELECTION_PART_SIZE: Final = 5_000
 _SINGLE_READS_MAX: Final = 1_000
-_PAGE: Final = 100  # small, because other requests wait meanwhile
+_PAGE: Final = 25  # small, because other requests wait for a page at each of their queries
 _VERSION_CONFLICTS: Final = frozenset({"precondition_failed", Refusal.VERSION_CONFLICT.value})
 
 SendTickets = Callable[[CachedEvent, Mapping[str, str]], Awaitable[None]]
