@@ -136,6 +136,7 @@ LEDGER_KEYS_REMEMBERED: Final = 50_000_000  # six bytes each; with more, more of
 SLOT_LISTS_CACHED: Final = 32
 FINISHED_FILES_MAX: Final = 64  # responses that the HTTP protocol keeps to repeat them
 PAGES_CACHED: Final = 200
+ORDER_SKELETONS_KEPT_MS: Final = 10_000
 PAGE_CACHE_MAX_BYTES: Final = 32 * 1024 * 1024
 PAGE_SHARED_S: Final = 3
 """How long proxies may keep a public page. An organizer behind one sees a change this much later."""

@@ -61,6 +61,7 @@ def template_environment(*packages: str) -> Environment:
         trim_blocks=True,
         lstrip_blocks=True,
         bytecode_cache=_BYTECODE_CACHE,
+        auto_reload=False,
     )
 
 

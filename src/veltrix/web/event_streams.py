@@ -156,9 +156,9 @@ class StreamHub:
                     if is_last:
                         return
                 await client.wait()
+                if is_disconnected(receive):
+                    return
                 if client.beats:
-                    if is_disconnected(receive):
-                        return
                     await _write(client, send, HEARTBEAT)
             await _write(client, send, retry + END)
         finally:

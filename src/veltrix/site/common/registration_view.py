@@ -275,14 +275,19 @@ class RegistrationViewBuilder:
 
     def circumstances(self) -> object:
         """What callers have loaded for a registration that is not part of a booking, and its deadline as
-        precisely as the view shows it."""
+        precisely as the view shows it. The waitlist position is left to `lead`."""
         spec, deadline_ms = self._event.spec, self._registration.hold_deadline_ms
         deadline = deadline_ms and (
             deadline_ms < spec.ends_ms(),
             self._fmt.deadline(deadline_ms, spec.time_zone),
         )
         loaded = {name: value for name, value in vars(self).items() if name[0] != "_"}
-        return self._waitlist_ahead, deadline, loaded | {"summed_occurrences": None}
+        return deadline, loaded | {"summed_occurrences": None}
+
+    def lead(self) -> str:
+        """The sentence below a whole order's heading. No other text has the waitlist position."""
+        _, _, lead = self._status()
+        return lead
 
     def seat_identity(self, index: int, seat: Seat, *, is_valid: bool) -> SeatIdentity:
         event, spot = self._event, self._registration.spot_of(seat)

@@ -15,19 +15,23 @@ from markupsafe import Markup, escape
 from veltrix.domain import limits
 
 T = TypeVar("T")
+SECOND_MS: Final = 1_000
+MINUTE_MS: Final = 60_000
 _DELIMITER: Final = "\0"  # which user input never contains
 
 
-class OneSecondCache(Generic[T]):
-    """Keeps results until the second ends, so they may depend on the time."""
+class PeriodCache(Generic[T]):
+    """Keeps results until the clock's current period ends, so they may depend on the time."""
 
-    def __init__(self) -> None:
-        self._second = 0
+    def __init__(self, period_ms: int) -> None:
+        self._period_ms = period_ms
+        self._period = 0
         self._results: dict[Hashable, T] = {}
 
     def get(self, key: Hashable, now_ms: int, make: Callable[[], T]) -> T:
-        if self._second != now_ms // 1_000 or len(self._results) > limits.PAGES_CACHED:
-            self._second, self._results = now_ms // 1_000, {}
+        period = now_ms // self._period_ms
+        if self._period != period or len(self._results) > limits.PAGES_CACHED:
+            self._period, self._results = period, {}
         result = self._results.get(key)
         if result is None:
             result = self._results[key] = make()
@@ -85,12 +89,12 @@ def field_indexes(names: Mapping[Any, str]) -> dict[type, list[int]]:
 
 class SharedRenderings:
     def __init__(self) -> None:
-        self._parts = OneSecondCache[list[bytes]]()
+        self._parts = PeriodCache[list[bytes]](MINUTE_MS)
 
     def page(
         self, inputs: object, placeholders: Placeholders, now_ms: int, render: Callable[[], bytes]
     ) -> bytes:
-        """The result of `render`, filled in. Apart from the time, it must depend only on `inputs`."""
+        """The result of `render`, filled in. Apart from the minute, it must depend only on `inputs`."""
 
         def split() -> list[bytes]:
             return render().split(_DELIMITER.encode())

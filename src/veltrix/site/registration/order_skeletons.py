@@ -29,12 +29,12 @@ from veltrix.site.common.registration_view import (
     SeatIdentity,
     SeatView,
 )
-from veltrix.site.common.shared_renderings import Placeholders, identity_of
+from veltrix.site.common.shared_renderings import MINUTE_MS, SECOND_MS, Placeholders, identity_of
 from veltrix.site.registration.order_page import OrderPage
 from veltrix.site.registration.slot_page import TicketSchedule
 from veltrix.site.registration.spot_warnings import spot_warnings
 
-_MINUTE_MS: Final = 60_000
+_OWN_TEXTS: Final = ("name", "email", "lead")
 _TYPED: Final = frozenset(map(QuestionKind, ("text", "long_text", "email", "phone", "date")))
 """The page depends only on whether such a question has an answer."""
 
@@ -71,16 +71,17 @@ Arrange = Callable[[RegistrationPageView], OrderModel]
 
 
 class _Skeleton(NamedTuple):
-    """A model with placeholders, the values of the numbered ones, and the order that it was built for."""
+    """A model with placeholders, the values of the numbered ones, and the order and second of its building."""
 
     model: OrderModel
     numbered: dict[str, object]
     order: str
+    second: int
     is_proven: bool
 
 
 class OrderSkeletons:
-    """For one version of an event, one language and one second."""
+    """For one translation of an event. A model may depend on the time, so each second builds it again."""
 
     def __init__(self, event: Event, language: str) -> None:
         self._event = event
@@ -95,14 +96,15 @@ class OrderSkeletons:
         arrange: Arrange,
         inputs: object,
         placeholders: Placeholders,
+        now_ms: int,
     ) -> OrderModel:
         """The model, whose personal values are in `placeholders`. `inputs` is what else `arrange` reads."""
         order, shape = subject.registration, self._shape(subject, viewer, inputs)
         placeholders.known[subject.link] = placeholders.name("link", subject.link)
         for index, seat in enumerate(order.seats):
             placeholders.known[seat.number] = placeholders.name(f"number{index}", seat.number)
-        known = self._by_shape.get(shape)
-        if known is not None and known.is_proven:
+        known, second = self._by_shape.get(shape), now_ms // SECOND_MS
+        if known is not None and known.is_proven and known.second == second:
             placeholders.numbered.update(known.numbered)
             self._name_own_values(order, viewer, known.model, placeholders)
             return known.model
@@ -110,7 +112,7 @@ class OrderSkeletons:
         if shape is not None and (known or len(self._by_shape) < limits.PAGES_CACHED):
             numbered = dict(placeholders.numbered)
             is_proven = known is not None and known.order != order.id and known[:2] == (model, numbered)
-            self._by_shape[shape] = _Skeleton(model, numbered, order.id, is_proven)
+            self._by_shape[shape] = _Skeleton(model, numbered, order.id, second, is_proven)
         return model
 
     def _shape(
@@ -144,7 +146,7 @@ class OrderSkeletons:
         """Compute the values that `_with_placeholders` would take from this order's own model."""
         view, person = model.view, viewer.reader
         assert person is not None, "the order has a shape"
-        placeholders.named.update(name=person.name, email=person.email)
+        placeholders.named.update(name=person.name, email=person.email, lead=view.lead and viewer.lead())
         shown = {str(seat.number): seat for seat in view.seats}
         for index, seat in enumerate(order.seats):
             if ticket := shown.get(placeholders.known[seat.number]):
@@ -170,8 +172,8 @@ def _with_placeholders(
     if payment and payment.transfer:
         payment = payment._replace(transfer=_name_transfer(payment.transfer, placeholders))
     seats = [seat._replace(**_name_seat(indexes[seat.number], seat, placeholders)) for seat in view.seats]
-    name, email = placeholders.name("name", view.name), placeholders.name("email", view.email)
-    view, page, schedules = arrange(view._replace(name=name, email=email, seats=seats, payment=payment))
+    texts: dict[str, Any] = {name: placeholders.name(name, getattr(view, name)) for name in _OWN_TEXTS}
+    view, page, schedules = arrange(view._replace(seats=seats, payment=payment, **texts))
     page = page._replace(spots=placeholders.name("spots", page.spots))
     return OrderModel(placeholders.insert(view), placeholders.insert(page), schedules)
 
@@ -233,4 +235,4 @@ def _blank_account(account: Account, first: int, event: Event) -> object:
 
 def _rounded(at_ms: int, event: Event) -> int:
     """Only the minute counts, and whether the event has changed since."""
-    return min(at_ms, max(at_ms - at_ms % _MINUTE_MS, event.changed_ms + 1))
+    return min(at_ms, max(at_ms - at_ms % MINUTE_MS, event.changed_ms + 1))

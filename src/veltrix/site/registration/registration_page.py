@@ -20,6 +20,7 @@ from veltrix.commands.feature_interfaces import OnlineSales
 from veltrix.commands.gateway import CommandGateway
 from veltrix.commands.settings import LiveSettings
 from veltrix.commands.waitlist_positions import WaitlistPositions
+from veltrix.domain import limits
 from veltrix.domain.commands import AddTicket, Cancel, ChooseAddOn, Command, ConfirmHold
 from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event, EventStatus
@@ -51,7 +52,7 @@ from veltrix.site.common.registration_view import (
     can_change,
     offers_addons,
 )
-from veltrix.site.common.shared_renderings import OneSecondCache, Placeholders
+from veltrix.site.common.shared_renderings import SECOND_MS, PeriodCache, Placeholders, identity_of
 from veltrix.site.common.transferred_tickets import TransferredTickets, transferred_view
 from veltrix.site.event.recent_registrations import RecentRegistrationCookie
 from veltrix.site.registration.added_questions import AddedQuestions
@@ -188,7 +189,8 @@ class RegistrationRenderer:
         self._refund_forms = refund_forms
         self._parts = parts
         self._announcements = announcements
-        self._events = OneSecondCache[_TranslatedEvent]()
+        self._events = PeriodCache[_TranslatedEvent](SECOND_MS)
+        self._skeletons = PeriodCache[OrderSkeletons](limits.ORDER_SKELETONS_KEPT_MS)
 
     async def page(
         self,
@@ -293,9 +295,11 @@ class RegistrationRenderer:
             view = event_view(event, fmt.language, fmt.now_ms)
             validity = cache(partial(ticket_validity, event.spec, fmt=fmt))
             facts = event_facts(event.spec, fmt, is_cancelled=event.status is EventStatus.CANCELLED)
-            return _TranslatedEvent(
-                original, event, view, facts, validity, OrderSkeletons(event, fmt.language)
+            translation = identity_of(event) or object(), fmt.language  # many preferences lead to each
+            skeletons = self._skeletons.get(
+                translation, fmt.now_ms, partial(OrderSkeletons, event, fmt.language)
             )
+            return _TranslatedEvent(original, event, view, facts, validity, skeletons)
 
         key = id(original), fmt.language, self._pages.preferred_languages(request)
         return self._events.get(key, fmt.now_ms, translate)
@@ -329,7 +333,9 @@ class RegistrationRenderer:
         else:
             parts["invoices"] = _invoice_summary(parts["invoices"])
             inputs = parts, colour, refunds_others
-            view, page, schedules = translated.skeletons.model(subject, viewer, arrange, inputs, placeholders)
+            view, page, schedules = translated.skeletons.model(
+                subject, viewer, arrange, inputs, placeholders, fmt.now_ms
+            )
         registration, done = subject.registration, lenient_query(request.scope).get("done", "")
         changes_address = view.may_change and not (registration.has_fixed_address and subject.seat is None)
         return {

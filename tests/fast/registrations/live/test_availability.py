@@ -247,6 +247,16 @@ async def test_a_failing_ledger_is_asked_again():
         await one.task
 
 
+async def test_a_stream_whose_client_has_left_ends_at_its_next_poll():
+    """A closed page causes no more reads, although the next heartbeat is far off."""
+    async with a_house(quick(stream_heartbeat_s=3_600)) as house:
+        link = (await house.register(await house.open_event())).json()["link"]
+        page = Listener(house, f"/v1/registrations/{link}/stream")
+        await page.until(lambda: page.events)
+        page.leave()
+        await asyncio.wait_for(page.task, 60)
+
+
 async def test_looking_whether_a_client_has_gone_disturbs_nothing():
     """Asking without waiting leaves no waiter behind, and still sees the client go later."""
     left = asyncio.Event()

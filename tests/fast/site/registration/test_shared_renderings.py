@@ -17,7 +17,7 @@ from tests.support.site.ticket_form import CONFERENCE
 from tests.support.spots import THEATRE
 from veltrix.kit.page_files import PageFiles
 from veltrix.site.common.registration_view import RegistrationViewBuilder
-from veltrix.site.common.shared_renderings import OneSecondCache, Placeholders, SharedRenderings
+from veltrix.site.common.shared_renderings import PeriodCache, Placeholders, SharedRenderings
 from veltrix.site.registration import order_skeletons
 from veltrix.site.registration.order_skeletons import OrderSkeletons
 
@@ -49,7 +49,7 @@ def plain_rendering():
     with (
         patch.object(OrderSkeletons, "model", lambda _, __, viewer, arrange, *___: arrange(viewer.view())),
         patch.object(Placeholders, "name", lambda _, __, value: value),
-        patch.object(OneSecondCache, "get", lambda _, __, ___, make: make()),
+        patch.object(PeriodCache, "get", lambda _, __, ___, make: make()),
     ):
         yield
 
@@ -62,10 +62,11 @@ def without_keys(page: str) -> str:
 @pytest.fixture
 def long_second():
     """Neither the second nor the minute ends during the test."""
-    get = OneSecondCache.get
+    get = PeriodCache.get
     with (
-        patch.object(OneSecondCache, "get", lambda cache, key, _, make: get(cache, key, 0, make)),
-        patch.object(order_skeletons, "_MINUTE_MS", 10**15),
+        patch.object(PeriodCache, "get", lambda cache, key, _, make: get(cache, key, 0, make)),
+        patch.object(order_skeletons, "SECOND_MS", 10**15),
+        patch.object(order_skeletons, "MINUTE_MS", 10**15),
     ):
         yield
 
@@ -191,21 +192,57 @@ async def test_a_change_shows_at_once():
         assert 'class="qr"' not in (await house.public.get(f"/r/{link}")).text
 
 
-def test_a_rendering_lasts_a_second_and_needs_comparable_inputs():
+@pytest.mark.usefixtures("long_second")
+async def test_waitlisted_orders_share_a_skeleton_and_show_their_own_positions():
+    """Browsers whose different preferences lead to one translation share the skeleton too."""
+    view = RegistrationViewBuilder.view
+    async with a_house() as house:
+        event = await house.open_event(**FULL)
+        _, *links = [(await house.register(event, person(f"Guest{n}"))).json()["link"] for n in range(5)]
+
+        async def read_pages() -> list[str]:
+            return [
+                without_keys((await house.public.get(f"/r/{link}", headers={"Accept-Language": tags})).text)
+                for link, tags in zip(reversed(links), ("en", "en,de", "en,fr", "en,es"), strict=True)
+            ]
+
+        with patch.object(RegistrationViewBuilder, "view", autospec=True, side_effect=view) as built:
+            shared = await read_pages()
+        assert built.call_count == 2
+        with plain_rendering():
+            assert shared == await read_pages()
+
+
+async def test_a_skeleton_shows_what_the_next_second_changes():
+    """The skeleton outlasts its second only to be compared with the next one."""
+    async with a_house() as house:
+        event = await house.open_event(**SALES["free"])
+        links = [(await house.register(event, person(f"Guest{n}"))).json()["link"] for n in range(3)]
+        next_minute_ms = (house.clock.now_ms() // 60_000 + 1) * 60_000
+        for second in range(3):
+            with (
+                patch.object(house.clock, "now_ms", return_value=next_minute_ms + second * 1_000),
+                patch.object(RegistrationViewBuilder, "_title", return_value=f"Second {second}"),
+            ):
+                for link in links:
+                    assert f"Second {second}" in (await house.public.get(f"/r/{link}")).text
+
+
+def test_a_rendering_lasts_a_minute_and_needs_comparable_inputs():
     """A page may say what time it is, and an unknown object may hide a difference."""
     renderings, versions = SharedRenderings(), iter(b"%d" % number for number in range(9))
 
     def page(inputs: object, now_ms: int) -> bytes:
         return renderings.page(inputs, Placeholders({}), now_ms, lambda: next(versions))
 
-    assert [page("a", 1_000), page("a", 1_999), page("b", 1_999), page("a", 2_000)] == [
+    assert [page("a", 1_000), page("a", 59_999), page("b", 59_999), page("a", 60_000)] == [
         b"0",
         b"0",
         b"1",
         b"2",
     ]
     unknown = object()
-    assert [page(unknown, 2_000), page(unknown, 2_000)] == [b"3", b"4"]
+    assert [page(unknown, 60_000), page(unknown, 60_000)] == [b"3", b"4"]
 
 
 async def test_a_proxy_may_keep_the_service_worker_but_no_order():
