@@ -71,7 +71,7 @@ Arrange = Callable[[RegistrationPageView], OrderModel]
 
 
 class _Skeleton(NamedTuple):
-    """A model with placeholders, the values of the numbered ones, and the order and second of its building."""
+    """A model with placeholders, their numbered values, and the order and second it was built for."""
 
     model: OrderModel
     numbered: dict[str, object]
