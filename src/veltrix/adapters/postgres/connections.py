@@ -187,15 +187,20 @@ async def see_leading(link: Link, oldest: Age) -> None:
 
 
 async def find_primary(
-    settings: PostgresSettings, session: str, addresses: Sequence[Address], oldest: Age = ANY_AGE
+    settings: PostgresSettings,
+    session: str,
+    addresses: Sequence[Address],
+    oldest: Age = ANY_AGE,
+    standbys: dict[Address, Link] | None = None,
 ) -> Link:
     """Ask all hosts at once, and repeat it for `connect_timeout_s`, because one may be promoted meanwhile.
 
     Returns the first connection to a primary. Raises `Unavailable` with the last error of each host.
+    `standbys` keeps the connections to standbys from one search to the next; the caller closes them.
     """
     until_s = monotonic() + settings.connect_timeout_s
     probes = {
-        asyncio.create_task(_once_leading(settings, session, address, oldest, until_s)): address
+        asyncio.create_task(_once_leading(settings, session, address, oldest, until_s, standbys)): address
         for address in dict.fromkeys(addresses)
     }
     said: dict[str, BaseException] = {}
@@ -241,14 +246,21 @@ def _remedy(said: Collection[BaseException]) -> str:
 
 
 async def _once_leading(
-    settings: PostgresSettings, session: str, address: Address, oldest: Age, until_s: float
+    settings: PostgresSettings,
+    session: str,
+    address: Address,
+    oldest: Age,
+    until_s: float,
+    standbys: dict[Address, Link] | None,
 ) -> Link:
     """A connection to this server once it is the primary; raises the last error when the time is over.
 
     A standby is asked again over the same connection, which survives a promotion. New connections for each
     try would slow the servers down during an election.
     """
-    link: Link | None = None
+    link = standbys.pop(address, None) if standbys else None
+    if link is not None and link.connection.is_closed():
+        link = None
     try:
         while True:
             try:
@@ -264,8 +276,10 @@ async def _once_leading(
             else:
                 return link
             await asyncio.sleep(_ASK_AGAIN_S)
-    except BaseException:
-        if link is not None:
+    except BaseException as failure:
+        if link is not None and standbys is not None and isinstance(failure, NotPrimary):
+            standbys[address] = link
+        elif link is not None:
             link.drop()
         raise
 

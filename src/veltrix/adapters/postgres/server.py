@@ -57,10 +57,11 @@ class Postgres:
         self._places = asyncio.Semaphore(settings.pool_max)
         self._idle: list[Link] = []
         self._links: list[Link] = []
+        self._standbys: dict[Address, Link] = {}
         self._primary: Address | None = None
         self._age = ANY_AGE
         self._generation = 0
-        self._finding = asyncio.Lock()
+        self._connecting = asyncio.Lock()
         self._waiting = 0
         self._moved = 0
         self._last_primary: Address | None = None
@@ -148,6 +149,7 @@ class Postgres:
         for link in list(self._links):
             self._forget(link)
         self._idle.clear()
+        self._drop_standbys()
 
     def _begin(self, work: Work[T], *, writing: bool) -> tuple[asyncio.Future[T], asyncio.Task[None]]:
         """Run it in a task and return a future for its result. Cancelling that does not cancel the task.
@@ -211,9 +213,7 @@ class Postgres:
     async def _acquire(self) -> Link:
         """An idle connection or a new one; raises `Unavailable`."""
         if self._places.locked():
-            if (
-                self._failures
-            ):  # those ahead are searching for the primary; a queue would only delay the error
+            if self._failures:  # the primary is missing, so a queue would only delay the error
                 raise Unavailable(self._failure)
             await self._wait_for_place()
         else:
@@ -221,15 +221,22 @@ class Postgres:
         try:
             if self._closed:
                 raise Unavailable("the store is closed")
-            while self._idle:
-                link = self._idle.pop()
-                if link.generation == self._generation and not link.connection.is_closed():
-                    return link
-                self._forget(link)
-            return await self._connected()
+            return self._take_idle() or await self._connected()
         except BaseException:
             self._places.release()
             raise
+
+    def _take_idle(self) -> Link | None:
+        while self._idle:
+            link = self._idle.pop()
+            if link.generation == self._generation and not link.connection.is_closed():
+                return link
+            self._forget(link)
+        return None
+
+    def _drop_standbys(self) -> None:
+        while self._standbys:
+            self._standbys.popitem()[1].drop()
 
     async def _wait_for_place(self) -> None:
         self._waiting += 1
@@ -264,15 +271,18 @@ class Postgres:
             self._idle.clear()
 
     async def _connected(self) -> Link:
-        """A new connection to the primary. All callers that wait for a search share it."""
+        """A new connection to the primary, or one that became idle meanwhile. Callers share a search.
+
+        Connections are opened one at a time, because a burst of logins would stall a new primary.
+        """
         watch, attempts = Stopwatch(), self._attempts
-        link = await self._to_known()
-        if link is None:
-            async with self._finding:
-                link = await self._to_known()
-                if link is None and self._attempts != attempts:
-                    raise Unavailable(self._failure)
-                link = link or await self._find()
+        async with self._connecting:
+            if idle := self._take_idle():
+                return idle
+            link = await self._to_known()
+            if link is None and self._attempts != attempts:
+                raise Unavailable(self._failure)
+            link = link or await self._find()
         self._meters.connected(watch.seconds())
         link.generation = self._generation
         self._links.append(link)
@@ -300,7 +310,7 @@ class Postgres:
             pause_s = min(BACKOFF_MAX_S, BACKOFF_MIN_S * 2.0 ** min(self._failures, 10))
             await asyncio.sleep(pause_s * random.uniform(0.5, 1.0))  # noqa: S311 - jitter needs no secure randomness
         try:
-            link = await find_primary(self.settings, self.session, self._addresses, self._age)
+            link = await find_primary(self.settings, self.session, self._addresses, self._age, self._standbys)
         except Unavailable as error:
             self._failures += 1
             self._attempts += 1
@@ -308,6 +318,7 @@ class Postgres:
             self._meters.connection_failed(TOO_LATE in self._failure)
             raise
         self._failures = 0
+        self._drop_standbys()
         self._follow(link)
         return link
 

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from veltrix.adapters.postgres import PostgresSettings, connections
+from veltrix.adapters.postgres import Postgres, PostgresSettings, connections
 from veltrix.adapters.postgres.connections import Address, Age, NotPrimary, find_primary
 from veltrix.ports.errors import Unavailable
 
@@ -33,7 +33,9 @@ class Hosts:
         if address[0] == "silent":
             await asyncio.sleep(1.0)
             raise TimeoutError
-        return SimpleNamespace(age=Age(1, 2), drop=self.drop)
+        connection = SimpleNamespace(is_closed=lambda: False, is_in_transaction=lambda: False)
+        await asyncio.sleep(0.02)
+        return SimpleNamespace(age=Age(1, 2), drop=self.drop, connection=connection, address=address)
 
     async def see_leading(self, link: Any, oldest: Age) -> None:
         """As `links.see_leading`."""
@@ -72,3 +74,23 @@ async def test_when_all_have_spoken_it_ends(monkeypatch: pytest.MonkeyPatch) -> 
     assert "silent:1: did not answer in time; standby:1: standby:1 is not the primary" in str(raised.value)
     assert "postgres.hosts" in str(raised.value)
     assert hosts.dropped == 1
+
+
+async def test_pool_logs_in_to_a_standby_once_for_a_whole_election(monkeypatch):
+    """Logins with TLS and SCRAM from every process would keep the standbys busy."""
+    hosts = Hosts(monkeypatch, promoted_after=1_000)
+    pool = await Postgres.open(PostgresSettings(("standby:1",), connect_timeout_s=0.3))
+    for _ in range(3):
+        with pytest.raises(Unavailable):
+            await pool.check()
+    await pool.close()
+    assert (hosts.connected, hosts.dropped) == (["standby"], 1)
+
+
+async def test_burst_of_short_queries_reuses_connections_instead_of_filling_the_pool(monkeypatch):
+    """All waiting requests reach a new primary at once."""
+    hosts = Hosts(monkeypatch, promoted_after=0)
+    pool = await Postgres.open(PostgresSettings(("standby:1",)))
+    await asyncio.gather(*(pool.read(lambda _: asyncio.sleep(0)) for _ in range(8)))
+    await pool.close()
+    assert len(hosts.connected) <= 4
