@@ -31,7 +31,7 @@ def test_a_process_is_found_again_paused_and_ended(tmp_path: Path):
 
 def test_a_process_steps_back_behind_others(tmp_path: Path):
     """Its niceness rises, and where Linux shares time out by session, its session's too."""
-    started = Registry(tmp_path).start("modest", SLEEP, tmp_path, low_priority=True)
+    started = Registry(tmp_path).start("modest", SLEEP, tmp_path, niceness=10)
     try:
         assert os.getpriority(os.PRIO_PROCESS, started.pid) > os.getpriority(os.PRIO_PROCESS, 0)
         sessions = Path(f"/proc/{started.pid}/autogroup")

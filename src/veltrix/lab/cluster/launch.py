@@ -36,7 +36,6 @@ class Launch:
     environment: Mapping[str, str] = field(default_factory=dict)
     stop: signal.Signals = signal.SIGTERM
     patience_s: float = 20.0
-    low_priority: bool = False  # others on this machine come first
 
 
 @dataclass(frozen=True, slots=True)
@@ -157,10 +156,7 @@ class Launcher:
             "--config",
             str(where / "veltrix.toml"),
         ]
-        # People wait for decisions and not for mails, so notification gets the CPU time that is left.
-        return Launch(
-            command, where, (), {**os.environ, **self.variables}, low_priority=node.kind is Kind.NOTIFICATION
-        )
+        return Launch(command, where, (), {**os.environ, **self.variables})
 
     def write_configuration(self) -> None:
         """Write the configuration of Veltrix's processes and commands."""

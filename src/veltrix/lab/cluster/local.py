@@ -205,7 +205,7 @@ class LocalCluster:
             run_first(launch, self.registry.log(node.name))
             inside = self.network.inside(node.host, launch.command)
             self.registry.start(
-                node.name, inside, launch.directory, launch.environment, low_priority=launch.low_priority
+                node.name, inside, launch.directory, launch.environment, niceness=self.plan.niceness(node)
             )
         except (OSError, subprocess.CalledProcessError) as error:
             told = f"{node.name} cannot be started: {error}\n{self.registry.log_tail(node.name)}"

@@ -54,6 +54,15 @@ class Plan(Topology):
         """Return this machine's address in the network of test hosts."""
         return f"{self.hosts[0].address.rpartition('.')[0]}.254" if self.hosts else LOOPBACK
 
+    def niceness(self, node: Node) -> int:
+        """Return a node's CPU priority on the shared cores.
+
+        People wait for decisions, not for mails. A quorum that misses its heartbeats stops everything.
+        """
+        if node.kind is Kind.NOTIFICATION:
+            return 10
+        return -7 if self.profile is Profile.HA and node.kind in (Kind.KAFKA, Kind.ETCD) else 0
+
     def named(self, name: str) -> list[Node]:
         """Return the nodes that a name stands for: a node, all of a kind, all on a host, or "all". Raises
         `KeyError`."""

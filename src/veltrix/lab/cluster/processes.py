@@ -20,8 +20,6 @@ from typing import Final, NamedTuple
 PROC: Final = Path("/proc")
 _POLL_S: Final = 0.02
 _BURIAL_S: Final = 1.0
-_BEHIND: Final = 10
-"""A nice value that leaves a tenth of the CPU while others want all of it."""
 
 
 class Process(NamedTuple):
@@ -48,12 +46,12 @@ class Process(NamedTuple):
             return False
         return True
 
-    def lower_priority(self) -> None:
-        """Lower its CPU priority. Must be called before it has threads."""
+    def set_niceness(self, niceness: int) -> None:
+        """Set the CPU priority before the process has threads. Only root can raise a priority."""
         with suppress(OSError):
-            os.setpriority(os.PRIO_PROCESS, self.pid, _BEHIND)
+            os.setpriority(os.PRIO_PROCESS, self.pid, niceness)
             # Where Linux shares time out by session, niceness counts within one only, and each has its own.
-            PROC.joinpath(str(self.pid), "autogroup").write_text(str(_BEHIND), encoding="ascii")
+            PROC.joinpath(str(self.pid), "autogroup").write_text(str(niceness), encoding="ascii")
 
     def wait_gone(self, timeout_s: float) -> bool:
         """Wait until it has ended; return whether it did."""
@@ -168,9 +166,9 @@ class Registry:
         directory: Path,
         environment: Mapping[str, str] | None = None,
         *,
-        low_priority: bool = False,
+        niceness: int = 0,
     ) -> Process:
-        """Start a background process, with `low_priority` if others matter more. Raises `OSError`."""
+        """Start a background process. Raises `OSError`."""
         self.log(name).parent.mkdir(parents=True, exist_ok=True)
         self._pid_file(name).parent.mkdir(parents=True, exist_ok=True)
         with self.log(name).open("ab") as output:
@@ -186,8 +184,8 @@ class Registry:
             )
         child.returncode = 0  # it is meant to outlive this object: no warning, no waiting
         process = find(child.pid) or Process(child.pid, "")
-        if low_priority:
-            process.lower_priority()
+        if niceness:
+            process.set_niceness(niceness)
         temporary = self._pid_file(name).with_suffix(".new")
         temporary.write_text(json.dumps(process._asdict() | {"said": said}), encoding="utf-8")
         temporary.replace(self._pid_file(name))

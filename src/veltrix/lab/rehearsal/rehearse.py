@@ -56,8 +56,8 @@ class Rehearsal:
 
     rate_per_s: float = 40.0
     events: int = 6
-    warm_s: float = 6.0
-    after_s: float = 8.0
+    warm_s: float = 5.0
+    after_s: float = 5.0
     hold_share: float = 1.0
     seed: int = 1
 
