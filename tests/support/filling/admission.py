@@ -114,7 +114,9 @@ async def _time_slots(platform: Platform) -> None:
 
 async def _camp(platform: Platform) -> None:
     """One of two children has a signed form."""
-    form = {"questions": [*QUESTIONS, {"key": "card", "label": "Membership card", "kind": "file"}]}
+    blank = await platform.api("acme", "POST", "/v1/blank-forms?name=card.pdf", content=PDF)
+    card = {"key": "card", "label": "Membership card", "kind": "file", "blank_form": blank["blank_form"]}
+    form = {"questions": [*QUESTIONS, card]}
     event = await platform.event("acme", "camp", **CAMP | {"form": form})
     file = await platform.api("", "POST", f"/v1/events/{event}/answer-files", content=PDF)
     body = family(

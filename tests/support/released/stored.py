@@ -252,6 +252,25 @@ NEW_IN_TEMPLATES = Corrected(
 CORRECTED = [
     NEW_IN_TEMPLATES,
     Corrected(
+        "A missing required file is a task.",
+        "/v1/tasks",
+        r"tasks\[\]",
+        None,
+        lambda task: task["kind"] == "missing_files",
+    ),
+    *(
+        Corrected(
+            "The period that a restore may have lost ended up to a minute early.",
+            "/v1/tasks",
+            r"tasks\[\]",
+            *change,
+        )
+        for change in (
+            (lambda task: task and task["id"].startswith("restored/2026-12-28T03:31:07"), None),
+            (None, lambda task: "/2026-12-28T03:42:00.000Z/" in task["id"]),
+        )
+    ),
+    Corrected(
         "Staff may move an order to a date that its buyer already has.",
         r"/v1/registrations/reg_\w+/other-dates.*",
         r"items\[\]",
