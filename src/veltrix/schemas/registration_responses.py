@@ -155,6 +155,7 @@ class BalanceOut(msgspec.Struct):
     previous_holders_minor: int | UnsetType = UNSET
     reversible_minor: int | UnsetType = UNSET
     charged_back_minor: int | UnsetType = UNSET
+    test_minor: int | UnsetType = UNSET
 
 
 class CardLeft(msgspec.Struct):
@@ -457,6 +458,10 @@ def balance_out(registration: Registration, statement: Statement) -> BalanceOut 
         fee_minor=statement.fee_minor or UNSET,
         charged_back_minor=statement.charged_back_minor or UNSET,
     )
+    if registration.account and (tests := registration.account.test_payments):
+        balance.test_minor = (
+            sum(line.held_minor for line in statement.payments if line.payment.id in tests) or UNSET
+        )
     if refund_minor := statement.refundable_minor:
         balance.refund_minor = refund_minor
         balance.undecided_minor = statement.undecided_minor + statement.promised_minor or UNSET

@@ -614,6 +614,9 @@ class OnlinePayments:
         else:
             status = await provider.look(account.opened, value.provider_id)
         if status.state is ProviderPaymentState.PAID:
+            is_recorded = any(order.account and record.id in order.account.test_payments for order in bought)
+            if not is_recorded and await self._is_obsolete_test(record):
+                return await self._closed(record)
             return await self._paid(record, bought, status)
         if status.state is ProviderPaymentState.CLOSED:
             return await self._closed(record)
@@ -745,12 +748,17 @@ class OnlinePayments:
         changed = await self.records.change(record, value, due_ms=0, expires_ms=expires_ms)
         return changed or await self._latest(record)
 
+    async def _is_obsolete_test(self, record: Record[PaymentRecord]) -> bool:
+        """Whether the checkout takes test money although the organizer now has a live key."""
+        if not record.value.is_test:
+            return False
+        account = await self.accounts.of(record.document.organizer)
+        return account is not None and not account.test
+
     async def _all_wanted(self, record: Record[PaymentRecord], bought: Sequence[Registration]) -> bool:
         """Whether the checkout may still be completed."""
-        if record.value.is_test:
-            account = await self.accounts.of(record.document.organizer)
-            if account is not None and not account.test:
-                return False
+        if await self._is_obsolete_test(record):
+            return False
         if not all([await self._is_wanted(record, registration) for registration in bought]):
             return False
         transferred = record.value.transferred

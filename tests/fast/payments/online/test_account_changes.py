@@ -128,3 +128,39 @@ async def test_nobody_is_sent_to_a_test_page_after_the_live_key_is_saved():
         await shop.save_account()
         assert (await shop.house.organizer.post(path, json={})).json()["mode"] == "live"
         assert "open" not in {page.state for page in test.payments.values()}
+
+
+@pytest.mark.parametrize(("provider", "key"), [("stripe", "rk_test_1"), ("mollie", "test_1")])
+@in_simulated_time
+async def test_a_test_page_that_is_paid_after_the_live_key_is_saved_pays_for_nothing(provider, key):
+    """The buyer still has the page open, and Mollie cannot close it."""
+    async with a_restored_shop(provider) as shop:
+        live = await shop.connect(key)
+        ada = await shop.buy("Ada")
+        await shop.refund(ada, 1000)
+        path = f"/v1/registrations/{ada.id}"
+        await shop.house.organizer.post(f"{path}/online-payments", json={})
+        test, shop.double = shop.double, live
+        await shop.save_account()
+        test.pay(list(test.payments)[-1])
+        await shop.skip_days(1)
+        assert (await shop.get(path))["registration"]["payment"]["due_minor"] == 1000
+        assert (await shop.house.organizer.post(f"{path}/online-payments", json={})).json()["mode"] == "live"
+
+
+@in_simulated_time
+async def test_the_list_of_changes_tells_test_money_from_revenue():
+    """A copy of the orders adds up to the event's summary."""
+    async with a_restored_shop() as shop:
+        live = await shop.connect("rk_test_1")
+        ada = await shop.buy("Ada")
+        await shop.refund(ada, 1000)
+        shop.double = live
+        await shop.save_account()
+        bo = await shop.buy("Bo")
+        changes = (await shop.house.organizer.get("/v1/changes?expand=registrations")).json()
+        assert {
+            order["id"]: (order["payment"]["paid_minor"], order["payment"].get("test_minor"))
+            for order in changes["registrations"]
+        } == {ada.id: (1500, 1500), bo.id: (2500, None)}
+        assert (await shop.get(f"/v1/events/{shop.event}/summary"))["payments"]["paid_minor"] == 2500
