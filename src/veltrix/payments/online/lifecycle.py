@@ -10,7 +10,6 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from copy import deepcopy
 from functools import partial
-from itertools import pairwise
 from typing import Final
 
 from msgspec import UNSET
@@ -44,6 +43,7 @@ from veltrix.payments.online.books.statements import ProviderStatements
 from veltrix.payments.online.failed_refunds import FailedRefunds
 from veltrix.payments.online.holdings import Holding, holding_of
 from veltrix.payments.online.payer_mails import PayerRefundMails
+from veltrix.payments.online.poll_schedule import next_poll_ms
 from veltrix.payments.online.practice_provider import PRACTICE
 from veltrix.payments.online.practice_tickets import PracticeTicketCleanup
 from veltrix.payments.online.problems import PaymentProblemIndex
@@ -85,9 +85,6 @@ _PAGE_LEAST_MS: Final = 31 * 60_000
 _TAKEOVER_ROUNDS: Final = 8
 """More than the steps from a withdrawn refund to a booked one."""
 _UNDECIDED_MS: Final = 60_000
-_POLL_INTERVALS_MS: Final = (180_000, 600_000, 3_600_000)
-"""The intervals at which an open checkout is polled without a webhook: each one until the checkout is as old
-as the next."""
 _DAY_MS: Final = limits.DAY_MS
 
 Submit = Callable[[OpenPayment], Awaitable[object]]
@@ -566,7 +563,7 @@ class OnlinePayments:
             return await self._closed(record, problem=str(error))
         value.account = account.id
         value.stage, value.provider_id, value.url = Stage.OPEN, page.id, page.url
-        due_ms = self._next_poll_ms(record, bought)
+        due_ms = next_poll_ms(record, bought, self._ports.clock.now_ms())
         stored = await self._store(record, value, due_ms)
         was_only_claimed = stored.value == record.value  # by a worker, while the buyer's request opened it
         return await self._store(stored, value, due_ms) if was_only_claimed else stored
@@ -626,7 +623,7 @@ class OnlinePayments:
                 return await self._store(record, value, value.looked_ms + _SOON_MS)
             value.is_abandoned, value.url = True, ""
         return await self._store(
-            record, value, self._next_poll_ms(record, [] if value.is_abandoned else bought)
+            record, value, next_poll_ms(record, [] if value.is_abandoned else bought, value.looked_ms)
         )
 
     async def _poll_paid(
@@ -779,15 +776,6 @@ class OnlinePayments:
         if event.status is EventStatus.CANCELLED:
             return False
         return statement_of(event, registration).due_minor == opened.amount_minor
-
-    def _next_poll_ms(self, record: Record[PaymentRecord], bought: list[Registration]) -> int:
-        """The next poll, at the latest when a hold ends. Polls in between do not postpone it."""
-        now_ms = self._ports.clock.now_ms()
-        age_ms = now_ms - record.document.created_ms
-        every_ms = next(
-            (ms for ms, until_ms in pairwise(_POLL_INTERVALS_MS) if age_ms < until_ms), _POLL_INTERVALS_MS[-1]
-        )
-        return min([now_ms + every_ms, *(held.hold_deadline_ms for held in bought if held.hold_deadline_ms)])
 
     async def _store(
         self, record: Record[PaymentRecord], value: PaymentRecord, due_ms: int

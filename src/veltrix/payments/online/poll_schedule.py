@@ -1,0 +1,21 @@
+"""Schedules the polls of an open checkout for which no webhook arrives."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from itertools import pairwise
+from typing import Final
+
+from veltrix.domain.registration import Registration
+from veltrix.payments.online.records import PaymentRecord
+from veltrix.records.store import Record
+
+_INTERVALS_MS: Final = (180_000, 600_000, 3_600_000)
+"""Each interval applies until the checkout is as old as the next interval."""
+
+
+def next_poll_ms(record: Record[PaymentRecord], bought: Sequence[Registration], now_ms: int) -> int:
+    """The time of the next poll, at the latest when a hold ends."""
+    age_ms = now_ms - record.document.created_ms
+    every_ms = next((ms for ms, until_ms in pairwise(_INTERVALS_MS) if age_ms < until_ms), _INTERVALS_MS[-1])
+    return min([now_ms + every_ms, *(held.hold_deadline_ms for held in bought if held.hold_deadline_ms)])
