@@ -12,9 +12,9 @@ from pathlib import Path
 
 import msgspec
 
-from veltrix.adapters.sql.documents import SqlDocuments
 from veltrix.adapters.sqlite import DocumentsFile, SqliteLedger, SqliteVault
 from veltrix.app.children.link import Far, Handler, Link
+from veltrix.app.sqlite_documents import SqliteDocuments
 from veltrix.observability.merged import values_of
 from veltrix.observability.metrics import Metrics
 from veltrix.ports.system import Clock
@@ -49,9 +49,9 @@ class SharedVault(SqliteVault):
 class SharedDocuments(Far):
     """Reads documents from the file, and leaves writing to the deciding process."""
 
-    def __init__(self, link: Link, file: DocumentsFile) -> None:
+    def __init__(self, link: Link, file: DocumentsFile, directory: Path) -> None:
         super().__init__(link, "documents")
-        local = SqlDocuments(file)
+        local = SqliteDocuments(file, directory)
         self.document, self.due = local.document, local.due
         self.documents, self.latest = local.documents, local.latest
 

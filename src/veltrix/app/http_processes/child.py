@@ -189,7 +189,7 @@ async def _ports(
     ledger, vault = await ledger_and_vault(config.data.directory, link, clock, stack)
     documents_file = DocumentsFile.for_reading(config.data.directory / "documents.db")
     stack.push_async_callback(documents_file.close)
-    documents: Any = SharedDocuments(link, documents_file)
+    documents: Any = SharedDocuments(link, documents_file, config.data.directory)
     journal = SqlJournal(await JournalFile.open(config.data.directory / "journal.db"))
     stack.push_async_callback(journal.close)
 
