@@ -290,3 +290,47 @@ def test_a_page_that_reloads_itself_stays_below_the_public_path():
     page = HttpResponse(200, b'<meta content="12;url=/r/x/pay"> 1;url=/', content_type=b"text/html")
     prefixed = PublicPath("https://example.org/tickets").add_prefix(page)
     assert prefixed.body == b'<meta content="12;url=/tickets/r/x/pay"> 1;url=/'
+
+
+async def order_with_new_form(visitor, event, query="n.std=1", **fields):
+    page = await visitor.get(f"/e/{event}?step=details&{query}")
+    return await visitor.post(f"/e/{event}", data=Outline(page.text).hidden | ADA | fields)
+
+
+@pytest.mark.parametrize(
+    ("uses", "status_code", "reason"),
+    [(1, 403, "The access code has no uses left"), (2, 422, "The total has changed, and nothing has been")],
+)
+async def test_a_queued_order_that_is_refused_leads_back_to_the_event(database, uses, status_code, reason):
+    """Two buyers were shown the last uses of a discount. The refused order does not count as a repetition."""
+    async with a_house() as house:
+        code = {"code": "FRIEND", "uses": uses, "discount": {"percent": 50}}
+        event, visitor = await house.open_event(access_codes=[code]), house.client()
+        await asyncio.sleep(2)
+        database.fail("refuses", FAILOVER_S)
+        await order_with_new_form(house.client(), event, "n.std=1&code=FRIEND", email="bob@example.org")
+        queued = await order_with_new_form(visitor, event, f"n.std={uses}&code=FRIEND")
+        await asyncio.sleep(FAILOVER_S)
+        page = await visitor.get(queued.headers["location"])
+        assert page.status_code == status_code
+        assert reason in page.text
+        assert f'href="/e/{event}?lang=en"' in page.text
+        assert (await order_with_new_form(visitor, event)).headers["location"].startswith("/r/")
+
+
+async def test_a_buyer_who_leaves_the_queue_and_starts_again_is_asked_first(database):
+    """A second click on the same form, or an order for another address, joins the queue as before."""
+    async with a_house() as house:
+        event, visitor, key = await house.open_event(), house.client(), strong_key()
+        await asyncio.sleep(2)
+        database.fail("refuses", FAILOVER_S)
+        for fields in ({"key": key}, {"key": key}, {"email": "bob@example.org"}):
+            queued = await order_with_new_form(visitor, event, **fields)
+            assert queued.headers["location"].startswith("/d/")
+        for _ in ("during the outage", "afterwards"):
+            page = await order_with_new_form(visitor, event)
+            assert "You already ordered with this address" in page.text
+            await asyncio.sleep(5)
+        assert len(await registrations(house, event)) == 2
+        await visitor.post(f"/e/{event}", data=Outline(page.text).hidden | ADA)
+        assert len(await registrations(house, event)) == 3

@@ -151,7 +151,12 @@ class Pages:
             return self.page(request, "place_in_line.html", place=position, is_entry=is_entry)
         if settled.decision.kind != "register":  # other results may belong to somebody else
             raise Problem("unknown_decision")
-        return self.redirect_to_order(request, settled)
+        try:
+            return self.redirect_to_order(request, settled)
+        except Problem as refusal:
+            event = settled.decision.event
+            await self.load_branding(request, settled.decision.organizer, event)
+            return self.render_form(request, "order_refused.html", {}, refusal, event_id=event)
 
     def render_form(
         self,

@@ -21,7 +21,7 @@ import msgspec
 from markupsafe import Markup
 
 from veltrix.commands.event_cache import PUBLIC, REGISTER, CachedEvent, EventCache
-from veltrix.commands.gateway import CommandGateway, DecidedCommand
+from veltrix.commands.gateway import CommandGateway, DecidedCommand, QueuedCommand
 from veltrix.commands.settings import LiveSettings
 from veltrix.commands.submitter import RequestIdentity
 from veltrix.domain import limits
@@ -441,13 +441,22 @@ class EventPages:
                 continue
             if isinstance(outcome, DecidedCommand):
                 return self._pages.redirect_to_order(request, outcome)
-            receipt = self._links.receipt(
-                envelope.id, outcome.partition, outcome.offset, envelope.fingerprint
-            )
-            return self._pages.redirect(
-                request, f"/d/{receipt}", "&entry=1" if awaits_draw(entry.event) else ""
-            )
+            return self._redirect_to_queue(request, envelope, outcome, entry.event)
         raise Problem("key_reused")
+
+    def _redirect_to_queue(
+        self, request: HttpRequest, envelope: Envelope, queued: QueuedCommand, event: Event
+    ) -> HttpResponse:
+        """Also remembers the order, because its buyer may leave the queue's page and start again."""
+        receipt = self._links.receipt(envelope.id, queued.partition, queued.offset, envelope.fingerprint)
+        response = self._pages.redirect(request, f"/d/{receipt}", "&entry=1" if awaits_draw(event) else "")
+        if isinstance(envelope.body, Register):
+            now_ms, secure = self._ports.clock.now_ms(), self._settings.current.base_url.startswith("https:")
+            cookie = self._recent_cookie.set_cookie_header(
+                request.headers, event.id, envelope.body.person, now_ms, secure=secure, command=envelope.id
+            )
+            response.headers.append(cookie)
+        return response
 
     async def _must_confirm(
         self, request: HttpRequest, values: dict[str, str], envelope: Envelope, *, changed: bool
@@ -475,7 +484,21 @@ class EventPages:
         ):
             return None
         now_ms = self._ports.clock.now_ms()
-        return self._recent_cookie.find(request.headers, envelope.event, envelope.body.person, now_ms)
+        orders = self._recent_cookie.find_all(request.headers, envelope.event, envelope.body.person, now_ms)
+        for at_ms, command in orders:
+            if command == envelope.id:  # a second click
+                return None
+            if not (command and await self._has_failed(command)):
+                return at_ms
+        return None
+
+    async def _has_failed(self, command: str) -> bool:
+        """Whether a queued order was refused, or has ended unpaid."""
+        prior = await self._ports.queries.decision(command)
+        return prior is not None and (
+            prior[0].outcome is not Outcome.ACCEPTED
+            or has_ended_unpaid(await self._ports.queries.registration(prior[0].subject))
+        )
 
     async def _envelope(
         self, request: HttpRequest, values: dict[str, str], event: Event, entry: CachedEvent

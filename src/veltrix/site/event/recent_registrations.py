@@ -3,6 +3,7 @@ registered twice by mistake.
 
 It holds the time and a keyed hash of event, address and time, so it reveals nothing without the address. The
 registration page sets it, and only the event page reads it. The booking page keeps one for each series.
+The entry of a queued order also names its command, because that order may still be refused.
 """
 
 from __future__ import annotations
@@ -10,14 +11,15 @@ from __future__ import annotations
 import hashlib
 import hmac
 import re
-from collections.abc import Mapping
+from collections.abc import Iterator, Mapping
 from typing import Final
 
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
+from veltrix.domain.identifiers import COMMAND
 
 _TAG_CHARS: Final = 24
-_ENTRY: Final = re.compile(rf"([0-9]{{1,12}})\.([0-9a-f]{{{_TAG_CHARS}}})")
+_ENTRY: Final = re.compile(rf"([0-9]{{1,12}})\.([0-9a-f]{{{_TAG_CHARS}}})({COMMAND}[0-9a-f]{{32}})?")
 
 
 class RecentRegistrationCookie:
@@ -28,29 +30,37 @@ class RecentRegistrationCookie:
         self._key = hmac.digest(signer.secret, b"recent registrations", "sha256")
 
     def set_cookie_header(
-        self, headers: Mapping[bytes, bytes], event: str, person: str, at_ms: int, *, secure: bool
+        self,
+        headers: Mapping[bytes, bytes],
+        event: str,
+        person: str,
+        at_ms: int,
+        *,
+        secure: bool,
+        command: str = "",
     ) -> tuple[bytes, bytes]:
         """The header that sets the cookie. `person` is the keyed hash of the address."""
         at_s = at_ms // 1000
-        entry = f"{at_s}.{self._tag(event, person, at_s)}"
-        others = [
-            f"{timestamp}.{tag}"
-            for timestamp, tag in _entries(headers, event)
-            if f"{timestamp}.{tag}" != entry
-        ]
-        value = "_".join([entry, *others][: limits.RECENT_REGISTRATIONS_MAX])
+        entry = (str(at_s), self._tag(event, person + command, at_s), command)
+        entries = [entry, *(other for other in _entries(headers, event) if other != entry)]
+        value = "_".join("{}.{}{}".format(*parts) for parts in entries[: limits.RECENT_REGISTRATIONS_MAX])
         cookie = f"{cookie_name(event)}={value}; Path={self._path}; Max-Age={limits.RECENT_REGISTRATION_S}"
         return b"set-cookie", f"{cookie}; SameSite=Lax{'; Secure' if secure else ''}".encode()
 
     def find(self, headers: Mapping[bytes, bytes], event: str, person: str, now_ms: int) -> int | None:
         """When this browser registered the address for the event, in ms; None if it has not done so
         recently."""
-        for timestamp, tag in _entries(headers, event):
+        return next((at_ms for at_ms, _ in self.find_all(headers, event, person, now_ms)), None)
+
+    def find_all(
+        self, headers: Mapping[bytes, bytes], event: str, person: str, now_ms: int
+    ) -> Iterator[tuple[int, str]]:
+        """The time of each recent order with the address, newest first, and its command if it was queued."""
+        for timestamp, tag, command in _entries(headers, event):
             at_s = int(timestamp)
             fresh = 0 <= now_ms // 1000 - at_s < limits.RECENT_REGISTRATION_S
-            if fresh and hmac.compare_digest(tag, self._tag(event, person, at_s)):
-                return at_s * 1000
-        return None
+            if fresh and hmac.compare_digest(tag, self._tag(event, person + command, at_s)):
+                yield at_s * 1000, command
 
     def _tag(self, event: str, person: str, at_s: int) -> str:
         content = f"{event}\0{person}\0{at_s}".encode()
@@ -62,8 +72,8 @@ def cookie_name(event: str) -> str:
     return f"registered_{event}"
 
 
-def _entries(headers: Mapping[bytes, bytes], event: str) -> list[tuple[str, str]]:
-    """Times and hashes in the request's cookie."""
+def _entries(headers: Mapping[bytes, bytes], event: str) -> list[tuple[str, str, str]]:
+    """Times, hashes and commands in the request's cookie."""
     for pair in headers.get(b"cookie", b"").decode("latin-1").split(";"):
         name, _, value = pair.strip().partition("=")
         if name == cookie_name(event):
