@@ -148,7 +148,7 @@ def restore(  # noqa: PLR0913, PLR0917 - one for each option
     if check:
         raise typer.Exit(_check_restore(config, as_json=as_json))
     report = _repair(config, new_log=new_log, new_keys=new_keys, pause_sales=pause_sales, quiet=as_json)
-    _print_restore(report, as_json=as_json)
+    _print_restore(report, config, as_json=as_json)
     if trial and report.can_start and not as_json:
         directory = shlex.quote(str(config.data.directory))
         typer.echo(
@@ -348,7 +348,7 @@ def _print_move(report: MoveReport, seconds: float) -> None:
         out.print(Text(f"VERDICT FAIL: {report.reason}", style="bold red"), soft_wrap=True)
 
 
-def _print_restore(report: RestoreReport, *, as_json: bool) -> None:
+def _print_restore(report: RestoreReport, config: Config, *, as_json: bool) -> None:
     """Print what was done, the next steps, and the verdict."""
     from rich.text import Text
 
@@ -368,22 +368,9 @@ def _print_restore(report: RestoreReport, *, as_json: bool) -> None:
         f"published ones, repeated {report.erasures:,} erasures.",
         soft_wrap=True,
     )
-    held = []
-    if report.held:
-        held.append(f"{report.held:,} notices may have been sent already and are held.")
-    if report.unplanned:  # these notices only exist once the services run
-        held += [
-            f"Notices of {report.unplanned:,} more facts will be held when the services run.",
-            "Then send held notices with `veltrix notice release --organizer NAME`, "
-            "or drop them with `--drop`.",
-        ]
-    elif held:
-        held += [
-            "Send them with `veltrix restore --held-notices send`, or drop them with `drop`.",
-            "Once the services run, use `veltrix notice release --organizer NAME`.",
-        ]
-    if held:
-        out.print(" ".join(held), soft_wrap=True)
+    data_option = "" if config.clustered else f" --data {shlex.quote(str(config.data.directory))}"
+    if advice := _held_notices_advice(report, data_option):
+        out.print(Text(advice), soft_wrap=True)
     out.print(f"Audit: the ledger {'matches' if report.audit == 'PASS' else 'differs from'} the log.")
     if period := report.lost_period:
         out.print(
@@ -403,8 +390,26 @@ def _print_restore(report: RestoreReport, *, as_json: bool) -> None:
     elif report.can_start:
         verdict = (
             "VERDICT OPEN: the services can be started, but items wait for organizers. Start them, and tell "
-            "the organizers named above. `veltrix restore --check` shows what is still open."
+            f"the organizers named above. `veltrix restore --check{data_option}` shows what is still open."
         )
         out.print(Text(verdict, style="bold yellow"), soft_wrap=True)
     else:
         out.print(Text(f"VERDICT FAIL: {report.reason}", style="bold red"), soft_wrap=True)
+
+
+def _held_notices_advice(report: RestoreReport, data_option: str) -> str:
+    held = []
+    if report.held:
+        held.append(f"{report.held:,} notices may have been sent already and are held.")
+    if report.unplanned:  # these notices only exist once the services run
+        held += [
+            f"Notices of {report.unplanned:,} more facts will be held when the services run.",
+            f"Then send held notices with `veltrix notice release --organizer NAME{data_option}`, "
+            "or drop them with `--drop`.",
+        ]
+    elif held:
+        held += [
+            f"Send them with `veltrix restore --held-notices send{data_option}`, or drop them with `drop`.",
+            f"Once the services run, use `veltrix notice release --organizer NAME{data_option}`.",
+        ]
+    return " ".join(held)

@@ -23,9 +23,10 @@ from veltrix.adapters.sqlite.faults import whose
 from veltrix.adapters.system import SystemClock, SystemEntropy
 from veltrix.app.data_directory import DataDirectory
 from veltrix.app.disk_check import DiskCheck
-from veltrix.app.replica.fencing import refuse_retired
+from veltrix.app.replica.fencing import is_retired, refuse_retired
 from veltrix.app.telemetry import certificate_files, not_after_s
 from veltrix.config import Config, Loaded
+from veltrix.config.trial import is_trial
 from veltrix.domain import limits
 from veltrix.manual import MANUAL
 from veltrix.observability.checker import RESOURCE as CHECKER
@@ -102,9 +103,12 @@ async def examine_all(loaded: Loaded, options: DoctorOptions, report: Report) ->
             add(await examine_problems(config))
     if options.test_alerts:
         add(await send_test_alerts(config))
+    if is_retired(config):
+        return results
     url = options.url or (config.http.url() if config.clustered else config.http.local_url())
     served = add(await asyncio.to_thread(_service, url, {result.name for result in results}))
-    add(await examine_payment_accounts(config))
+    if not is_trial(config):
+        add(await examine_payment_accounts(config))
     add(await examine_open_work(config))
     add(await examine_open_items(config))
     if not options.canary:
@@ -382,6 +386,8 @@ async def _told(config: Config, registration: str) -> CheckResult:
         result = await told(registration, statuses)
     if result.state is State.OK and config.notification.channel == "spool":
         remedy = 'set notification.channel to "smtp", and smtp.host'
+        if is_trial(config):
+            remedy = "test mail on the live server"
         return warning(result.name, f"not sent, but written to {config.notification.spool_directory}", remedy)
     return result
 

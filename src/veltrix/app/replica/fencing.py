@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import os
 import time
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
@@ -51,6 +52,10 @@ def begin_generation(directory: Path, inherited_ms: int) -> None:
         inherited_ms = claim.inherited_ms
     generation = max(int(time.time() * 1000), claim.session.generation + 1)
     Claim(Session(generation), inherited_ms).save(directory)
+
+
+def is_retired(config: Config) -> bool:
+    return not config.clustered and os.path.isfile(config.data.directory / _MARKER)  # noqa: PTH113 - a Path raises an error in a directory that is closed to this user
 
 
 def refuse_retired(data: DataDirectory) -> None:

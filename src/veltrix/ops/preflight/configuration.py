@@ -27,7 +27,6 @@ LEADER_ELECTION_S: Final = 6.0
 FAILOVER_S: Final = 20.0
 """Time until Patroni promotes a new primary."""
 SPARE_FILES: Final = 1_000
-"""Backups are made each night, and one may fail."""
 
 
 def remote(endpoints: Iterable[str]) -> list[str]:
@@ -323,7 +322,8 @@ def judge_backups(config: Config, now_s: float | None = None) -> Iterator[Findin
     if config.clustered or not (data / "log.db").is_file():
         return
     remedy = "run veltrix backup each night, as deploy/systemd/veltrix-backup.timer does"
-    lost = "if the disk fails, all registrations are lost"
+    only_copy = config.replica.url and "the replica is the only current copy, and deletions reach it too"
+    lost = only_copy or "if the disk fails, all registrations are lost"
     try:
         age_s = (time.time() if now_s is None else now_s) - (data / LATEST_BACKUP).stat().st_mtime
         latest = Path((data / LATEST_BACKUP).read_text("utf-8").strip())
@@ -334,9 +334,8 @@ def judge_backups(config: Config, now_s: float | None = None) -> Iterator[Findin
         yield danger("no_backup", "the latest backup", f"{latest} is gone", lost, remedy)
     elif age_s > limits.BACKUP_OLD_S:
         days = f"{age_s / 86_400:.0f} days old"
-        yield danger(
-            "no_backup", "the latest backup", days, "what came since is lost if the disk fails", remedy
-        )
+        lost = only_copy or "what came since is lost if the disk fails"
+        yield danger("no_backup", "the latest backup", days, lost, remedy)
     elif latest.stat().st_dev == data.stat().st_dev and not config.replica.url:
         yield advice(
             "backup_beside_data",

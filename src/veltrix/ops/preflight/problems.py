@@ -18,6 +18,7 @@ from veltrix.app.problems.services import check_mail
 from veltrix.app.problems.storage import StorageChecks, replica_evidence
 from veltrix.app.service_settings import mail_budget_of
 from veltrix.config import Config
+from veltrix.config.trial import is_trial
 from veltrix.observability.diagnosis import Diagnosis
 from veltrix.observability.problems import ProblemKind
 from veltrix.ops.findings import CheckResult, failed, of_findings, ok, skipped, warning
@@ -32,6 +33,9 @@ _PASSED: Final = {ProblemKind.DATABASE: "all pages were read, and their structur
 async def examine_problems(config: Config) -> list[CheckResult]:
     if not config.clustered:
         results = await _examine(config, StorageChecks(config.data.directory, SystemClock()).by_kind())
+        if is_trial(config):
+            reason = "it uses no mail server, payment provider, replica or alerts"
+            return [*results, skipped("trial copy", reason, "check these on the live server")]
         if config.replica.url and all(result.name != ProblemKind.REPLICA for result in results):
             results.append(_replica_without_problem(config))
         return results + of_findings(judge_safeguards(config))
@@ -54,7 +58,9 @@ def _replica_without_problem(config: Config) -> CheckResult:
 
 
 async def _examine(config: Config, storage: Checks) -> list[CheckResult]:
-    checks: Checks = {**storage, ProblemKind.MAIL: partial(_check_mail, config)}
+    checks: Checks = (
+        storage if is_trial(config) else {**storage, ProblemKind.MAIL: partial(_check_mail, config)}
+    )
     results = []
     for kind, check in checks.items():
         result = warning if kind is ProblemKind.BACKUP_OLD else failed

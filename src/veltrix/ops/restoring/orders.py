@@ -13,6 +13,7 @@ from veltrix.domain.rules.restores import invoice_range
 from veltrix.encoding.encryption import DecryptionError
 from veltrix.encoding.file_answers import file_name
 from veltrix.encoding.requested_files import files_by_id
+from veltrix.formatting.formats import amount
 from veltrix.ops.open_items import OpenItem, ReadOnlyStores
 from veltrix.ops.restoring.precautions import event_batches, event_item
 from veltrix.ops.restoring.repair import RestoreReport, Stores
@@ -29,7 +30,10 @@ _CHECK_INVOICE: Final = (
     "The lost server may have mailed another invoice for this payment, so the mail with ticket and invoice "
     "is held. Release it if the buyer has no ticket. Otherwise drop it, and note both numbers in the books."
 )
-_ENTER_AGAIN: Final = "The organizer looks for each order on the new server, and enters or refunds it there."
+_ENTER_AGAIN: Final = (
+    "The organizer looks for each order on the new server, and enters or refunds it there. The listed "
+    "invoices belong in the books, and must not be issued again."
+)
 
 
 async def review_orders(stores: Stores, report: RestoreReport, session: RestoreSession) -> None:
@@ -60,9 +64,14 @@ async def later_orders(stores: ReadOnlyStores, after_ms: int) -> list[OpenItem]:
         if order.changed_ms > after_ms:
             (data,) = await decrypt_registrations(stores.vault, [order])
             buyer = f"{data.person.name} <{data.person.email}>" if data.person else "erased"
-            text = (
-                f"{buyer}, {len(order.seats)} ticket(s), {order.status}, {format_timestamp(order.changed_ms)}"
+            parts = [buyer, f"{len(order.seats)} ticket(s)", order.status, format_timestamp(order.changed_ms)]
+            if order.payment and order.payment.paid_minor:
+                parts.append(f"{amount(order.payment.paid_minor, order.seats[0].currency, 'en')} paid")
+            parts += (
+                f"{'credit note' if invoice.cancels else 'invoice'} {invoice.name}"
+                for invoice in order.invoices or ()
             )
+            text = ", ".join(parts)
             items.append(_item("later_order", event, order, text, _ENTER_AGAIN))
     return items
 

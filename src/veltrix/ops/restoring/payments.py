@@ -41,8 +41,10 @@ _SAID: Final = {
     UnaccountedKind.EXCESS_REFUND: "was refunded {amount} more than was left of the payment",
 }
 _COMPARED_LATER: Final = (
-    "the services go on with this once they run, and check each payment before they refund it. If the "
-    "provider refuses the key, the organizer enters another on Organization → Payment"
+    "if the start can wait, repeat the restore without --from or --replica once the provider responds. "
+    "Otherwise the services continue the comparison, and check each payment before they refund it, but may "
+    "mail a second invoice for it. If the provider refuses the key, the organizer enters another on "
+    "Organization → Payment"
 )
 
 

@@ -9,7 +9,7 @@ from tests.support.preflight.fitting import about, codes, configured
 from veltrix.adapters.kafka.settings import KafkaSettings, durable_producer
 from veltrix.config import load
 from veltrix.ops.preflight.check import examine
-from veltrix.ops.preflight.configuration import judge_configuration, judge_open_files
+from veltrix.ops.preflight.configuration import judge_backups, judge_configuration, judge_open_files
 
 FAR = "192.0.2.7"
 
@@ -80,6 +80,18 @@ def test_a_single_machine_is_said_to_be_one():
     found = list(judge_configuration(configured(**engines).config))
     assert codes(found) == {"single_machine", "no_replica", "no_alerts"}
     assert {finding.level for finding in found} == {"advice"}
+
+
+@pytest.mark.parametrize("has_replica", [False, True])
+def test_without_a_backup_a_dead_disk_loses_everything_only_without_a_replica(tmp_path, has_replica):
+    """The missing backup is a danger either way."""
+    (tmp_path / "data").mkdir()
+    (tmp_path / "data/log.db").touch()
+    environ = {"HOME": str(tmp_path), "VELTRIX_DATA_DIRECTORY": str(tmp_path / "data")}
+    if has_replica:
+        environ["VELTRIX_REPLICA_URL"] = str(tmp_path / "replica")
+    (finding,) = judge_backups(load(environ=environ).config)
+    assert (finding.level, "are lost" in finding.why) == ("danger", not has_replica)
 
 
 def test_what_stays_on_this_machine_may_be_in_clear():

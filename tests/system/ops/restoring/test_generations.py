@@ -99,12 +99,15 @@ async def test_a_trial_copy_contacts_nobody_and_begins_no_generation(tmp_path):
         stack.push_async_callback(trial.stop)
         await trial.order(sale.event, 1, payment="at_door")
         await until(lambda: trial.mails("person1@"), "the spooled mail")
-        _, report = await trial.doctor()  # asks the provider about the account
+        _, report = await trial.doctor()
+        assert "Stripe cannot be read" in (await trial.run("payments", "check"))[1]
         async with trial.organizer(sale.key) as organizer:
             webhooks = await organizer.get("/v1/notices", params={"channel": "webhook"})
 
         assert "out of reach for a trial copy" in webhooks.text
         assert "its notice: not sent" in report
+        assert "? trial copy" in report and "The deployment works" in report, report
+        assert "replica.url" not in report and "smtp.host" not in report, report
         assert (connections, sorted((tmp_path / "replica").rglob("*"))) == ([], replica_before)
         await original.start()
         await original.replicated()

@@ -3,6 +3,8 @@
 import json
 import shutil
 
+import pytest
+
 from tests.support.e2e.running import until
 from tests.support.replica.disaster import a_sale
 from tests.support.replica.machine import a_machine
@@ -25,7 +27,7 @@ async def file_of(machine, order):
 
 
 def named_orders(report):
-    return [(item["kind"], item["details"]["registration"]) for item in report["open_items"]]
+    return [(item["kind"], item["details"].get("registration")) for item in report["open_items"]]
 
 
 async def test_files_are_copied_once_and_a_lost_file_is_named(tmp_path):
@@ -64,7 +66,8 @@ async def test_files_are_copied_once_and_a_lost_file_is_named(tmp_path):
         assert ["technical failure" in lost, "cut off" in lost, "cut off" in cut] == [True, False, True]
 
 
-async def test_the_invoice_of_a_recovered_payment_is_not_mailed_again(tmp_path):
+@pytest.mark.parametrize("is_repeated", [False, pytest.param(True, marks=pytest.mark.slow)])
+async def test_the_invoice_of_a_recovered_payment_is_not_mailed_again(tmp_path, is_repeated):
     """The backup has the order, but neither its payment nor the invoice that the buyer has."""
     async with a_sale(tmp_path, {}) as sale:
         machine = sale.machine
@@ -84,8 +87,15 @@ async def test_the_invoice_of_a_recovered_payment_is_not_mailed_again(tmp_path):
         await machine.stop()
         shutil.rmtree(machine.directory)
 
-        _, out = await machine.run("restore", "--json", "--from", str(max(tmp_path.glob("backups/*"))))
-        assert named_orders(json.loads(out)) == [("held_invoice", order["registration"]["id"])]
+        source = ["--from", str(max(tmp_path.glob("backups/*")))]
+        expected = {("held_invoice", order["registration"]["id"])}
+        if is_repeated:
+            offline = machine.another(machine.directory.name)
+            offline.settings["VELTRIX_PAYMENTS_STRIPE_URL"] = machine.url  # stopped, so it is unreachable
+            assert "second invoice" in (await offline.run("restore", *source))[1]
+            source, expected = [], expected | {("paused_sales", None)}
+        _, out = await machine.run("restore", "--json", *source)
+        assert set(named_orders(json.loads(out))) == expected
         await machine.start()
         await machine.wait_for_checker()
         _, out = await machine.doctor()
@@ -93,3 +103,28 @@ async def test_the_invoice_of_a_recovered_payment_is_not_mailed_again(tmp_path):
         assert not machine.mails("person1@")
         await machine.run("notice", "release", "--organizer", "acme")
         await until(lambda: machine.mails("person1@"), "the released mail")
+
+
+async def test_a_superseded_server_names_the_payment_and_invoice_of_a_lost_order(tmp_path):
+    """The organizer needs both to enter the order again. The doctor does not advise a start."""
+    async with a_machine(tmp_path, replica_settings(tmp_path / "replica")) as old:
+        key, new = await old.key(), old.another("new")
+        ticket = {"key": "std", "price": {"amount_minor": 5000, "currency": "EUR"}, "tax_percent": 19}
+        event = await old.open_event(key, slug="gala", categories=[ticket], payment={"at_door": True})
+        await old.replicated()
+        await new.restore()
+        async with old.organizer(key) as organizer:
+            await organizer.put("/v1/invoice-details", json=SELLER | {"vat_id": "DE123456788"})
+            order = (await old.order(event, 1, invoice={}))["registration"]["id"]
+            await organizer.post(f"/v1/registrations/{order}/payments", json={"amount_minor": 2000})
+        await old.stop()
+        await new.start()
+        try:
+            await new.replicated()
+        finally:
+            await new.stop()
+        assert (await old.run("serve", "--port", "0"))[0] == 2
+
+        assert "€20.00 paid, invoice GALA-0001" in (await old.run("restore", "--check"))[1]
+        code, report = await old.doctor()
+        assert (code, "start it" in report, "unaccounted money: none" in report) == (1, False, False)
