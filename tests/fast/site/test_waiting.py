@@ -18,6 +18,7 @@ from tests.support.payments.shop import a_shop, begun, bought, status
 from tests.support.site.outline import Outline
 from tests.support.site.ticket_form import blank_form, registrations
 from veltrix.domain import limits
+from veltrix.invitations.answers import InvitationAnswers
 from veltrix.ports.errors import OutcomeUnknown, Unavailable
 from veltrix.server.service import RegistrationService
 from veltrix.web.meters import NoMeters
@@ -334,3 +335,41 @@ async def test_a_buyer_who_leaves_the_queue_and_starts_again_is_asked_first(data
         assert len(await registrations(house, event)) == 2
         await visitor.post(f"/e/{event}", data=Outline(page.text).hidden | ADA)
         assert len(await registrations(house, event)) == 3
+
+
+async def test_a_new_venue_that_is_confirmed_twice_is_saved_once(database):
+    """The browser shows the second response, which must not be an error."""
+    async with a_console() as (house, _, sign_in):
+        event, owner = await house.open_event(venue="Old Mill"), await sign_in()
+        await house.register(event)
+        before = (await house.organizer.get(f"/v1/events/{event}")).json()
+        await owner.open(path := f"/console/events/{event}/settings/venue")
+        owner.page = await owner.client.post(path, data=owner.hidden() | {"venue": "Barn"})
+        fields = owner.hidden() | carried(owner.page) | {"change_note": "The roof leaks."}
+        database.fail("refuses", FAILOVER_S)
+        assert [(await owner.client.post(path, data=fields)).status_code for _ in range(2)] == [303, 303]
+        after = (await house.organizer.get(f"/v1/events/{event}")).json()
+        assert (after["venue"]["values"], after["version"]) == ({"en": "Barn"}, before["version"] + 1)
+
+
+async def test_an_invitation_is_accepted_when_the_database_fails_midway(database, monkeypatch):
+    """The outage begins after the invitation was read, so the form's handler runs again."""
+    async with a_house() as house:
+        event = await house.open_event()
+        invitations = f"/v1/events/{event}/invitations"
+        await house.organizer.post(invitations, json={"addresses": ADA["email"]})
+        path = re.search(r"/i/[\w.-]+", (await house.organizer.get(invitations)).text)[0]
+        fields = Outline((await house.public.get(f"{path}/order?step=details&n.std=1")).text).hidden | ADA
+        open_invitation = InvitationAnswers.open
+
+        async def fail_afterwards(answers, link):
+            invitation = await open_invitation(answers, link)
+            monkeypatch.setattr(InvitationAnswers, "open", open_invitation)
+            database.fail("refuses", FAILOVER_S)
+            return invitation
+
+        monkeypatch.setattr(InvitationAnswers, "open", fail_afterwards)
+        response = await house.public.post(f"{path}/order", data=fields)
+        assert response.status_code == 303
+        assert "You’re going" in (await follow(house.public, response.headers["location"])).text
+        assert len(await registrations(house, event)) == 1

@@ -173,7 +173,7 @@ async def _send(
         patch.body.update(following_changes(event, impact))
     if question := await _question(visitor, event, fields, patch):
         return question
-    if "move_event" in fields.get("sure", ""):
+    if patch.body and "move_event" in fields.get("sure", ""):  # a repeated form changes nothing
         patch.body.update(_announcement(event, fields))
     if has_later_dates:
         body = {"event": event.id, "patch": patch.body}

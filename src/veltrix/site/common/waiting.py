@@ -101,8 +101,10 @@ class WaitingPages:
         body, began_s = await _small_body(request), self._now_s()
         form = _HeldForm(request, body, partial(self._may_wait, began_s), self._random_bytes)
         request.patience, receive, path = form, request.receive, request.scope["path"]
+        params = request.params
 
         async def attempt() -> Sendable:
+            request.params = params  # a handler may have replaced them
             if body is not None:
                 request.replay_body(body, receive)
             return await handler(request)
