@@ -139,10 +139,10 @@ def bounce(file: ConfigFile = None, data: DataDirectory = None, as_json: Json = 
     said = {
         "hard": "the mailbox does not exist",
         "complaint": "the recipient complained",
-        "soft": "temporary failure",
+        "soft": "not delivered",
         "delivered": "delivered or delayed",
     }[taken.said.value]
-    follows = "the address is suppressed now" if taken.suppressed else "no action needed"
+    follows = "the address is suppressed now" if taken.suppressed else "the address is not suppressed"
     _say(f"{taken.notice}: {said}{f' ({taken.status})' if taken.status else ''}; {follows}.")
 
 

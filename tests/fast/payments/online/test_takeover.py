@@ -544,9 +544,9 @@ async def test_the_link_of_a_lost_registration_leads_to_the_organizer():
         lost = await shop.buy("Gus")
         await shop.restore(backup)
         await shop.start()
-        for path in ("/r", "/v1/registrations"):
+        for path, advice in (("/r", "contact the organizer"), ("/v1/registrations", "ask the organizer")):
             response = await shop.house.public.get(f"{path}/{lost.link}")
-            assert response.status_code == 404 and "ask the organizer" in response.text
+            assert response.status_code == 404 and advice in response.text
         undecided = shop.house.signer.link((await shop.order("Hal")).id[:20] + "0" * 16, 1)
         assert (await shop.house.public.get(f"/v1/registrations/{undecided}")).status_code == 503
 
