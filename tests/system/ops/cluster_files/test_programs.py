@@ -49,3 +49,9 @@ def test_backups_are_encrypted_and_expire(root):
     command = (program("pgbackrest"), f"--config={root}/etc/pgbackrest.conf", "--stanza=veltrix")
     for option, value in expected.items():
         assert f"current: {value}\n" in run(*command, "help", "backup", option)
+
+
+def test_each_remote_server_has_its_own_tcp_timeout(root):
+    """Without the timeout, a request to a vanished host hangs for as long as TCP retransmits."""
+    lines = (root / "etc/haproxy/haproxy.cfg").read_text().splitlines()
+    assert {"tcp-ut" in line for line in lines if "server" in line and ":8443" in line} == {True}
