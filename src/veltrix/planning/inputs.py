@@ -232,8 +232,8 @@ class Recovery:
     The defaults are the published times of docs/operators/recovery.md.
     """
 
-    process_s: float = 2.8
-    node_s: float = 24.3
+    process_s: float = 4.1
+    node_s: float = 27.1
     is_process_rehearsed: bool = False
     is_node_rehearsed: bool = False
 

@@ -141,7 +141,7 @@ def test_a_cluster_is_extrapolated_and_not_kept(here, measurements):
     what_if = ("--cores", "32", "--deciders", "4", "--events", "8")
     assert "Extrapolated" in here(*SALE, *what_if).stdout
     larger, same = (json.loads(here(*SALE, *options, "--json").stdout) for options in (what_if, ()))
-    assert (larger["setup"]["http_processes"], larger["failure"]["node_s"]) == (16, 24.3)
+    assert (larger["setup"]["http_processes"], larger["failure"]["node_s"]) == (16, 27.1)
     assert (same["setup"]["cores"], same["is_extrapolated"], same["holds"]) == (2, False, True)
     assert larger["all_answered_s"]["high"] < same["all_answered_s"]["low"]
 
@@ -184,7 +184,7 @@ def test_rehearsed_times_replace_the_published_ones(here, measurements, tmp_path
     result = Result(fault="processing-kill", measure="deciding", goal_s=3, deciding_s=7.5)
     (tmp_path / "var/cluster" / RESULTS_FILE).write_text(json.dumps(asdict(result)) + "\n")
     printed = here(*SALE, "--deciders", "1").stdout
-    assert "7.5 s longer (rehearsed here), and 24 s if a machine fails (from the manual)" in printed
+    assert "7.5 s longer (rehearsed here), and 27 s if a machine fails (from the manual)" in printed
 
 
 @pytest.mark.parametrize(

@@ -169,7 +169,7 @@ def test_only_a_cluster_survives_a_node():
         predict(RUSH, CALIBRATION, replace(SETUP, is_cluster=flag)).failure for flag in (False, True)
     )
     assert (alone.process_s, alone.node_s, alone.waiting) == (3.0, None, 100_000)
-    assert (cluster.process_s, cluster.node_s) == (2.8, 24.3)
+    assert (cluster.process_s, cluster.node_s) == (4.1, 27.1)
 
 
 def test_the_pattern_of_an_earlier_sale_is_that_of_its_busiest_hour():
