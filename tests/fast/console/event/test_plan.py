@@ -12,7 +12,7 @@ from tests.support.messaging.accounts import a_post_office
 from tests.support.planning import CALIBRATION, SETUP
 from veltrix.console.event.plan_view import PlanWords
 from veltrix.formatting.formatter import Formatter
-from veltrix.planning.inputs import DrawState, Situation, Tls
+from veltrix.planning.inputs import DrawState, Recovery, Situation, Tls
 from veltrix.planning.prediction import predict
 from veltrix.planning.results import ChangeKind, Resource, TroubleKind
 from veltrix.planning.store import save_calibration
@@ -65,7 +65,9 @@ async def test_the_page_says_when_it_does_not_hold(language):
     """In a cluster, the failure of a machine is a pause too."""
     async with a_console() as (house, _, browser):
         setup = replace(SETUP, is_cluster=True, memory_bytes=2**29)
-        await save_calibration(house.documents, replace(CALIBRATION, setup=setup))
+        await save_calibration(
+            house.documents, replace(CALIBRATION, setup=setup, recovery=Recovery(node_s=24.5))
+        )
         event, ada = await house.open_event(**SEATS), await browser()
         text = await ada.open(f"/console/events/{event}/plan?people=500000&lang={language}")
         words = texts(language, "console")["plan"]
