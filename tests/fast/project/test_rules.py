@@ -78,12 +78,10 @@ def test_long_functions_are_found():
     assert list(rules.long_functions(long.removesuffix("        x = 1\n"))) == []
 
 
-def test_tests_without_a_claim_are_found():
-    """A test without a docstring is found, also in a class; helpers are ignored."""
-    assert (
-        len(list(rules.claim_findings("class T:\n    def test_a(self): ...\nasync def test_b(): ..."))) == 2
-    )
-    assert list(rules.claim_findings("def helper(): ...\ndef test_a():\n    '''Claims.'''")) == []
+def test_test_names_of_fewer_than_three_words_are_reported():
+    too_short = "class T:\n    def test_refund(self): ...\nasync def test_late_refund(): ..."
+    assert len(list(rules.claim_findings(too_short))) == 2
+    assert list(rules.claim_findings("def helper(): ...\ndef test_late_refund_is_refused(): ...")) == []
 
 
 @pytest.mark.parametrize(

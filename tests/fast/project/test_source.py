@@ -172,7 +172,6 @@ def test_every_test_is_in_a_suite():
 
 
 def test_every_test_states_its_claim(found):
-    """Each test function's docstring says what it shows."""
     report(found["claims"])
 
 

@@ -238,10 +238,10 @@ def names_in(expression: ast.expr) -> set[str]:
 
 
 def claim_findings(source: str) -> Iterator[str]:
-    """Find test functions without a docstring that states their claim."""
+    """Find tests whose name is too short to state a situation and a result."""
     for node in nodes_of(source):
-        if isinstance(node, Function) and node.name.startswith("test_") and not ast.get_docstring(node):
-            yield f"{node.lineno}: {node.name} states no claim (docstring)"
+        if isinstance(node, Function) and node.name.startswith("test_") and node.name.count("_") < 3:
+            yield f"{node.lineno}: {node.name} does not name a situation and the expected result"
 
 
 EXEMPTION = re.compile(r"(ruff:\s*)?noqa\b(:\s*[A-Z]+\d+([,\s]+[A-Z]+\d+)*)?|type:\s*ignore(\[[^\]]*\])?")
