@@ -1,4 +1,4 @@
-"""Clusters for tests; where an engine is missing, their tests are skipped (tests/support/engines.py)."""
+"""Cluster fixtures. Tests are skipped if Kafka, PostgreSQL or etcd is missing (tests/support/engines.py)."""
 
 from __future__ import annotations
 
@@ -19,25 +19,29 @@ from veltrix.lab.cluster.tools import EngineMissing, Tools
 async def cluster(
     tmp_path: Path, kafka_broker: str, postgres_server: PostgresServer, etcd_server: str
 ) -> AsyncIterator[Cluster]:
-    """A prepared cluster without processes; what a test starts ends with it."""
-    made = Cluster(tmp_path, kafka_broker, postgres_server, etcd_server, f"run_{tmp_path.name[-12:].lower()}")
-    await made.prepare()
+    """A prepared cluster with no processes. Processes that a test starts are stopped afterwards."""
+    new_cluster = Cluster(
+        tmp_path, kafka_broker, postgres_server, etcd_server, f"run_{tmp_path.name[-12:].lower()}"
+    )
+    await new_cluster.prepare()
     try:
-        yield made
+        yield new_cluster
     finally:
-        await made.close()
+        await new_cluster.close()
 
 
 @pytest.fixture
 def console(engine_tools: Tools) -> Iterator[Console]:
-    """A directory for a cluster; whatever runs there is stopped and removed at the end."""
+    """A runner of `veltrix cluster` commands in a temporary directory, whose cluster is removed
+    afterwards.
+    """
     try:
         engine_tools.kafka()
         engine_tools.etcd()
         engine_tools.postgres_programs()
     except EngineMissing as missing:
         unavailable(missing)
-    made = Console(Path(tempfile.mkdtemp(prefix="veltrix-test-cluster-", dir="/var/tmp")))
-    yield made
-    made.run("down", "--remove")
-    shutil.rmtree(made.directory, ignore_errors=True)
+    runner = Console(Path(tempfile.mkdtemp(prefix="veltrix-test-cluster-", dir="/var/tmp")))
+    yield runner
+    runner.run("down", "--remove")
+    shutil.rmtree(runner.directory, ignore_errors=True)

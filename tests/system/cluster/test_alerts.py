@@ -13,14 +13,14 @@ UNDECIDED = "partition"
 
 @pytest.mark.slow
 @pytest.mark.timeout(400)
-async def test_a_successor_repeats_no_alert_and_announces_the_end(cluster, tmp_path):
-    """Processing is stopped, and the process that reported this ends before it is back."""
+async def test_successor_does_not_repeat_an_alert_but_reports_its_resolution(cluster, tmp_path):
+    """The process that reported the processing outage exits before the outage ends."""
     (tmp_path / "sitecustomize.py").write_text(QUICK)
     chat = Chat()
 
-    async def pass_rounds():
-        enough = chat.heartbeats + 10
-        await until(lambda: chat.heartbeats >= enough, "more heartbeats")
+    async def wait_for_alert_checks():
+        target = chat.heartbeats + 10
+        await until(lambda: chat.heartbeats >= target, "more heartbeats")
 
     async with served_app(chat) as url:
         settings = {
@@ -29,16 +29,16 @@ async def test_a_successor_repeats_no_alert_and_announces_the_end(cluster, tmp_p
             "PYTHONPATH": str(tmp_path),
         }
         first, processing = await cluster.start("registration", "processing", **settings)
-        await pass_rounds()
+        await wait_for_alert_checks()
         (second,) = await cluster.start("registration", **settings)
         event = await open_event(first.watch, await cluster.key())
         await processing.end()
         for number, process in enumerate((second, first)):
             await register(process.watch, event, [number], wait_s=0)
         await until(lambda: chat.about(UNDECIDED), "the alert")
-        await pass_rounds()
+        await wait_for_alert_checks()
         assert await first.end() == 0
-        await pass_rounds()
+        await wait_for_alert_checks()
         assert chat.about(UNDECIDED) == ["Problem"]
         await cluster.start("processing")
-        await until(lambda: chat.about(UNDECIDED) == ["Problem", "Resolved"], "the end")
+        await until(lambda: chat.about(UNDECIDED) == ["Problem", "Resolved"], "the resolution")

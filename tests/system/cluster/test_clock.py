@@ -1,4 +1,4 @@
-"""One wrong clock in a cluster: the others outvote it, and it is named."""
+"""A cluster follows the majority of its clocks and reports a process whose clock is wrong."""
 
 from __future__ import annotations
 
@@ -18,14 +18,12 @@ pytestmark = [pytest.mark.slow, pytest.mark.timeout(400)]
 
 
 async def problems(process: Process) -> str:
-    """What a process says is wrong."""
     async with httpx.AsyncClient(trust_env=False, timeout=20) as client:
         return (await client.get(f"{process.watch}/readyz")).text
 
 
-async def test_a_wrong_clock_is_outvoted(cluster: Cluster, tmp_path: Path) -> None:
-    """Holds expire on time although the ticker's clock is a day behind, and who registers through a process
-    whose clock is a day ahead gets the right deadline. Both processes say what is wrong."""
+async def test_wrong_clocks_are_reported_and_holds_expire_on_time(cluster: Cluster, tmp_path: Path) -> None:
+    """The ticker's clock is a day behind, and one registration process's clock is a day ahead."""
     behind, ahead = tmp_path / "behind", tmp_path / "ahead"
     behind.write_text(str(-DAY_S), encoding="ascii")
     ahead.write_text(str(DAY_S), encoding="ascii")
@@ -33,16 +31,16 @@ async def test_a_wrong_clock_is_outvoted(cluster: Cluster, tmp_path: Path) -> No
     [ticker] = await cluster.start("ticker", **wrong_clock(behind))
     [registration] = await cluster.start("registration", **wrong_clock(ahead))
     async with asyncio.timeout(START_TIMEOUT_S):
-        for process, where in ((ticker, "behind"), (registration, "ahead of")):
-            while f"86,400 s {where} most others" not in await problems(process):  # noqa: ASYNC110 - see below
-                await asyncio.sleep(0.1)  # another process tells nobody
+        for process, direction in ((ticker, "behind"), (registration, "ahead of")):
+            while f"86,400 s {direction} most others" not in await problems(process):  # noqa: ASYNC110 - see below
+                await asyncio.sleep(0.1)  # another process can only be polled
     key = await cluster.key()
     event = await open_event(
         registration.watch, key, pools=[{"key": "main", "capacity": 1}], holds={"ttl_s": 10}
     )
     for number in (1, 2):
-        [answer] = await register(registration.watch, event, [number])
-        assert answer.status_code == 201, answer.text
+        [response] = await register(registration.watch, event, [number])
+        assert response.status_code == 201, response.text
     headers = {"authorization": f"Bearer {key}"}
     async with (
         asyncio.timeout(START_TIMEOUT_S),
@@ -51,6 +49,6 @@ async def test_a_wrong_clock_is_outvoted(cluster: Cluster, tmp_path: Path) -> No
         statuses: list[str] = []
         while statuses[:1] != ["expired"]:
             await asyncio.sleep(0.2)
-            answer = await client.get(f"/v1/events/{event}/export?by=registration&format=ndjson")
-            statuses = [json.loads(line)["status"] for line in answer.text.splitlines()]
+            response = await client.get(f"/v1/events/{event}/export?by=registration&format=ndjson")
+            statuses = [json.loads(line)["status"] for line in response.text.splitlines()]
     await sound(cluster, 4)

@@ -13,15 +13,18 @@ from tests.support.e2e.draws import ENTRANTS, EVENT_CHANGES, SHORT_LEASES, Entra
 
 
 @pytest.mark.timeout(400)
-async def test_a_successor_finishes_a_draw_as_its_proof_defines(cluster):
-    """The process that closed is killed before the reveal, and the partition's owner in the middle of the
-    draw: each entry is decided and mailed once."""
+async def test_successor_finishes_an_interrupted_draw_according_to_its_proof(cluster):
+    """The process that closed the entries is killed before drand reveals the random value, and the
+    partition's owner is killed during the draw.
+
+    Each entry is still decided and mailed once.
+    """
     with drand_double() as drand:
-        drand.late_ms = 3_600_000  # the list gets its round, but not the signature
-        dying = dying_draw(cluster.directory / "dying")
+        drand.late_ms = 3_600_000  # a round is assigned, but its signature is withheld
+        crash_settings = dying_draw(cluster.directory / "dying")
         (registration, *_), (owner,) = await asyncio.gather(
             cluster.start("registration", "notification", "ticker", **drand.settings, **SHORT_LEASES),
-            cluster.start("processing", **dying),
+            cluster.start("processing", **crash_settings),
         )
         key = await cluster.key()
         event = await open_event(registration.watch, key, **EVENT_CHANGES)
@@ -37,7 +40,7 @@ async def test_a_successor_finishes_a_draw_as_its_proof_defines(cluster):
             undecided = await ledger.fetch("SELECT id FROM ledger.registrations WHERE status = 'entered'")
         assert 0 < len(undecided) < ENTRANTS
 
-        await cluster.start("processing", **dying)
+        await cluster.start("processing", **crash_settings)
         await entrants.check_results(closed)
-    code, out, err = await cluster.run("audit", "--json", **dying, **drand.settings)
+    code, out, err = await cluster.run("audit", "--json", **crash_settings, **drand.settings)
     assert code == 0, out + err

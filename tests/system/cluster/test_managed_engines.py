@@ -1,4 +1,4 @@
-"""Engines that somebody else runs: no superuser, a connection pooler, and topics that may not be changed."""
+"""A cluster on managed PostgreSQL and Kafka: no superuser, a connection pooler, and unchangeable topics."""
 
 import asyncio
 from dataclasses import replace
@@ -21,10 +21,9 @@ from veltrix.config import Secret
 from veltrix.ports.errors import Mismatch
 
 
-async def test_an_administrator_prepares_and_the_owner_operates(
+async def test_cluster_is_prepared_and_operated_without_a_superuser(
     tmp_path, engine_tools, kafka_broker, etcd_server
 ):
-    """Every role has its own password, and no superuser logs in."""
     passwords = {role: f"secret-of-{role}" for role in ROLES}
     with own_postgres(engine_tools, passwords=True) as server:
         cluster = await Cluster.make(tmp_path / "cluster", kafka_broker, server, etcd_server, prepared=False)
@@ -48,10 +47,9 @@ async def test_an_administrator_prepares_and_the_owner_operates(
             assert (code, "not checked" in out, "Warning" in err) == (0, False, False), out + err
 
 
-async def test_a_cluster_sells_through_pgbouncer(
+async def test_cluster_sells_through_pgbouncer_with_default_settings(
     tmp_path, engine_tools, kafka_broker, postgres_server, etcd_server
 ):
-    """PgBouncer has its default settings."""
     with pgbouncer(engine_tools, postgres_server) as pooler:
         async with clusters(tmp_path / "cluster", kafka_broker, pooler, etcd_server) as cluster:
             await cluster.run("processing")
@@ -61,8 +59,7 @@ async def test_a_cluster_sells_through_pgbouncer(
             assert (await cluster.veltrix("audit"))[0] == 0
 
 
-async def test_timeouts_apply_behind_a_pooler(engine_tools, postgres_server):
-    """Even if the pooler is told to ignore them as startup parameters."""
+async def test_timeouts_apply_when_the_pooler_ignores_startup_parameters(engine_tools, postgres_server):
     ignored = "ignore_startup_parameters = statement_timeout,lock_timeout"
     with pgbouncer(engine_tools, postgres_server, ignored) as pooler:
         postgres = await Postgres.open(settings_of(pooler, pooler.superuser, "postgres"))
@@ -73,7 +70,7 @@ async def test_timeouts_apply_behind_a_pooler(engine_tools, postgres_server):
 
 @pytest.mark.parametrize("mode", ["transaction", "statement", "transaction\nserver_round_robin = 1"])
 async def test_a_pooler_that_shares_sessions_is_refused(engine_tools, postgres_server, mode):
-    """With one server connection in the pool, and with several."""
+    """The pool is tested with one server connection and with several."""
     with pgbouncer(engine_tools, postgres_server, f"pool_mode = {mode}") as pooler:
         postgres = await Postgres.open(settings_of(pooler, pooler.superuser, "postgres"))
         for clients in (1, 2, 4):
@@ -86,7 +83,7 @@ async def test_a_pooler_that_shares_sessions_is_refused(engine_tools, postgres_s
 
 
 async def create_foreign_topics(settings, log_retention_ms):
-    """Topics with the manual's settings, which the client may use but not change."""
+    """Create topics with the manual's settings, which the client may use but not change."""
     admin, topics = Admin(settings), dict.fromkeys((settings.commands, settings.facts, settings.replies), 1)
     common = {"max.message.bytes": str(2 * MESSAGE_MAX_BYTES)}
     log = common | {"message.timestamp.type": "LogAppendTime", "retention.ms": log_retention_ms}
@@ -102,8 +99,7 @@ async def create_foreign_topics(settings, log_retention_ms):
     await asyncio.gather(*map(asyncio.wrap_future, acl_client.create_acls(rights).values()))
 
 
-async def test_foreign_topics_only_need_safe_settings(tmp_path, kafka_broker):
-    """A log that deletes commands is refused, with the one setting to change."""
+async def test_managed_topics_are_accepted_only_with_safe_settings(tmp_path, kafka_broker):
     shape = {"partitions": 1, "replication": 1, "min_insync": 1, "reply_partitions": 1}
     safe, unsafe = settings_for(tmp_path / "safe", kafka_broker), settings_for(tmp_path, kafka_broker)
     await create_foreign_topics(safe, "-1")

@@ -1,4 +1,7 @@
-"""Processes of 0.8.0 and of this version decide alike, until the last old one ends and rules 12 apply."""
+"""Processes of 0.8.0 and of this version make identical decisions in a mixed cluster.
+
+The newest rules version applies only after the last old process has stopped.
+"""
 
 import asyncio
 import uuid
@@ -29,17 +32,17 @@ async def post(client, process, path, body=None):
 
 
 async def paid_orders(client, process, key):
-    """Rounds of paid orders of cancelled events. Each round has an order on every partition."""
+    """Return batches of paid orders of cancelled events, each with one order per partition."""
     by_partition, numbers = {}, count()
     while len(by_partition) < PARTITIONS:
         event = await open_event(process.watch, key, f"event-{next(numbers)}", payment={"at_door": True})
         orders = []
         for _ in range(ORDERS):
-            made = await post(client, process, f"/v1/events/{event}/registrations", person(next(numbers)))
-            orders.append(f"/v1/registrations/{made['registration']['id']}")
+            result = await post(client, process, f"/v1/events/{event}/registrations", person(next(numbers)))
+            orders.append(f"/v1/registrations/{result['registration']['id']}")
             await post(client, process, f"{orders[-1]}/payments", {"amount_minor": PRICE})
         await post(client, process, f"/v1/events/{event}/cancel")
-        by_partition[made["decision"]["partition"]] = orders
+        by_partition[result["decision"]["partition"]] = orders
     return zip(*by_partition.values(), strict=True)
 
 

@@ -1,4 +1,7 @@
-"""Stories about money, played concurrently on a cluster whose processes are killed."""
+"""Money stories run concurrently on a cluster whose processes are killed.
+
+A story is a seeded sequence of orders, payments and refunds that is checked against accounting invariants.
+"""
 
 import asyncio
 from random import Random
@@ -53,7 +56,7 @@ booking, and an online payment of which a cancellation refunds nothing."""
 
 
 async def play_all(cluster, killer, scripts, record_property) -> list[Story]:
-    """Play these steps, or random ones, by seed. No law is broken, and the audit passes."""
+    """Play each seed's steps (random ones for None), then check the invariants and the audit."""
 
     async def play_one(seed):
         return await play(await stage.transport(f"story{seed}"), seed, scripts[seed])
@@ -70,8 +73,7 @@ async def play_all(cluster, killer, scripts, record_property) -> list[Story]:
 
 
 @pytest.mark.timeout(1200)
-async def test_stories_keep_the_laws_while_processes_are_killed(cluster, record_property):
-    """A rebooking, ticket transfers, and refunds by card and bank are done exactly once."""
+async def test_scripted_stories_keep_invariants_while_processes_are_killed(cluster, record_property):
     gaps = {Moment.REQUEST: (3, 7), Moment.JOB: (1, 1), Moment.PROVIDER: (1, 6)}
     killer = Killer(cluster, Random(), gaps, kills_max={Moment.JOB: 1, Moment.PROVIDER: 1})
     for story in await play_all(cluster, killer, SCRIPTS, record_property):
@@ -81,8 +83,7 @@ async def test_stories_keep_the_laws_while_processes_are_killed(cluster, record_
 
 @pytest.mark.slow
 @pytest.mark.timeout(3600)
-async def test_random_stories_keep_the_laws_while_processes_are_killed(cluster, record_property):
-    """Stories of all kinds do too, with kills at every kind of moment."""
+async def test_random_stories_keep_invariants_while_processes_are_killed(cluster, record_property):
     gaps = {Moment.REQUEST: (5, 25), Moment.JOB: (1, 3), Moment.PROVIDER: (2, 10)}
     killer = Killer(cluster, Random(), gaps, kills_max={})
     await play_all(cluster, killer, dict.fromkeys(RANDOM_SEEDS), record_property)

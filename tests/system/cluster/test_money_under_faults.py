@@ -36,9 +36,9 @@ PATIENCE_S = 240
 
 @pytest.fixture(scope="module")
 def double():
-    made = TroubledStripe(prompt=True)
-    yield made
-    made.close()
+    fake_stripe = TroubledStripe(prompt=True)
+    yield fake_stripe
+    fake_stripe.close()
 
 
 @pytest.fixture(scope="module")
@@ -46,46 +46,49 @@ def cluster(request, engine_tools, double):
     directory = Path(tempfile.mkdtemp(prefix="veltrix-test-money-", dir="/var/tmp"))
     profile = Profile(request.config.getoption("--cluster-profile"))
     try:
-        made, _ = LocalCluster.create(directory, engine_tools, profile, services=2)
+        local_cluster, _ = LocalCluster.create(directory, engine_tools, profile, services=2)
     except EngineMissing as missing:
         shutil.rmtree(directory)
         unavailable(missing)
-    made = replace(made, variables={"VELTRIX_PAYMENTS_STRIPE_URL": double.url})
+    local_cluster = replace(local_cluster, variables={"VELTRIX_PAYMENTS_STRIPE_URL": double.url})
     try:
-        made.up()
-        assert Monitoring(made).up(lambda *_: None) == []
-        yield made
+        local_cluster.up()
+        assert Monitoring(local_cluster).up(lambda *_: None) == []
+        yield local_cluster
     finally:
-        Monitoring(made).down()
-        made.down()
-        made.remove()
+        Monitoring(local_cluster).down()
+        local_cluster.down()
+        local_cluster.remove()
         shutil.rmtree(directory, ignore_errors=True)
 
 
 @pytest.fixture(scope="module")
 def key(cluster):
-    _, made = run_veltrix(
+    _, created = run_veltrix(
         cluster, "key", "create", "--organizer", "acme", "--scope", "write", "--scope", "admin"
     )
-    return made["key"]
+    return created["key"]
 
 
 @pytest.fixture
 async def selling(cluster, double, key):
-    """Afterwards the audit must pass."""
+    """A shop on the cluster, connected to the fake Stripe. The audit must pass after the test."""
     urls = [f"http://{node.endpoint('http')}" for node in cluster.plan.of(Kind.REGISTRATION)]
     double.endpoint = f"{urls[0]}/payment-notices/stripe/acme"
     async with httpx2.AsyncClient(trust_env=False) as client:
-        made = Selling(cluster, double, Shop(client, urls, key, PATIENCE_S))
-        await made.shop.connect_stripe(stripe.KEY, double.signing_secret)
-        yield made
-    _, audit = await made.veltrix("audit")
+        sale = Selling(cluster, double, Shop(client, urls, key, PATIENCE_S))
+        await sale.shop.connect_stripe(stripe.KEY, double.signing_secret)
+        yield sale
+    _, audit = await sale.veltrix("audit")
     assert audit["verdict"] == "PASS", audit
 
 
 async def test_a_restore_accounts_for_money_in_flight(selling, tmp_path):
-    """At the backup a checkout is open, an online refund is on its way, and a bank refund is owed. They
-    complete, and more happens, before the backup is restored. First, so that nothing else is open."""
+    """At backup time a checkout is open, an online refund is pending, and a bank refund is owed.
+
+    These complete, and more money moves, before the restore. This test must run first, so that no other
+    test's payments are open.
+    """
     cluster, shop, double = selling.cluster, selling.shop, selling.double
     event = await shop.open_event(100)
     links, payments = {}, {}
@@ -97,7 +100,7 @@ async def test_a_restore_accounts_for_money_in_flight(selling, tmp_path):
     async def cancel(name):
         await shop.call("POST", f"/v1/registrations/{links[name]}/cancel", public=True)
 
-    async def refunded(name, amount_minor):
+    async def wait_for_refund(name, amount_minor):
         await selling.until(lambda: payments[name].refunded == amount_minor, f"{name} was not refunded")
 
     for name in ("partly", "leaving", "pending"):
@@ -125,7 +128,7 @@ async def test_a_restore_accounts_for_money_in_flight(selling, tmp_path):
     await shop.call("POST", f"/v1/registrations/{await selling.id_of(links['partly'])}/refunds", partly)
     await cancel("leaving")
     for name, amount_minor in {"partly": 300, "leaving": 1600, "pending": 1600}.items():
-        await refunded(name, amount_minor)
+        await wait_for_refund(name, amount_minor)
     file = await shop.call("POST", f"/v1/events/{event}/refund-files")
     await shop.call("POST", f"/v1/events/{event}/refund-files/{file['id']}/sent")
     issued = {number: name for name, link in links.items() for number in await selling.invoices(link)}
@@ -151,7 +154,7 @@ async def test_a_restore_accounts_for_money_in_flight(selling, tmp_path):
     )
     await shop.call("POST", f"/v1/unaccounted-payments/{lost['id']}/settle", {"action": "refund"})
     await shop.call("POST", f"/v1/events/{event}/transfer-refunds/confirm", {"sent": True})
-    await refunded("lost", 2000)
+    await wait_for_refund("lost", 2000)
     del links["lost"]
 
     async def ledger_agrees_with_provider():
@@ -161,7 +164,7 @@ async def test_a_restore_accounts_for_money_in_flight(selling, tmp_path):
         }
 
     for name in ("partly", "leaving", "pending"):
-        await refunded(name, 1600)
+        await wait_for_refund(name, 1600)
     await shop.until(ledger_agrees_with_provider, "ledger and provider did not agree")
     for name, link in links.items():
         assert {issued.get(number, name) for number in await selling.invoices(link)} <= {name}
@@ -174,7 +177,7 @@ async def test_a_restore_accounts_for_money_in_flight(selling, tmp_path):
 
 
 async def test_the_first_requests_after_a_start_get_the_current_rules(selling):
-    """Only these mail a ticket to a friend who has an address of their own."""
+    """Only the current rules mail a ticket to an attendee who has a separate address."""
     shop = selling.shop
     event = await shop.open_event(100, seats_per_registration=2)
     await selling.on(selling.cluster.restart, Kind.REGISTRATION)
@@ -209,7 +212,7 @@ async def test_a_course_sells_all_its_seats_in_a_rush(selling):
 
 
 async def test_a_repeated_rebooking_gets_the_same_result(selling):
-    """A double click is not told that the present date stays, and takes one seat."""
+    """Both requests of a double click succeed, and together they take one seat."""
     shop = selling.shop
     events = await shop.open_series(3, 100, changeable_until=24)
     for number, gap_s in enumerate((0.0, 0.02, 0.05, 0.1, 0.2, 0.4)):
@@ -227,7 +230,7 @@ async def test_a_repeated_rebooking_gets_the_same_result(selling):
     assert (await shop.call("GET", f"/v1/events/{events[2]}/seats"))["pools"][0]["free"] == 100 - 6
 
 
-async def test_each_trouble_fires_an_alert_within_five_minutes(selling, key, record_property):
+async def test_each_payment_fault_fires_an_alert_within_five_minutes(selling, key, record_property):
     """Refunds fail, webhooks are refused, the provider is down, and a job waits for processing."""
     cluster, shop = selling.cluster, selling.shop
     prometheus = Prometheus(Monitoring(cluster).status()[0].url)
@@ -261,7 +264,10 @@ async def test_each_trouble_fires_an_alert_within_five_minutes(selling, key, rec
 
 
 async def test_work_that_began_in_a_long_outage_is_finished(selling):
-    """Each request is sent once while processing is down. Afterwards its key returns its result."""
+    """Each request is sent once while processing is down.
+
+    A later retry with its idempotency key returns the result.
+    """
     shop = selling.shop
     course = await shop.open_series(4, 100, only_together=True)
     classes = await shop.open_series(3, 100, changeable_until=24)

@@ -1,4 +1,4 @@
-"""Prometheus beside a local cluster: started, asked everything under load, sees a fault, is stopped."""
+"""Prometheus monitors a local cluster: dashboard queries return data under load, and faults raise alerts."""
 
 from __future__ import annotations
 
@@ -24,9 +24,9 @@ from veltrix.lab.cluster.tools import EngineMissing, Tools
 from veltrix.observability import catalogue
 
 RATE_S = 6 * SCRAPE_S
-START_S = 420.0  # three of each take their time on two cores
+START_S = 420.0  # three nodes per engine start slowly on two cores
 SHOWN = frozenset().union(*catalogue.GROUPS_OF.values()) | catalogue.CLUSTER_GROUPS
-# Made by the first notice that waits; here is no certificate.
+# This cluster has no certificate, and the second metric appears only once a notice has to wait.
 UNSEEN = {
     "veltrix_certificate_not_after_timestamp_seconds",
     "veltrix_notices_waiting",
@@ -35,93 +35,94 @@ UNSEEN = {
 
 @pytest.fixture
 def profile(request: pytest.FixtureRequest) -> str:
-    """`small`, or what --cluster-profile says."""
     return str(request.config.getoption("--cluster-profile"))
 
 
 def key_for(console: Console) -> str:
-    """A key that may do everything."""
     scopes = ["--scope", "read", "--scope", "write"]
-    where = ["--json", "--config", str(console.directory / "veltrix.toml")]
-    command = [sys.executable, "-m", "veltrix", "key", "create", "--organizer", "acme", *scopes, *where]
-    ran = subprocess.run(command, capture_output=True, text=True, check=True)
-    return str(json.loads(ran.stdout)["key"])
+    options = ["--json", "--config", str(console.directory / "veltrix.toml")]
+    command = [sys.executable, "-m", "veltrix", "key", "create", "--organizer", "acme", *scopes, *options]
+    result = subprocess.run(command, capture_output=True, text=True, check=True)
+    return str(json.loads(result.stdout)["key"])
 
 
-async def people(url: str, key: str, ended: threading.Event) -> None:
-    """Publish an event; eight at a time register for it until it is enough. Faults befall them."""
+async def people(url: str, key: str, stop: threading.Event) -> None:
+    """Open an event and register from eight concurrent clients, ignoring HTTP errors."""
     async with httpx.AsyncClient(base_url=url, timeout=30, trust_env=False) as client:
         organizer = {"authorization": f"Bearer {key}"}
-        made = (
+        event_id = (
             (await client.post("/v1/events", json=EVENT, headers=organizer)).raise_for_status().json()["id"]
         )
-        (await client.post(f"/v1/events/{made}/open", headers=organizer)).raise_for_status()
+        (await client.post(f"/v1/events/{event_id}/open", headers=organizer)).raise_for_status()
         numbers = count()
 
-        async def one_after_the_other() -> None:
-            while not ended.is_set():
+        async def register_in_loop() -> None:
+            while not stop.is_set():
                 number = next(numbers)
                 headers = {"Idempotency-Key": key_of(number), "Prefer": "wait=5"}
                 with suppress(httpx.HTTPError):
                     await client.post(
-                        f"/v1/events/{made}/registrations", json=person(number), headers=headers
+                        f"/v1/events/{event_id}/registrations", json=person(number), headers=headers
                     )
 
-        await asyncio.gather(*(one_after_the_other() for _ in range(8)))
+        await asyncio.gather(*(register_in_loop() for _ in range(8)))
 
 
 @contextmanager
 def load(url: str, key: str) -> Iterator[None]:
-    """People come within the block."""
-    ended = threading.Event()
-    thread = threading.Thread(target=lambda: asyncio.run(people(url, key, ended)))
+    """Send registrations from a background thread while the block runs."""
+    stop = threading.Event()
+    thread = threading.Thread(target=lambda: asyncio.run(people(url, key, stop)))
     thread.start()
     try:
         yield
     finally:
-        ended.set()
+        stop.set()
         thread.join()
 
 
 def watchers(document: dict[str, Any]) -> dict[str, dict[str, Any]]:
-    """What `status` says of those who watch, by name."""
-    return {one["name"]: one for one in document["watchers"]}
+    """Return the monitoring processes in a cluster status document, by name."""
+    return {watcher["name"]: watcher for watcher in document["watchers"]}
 
 
-def until_told(asked: Prometheus, alert: str) -> None:
-    """Within a minute it holds."""
+def until_told(prometheus: Prometheus, alert: str) -> None:
     until(
-        lambda: asked.alert(alert) in ("pending", "firing"),
-        lambda: f"{alert}: {asked.targets()}",
+        lambda: prometheus.alert(alert) in ("pending", "firing"),
+        lambda: f"{alert}: {prometheus.targets()}",
         timeout_s=60,
     )
 
 
 @pytest.mark.slow
 @pytest.mark.timeout(900)
-def test_prometheus_sees_a_cluster_and_what_befalls_it(console: Console, engine_tools: Tools, profile: str):
-    """`up` starts Prometheus on every process; under load each panel's query gives series with the labels it
-    names, each rule is evaluated; Kafka and a service that are killed are told within a minute each; `down`
-    ends it."""
+def test_prometheus_answers_dashboard_queries_and_alerts_on_killed_processes(
+    console: Console, engine_tools: Tools, profile: str
+):
     if engine_tools.prometheus() is None:
         unavailable(EngineMissing("Prometheus", "prometheus in PATH"))
     up = console.ask("up", "--profile", profile, timeout_s=START_S)
     assert set(watchers(up)) == set(WATCHERS)
     assert watchers(up)["prometheus"]["state"] == "ready"
-    asked = Prometheus(watchers(up)["prometheus"]["url"])
-    services = {one["name"] for one in up["processes"] if one["kind"] not in ("etcd", "kafka", "postgres")}
+    prometheus = Prometheus(watchers(up)["prometheus"]["url"])
+    services = {
+        process["name"] for process in up["processes"] if process["kind"] not in ("etcd", "kafka", "postgres")
+    }
     with load(up["urls"][0], key_for(console)):
         until(
-            lambda: asked.targets() == dict.fromkeys(services, "up") and not asked.all_unanswered(RATE_S),
-            lambda: "\n".join([str(asked.targets()), *asked.all_unanswered(RATE_S)]),
+            lambda: (
+                prometheus.targets() == dict.fromkeys(services, "up")
+                and not prometheus.all_unanswered(RATE_S)
+            ),
+            lambda: "\n".join([str(prometheus.targets()), *prometheus.all_unanswered(RATE_S)]),
             timeout_s=180,
         )
-        assert asked.ill_rules() == {}
-        assert set(asked.unknown(SHOWN)) <= UNSEEN
+        assert prometheus.ill_rules() == {}
+        assert set(prometheus.unknown(SHOWN)) <= UNSEEN
         console.ask("kill", "kafka")
-        until_told(asked, "VeltrixKafkaLost")
+        until_told(prometheus, "VeltrixKafkaLost")
         console.ask("kill", "processing")
-        until_told(asked, "VeltrixServiceGone")
+        until_told(prometheus, "VeltrixServiceGone")
     console.ask("down")
     assert watchers(console.ask("status", code=1))["prometheus"]["state"] == "down"
-    assert not answers_http(f"{asked.url}/-/ready")
+    assert not answers_http(f"{prometheus.url}/-/ready")

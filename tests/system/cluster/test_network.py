@@ -1,4 +1,4 @@
-"""Test hosts: what is cut is lost, in the direction that was cut, and only there."""
+"""Network cuts and delays between test hosts, which are network namespaces on this machine."""
 
 import socket
 import subprocess
@@ -25,31 +25,31 @@ from veltrix.lab.cluster.tools import Tools
 needs_hosts = pytest.mark.usefixtures("_hosts_are_possible")
 HEAR = """
 import socket
-ear = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
-ear.bind(("0.0.0.0", 7007))
+receiver = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
+receiver.bind(("0.0.0.0", 7007))
 print("listening", flush=True)
-ear.settimeout(1.5)
+receiver.settimeout(1.5)
 try:
-    print(ear.recv(64).decode())
+    print(receiver.recv(64).decode())
 except TimeoutError:
     print("nothing")
 """
 ECHO = """
 import socket
-door = socket.create_server(("0.0.0.0", 7008))
+server = socket.create_server(("0.0.0.0", 7008))
 print("listening", flush=True)
-link, _ = door.accept()
-got = 0
+link, _ = server.accept()
+size = 0
 while chunk := link.recv(65536):
-    got += len(chunk)
-link.sendall(str(got).encode())
+    size += len(chunk)
+link.sendall(str(size).encode())
 link.close()
 """
 SAY = """
 import socket, sys, time
-mouth = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
+sender = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
 for _ in range(5):  # the first may be lost while addresses are looked up
-    mouth.sendto(b"hello", (sys.argv[1], 7007))
+    sender.sendto(b"hello", (sys.argv[1], 7007))
     time.sleep(0.1)
 """
 
@@ -63,23 +63,23 @@ def _hosts_are_possible():
 @pytest.fixture(scope="module")
 def network() -> Iterator[Network]:
     """Two test hosts."""
-    made = Network(make_plan(Profile.HA, 2, free_subnet()))
-    made.up()
-    yield made
-    made.down()
+    hosts = Network(make_plan(Profile.HA, 2, free_subnet()))
+    hosts.up()
+    yield hosts
+    hosts.down()
 
 
 def heard(network: Network, source: str, target: str) -> bool:
-    """Whether what one host sends reaches the other."""
+    """Return whether a UDP packet from `source` reaches `target`."""
     address = next(host.address for host in network.plan.hosts if host.name == target)
-    ear = subprocess.Popen(
+    receiver = subprocess.Popen(
         network.inside(target, [sys.executable, "-c", HEAR]), stdout=subprocess.PIPE, text=True
     )
-    assert ear.stdout is not None
-    assert ear.stdout.readline() == "listening\n"
+    assert receiver.stdout is not None
+    assert receiver.stdout.readline() == "listening\n"
     subprocess.run(network.inside(source, [sys.executable, "-c", SAY, address]), check=True)
-    said, _ = ear.communicate(timeout=10)
-    return said == "hello\n"
+    output, _ = receiver.communicate(timeout=10)
+    return output == "hello\n"
 
 
 @needs_hosts
@@ -91,8 +91,9 @@ def heard(network: Network, source: str, target: str) -> bool:
         (Direction.FROM, True, False, "is not heard"),
     ],
 )
-def test_a_cut_loses_what_goes_its_way(network: Network, way: Direction, to: bool, from_: bool, state: str):
-    """Both ways or one way, packets are lost exactly where the cut says, and heal ends it."""
+def test_cut_drops_packets_in_its_direction_until_healed(
+    network: Network, way: Direction, to: bool, from_: bool, state: str
+):
     network.cut("host-1", way)
     assert network.state("host-1") == state
     assert network.state("host-2") == ""
@@ -105,8 +106,7 @@ def test_a_cut_loses_what_goes_its_way(network: Network, way: Direction, to: boo
 
 
 @needs_hosts
-def test_a_delay_holds_up_every_packet_and_loses_none(tmp_path: Path):
-    """What a host is asked comes back two delays later, and is what was sent, however large."""
+def test_delay_slows_both_directions_without_losing_data(tmp_path: Path):
     plan = make_plan(Profile.HA, 2, free_subnet())
     cluster = LocalCluster(plan, tmp_path, Tools.here())
     cluster.network.up()
@@ -114,13 +114,13 @@ def test_a_delay_holds_up_every_packet_and_loses_none(tmp_path: Path):
         cluster.delay("host-1", 150)
         assert cluster.network.state("host-1") == "delayed"
         address = plan.hosts[0].address
-        inside = cluster.network.inside("host-1", [sys.executable, "-c", ECHO])
-        with subprocess.Popen(inside, stdout=subprocess.PIPE, text=True) as echo:
+        command = cluster.network.inside("host-1", [sys.executable, "-c", ECHO])
+        with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as echo:
             assert echo.stdout is not None
             assert echo.stdout.readline() == "listening\n"
-            begun_s = time.monotonic()
+            start_s = time.monotonic()
             with socket.create_connection((address, 7008), timeout=10) as link:
-                assert time.monotonic() - begun_s >= 0.3
+                assert time.monotonic() - start_s >= 0.3
                 link.sendall(bytes(1_000_000))
                 link.shutdown(socket.SHUT_WR)
                 assert link.recv(64) == b"1000000"
@@ -133,8 +133,7 @@ def test_a_delay_holds_up_every_packet_and_loses_none(tmp_path: Path):
 
 
 @needs_hosts
-def test_nothing_is_left_when_it_is_taken_down():
-    """Namespaces and devices go; making it twice makes it once."""
+def test_down_removes_all_namespaces_and_devices_after_repeated_up():
     network = Network(make_plan(Profile.HA, 1, free_subnet()))
     before = subprocess.run(["ip", "-o", "link"], capture_output=True, text=True, check=True).stdout
     network.up()
@@ -150,8 +149,7 @@ def test_nothing_is_left_when_it_is_taken_down():
     assert not any(network.plan.identity in entry.name for entry in NAMESPACES.iterdir())
 
 
-def test_a_host_that_is_not_there_is_named():
-    """A wrong name is an error that says which there are."""
+def test_unknown_host_error_lists_the_existing_hosts():
     network = Network(make_plan(Profile.HA, 2, "10.77.9"))
     with pytest.raises(NetworkError, match="no host host-7; there are host-1, host-2"):
         network.cut("host-7")

@@ -1,4 +1,4 @@
-"""A whole small cluster, seen: one trace over its processes; `top`, `trace` and `doctor` on real engines."""
+"""Distributed tracing and the `top`, `trace` and `doctor` commands on a small real cluster."""
 
 from __future__ import annotations
 
@@ -32,40 +32,39 @@ WHERE = {
 
 
 def veltrix(*arguments: str, code: int = 0) -> Any:
-    """What a command prints for programs."""
+    """Run a command with `--json` and return its parsed output."""
     command = [sys.executable, "-m", "veltrix", *arguments, "--json"]
-    ended = subprocess.run(command, capture_output=True, text=True, check=False, timeout=COMMAND_S)
-    assert ended.returncode == code, ended.stdout + ended.stderr
-    return json.loads(ended.stdout)
+    result = subprocess.run(command, capture_output=True, text=True, check=False, timeout=COMMAND_S)
+    assert result.returncode == code, result.stdout + result.stderr
+    return json.loads(result.stdout)
 
 
 def registered(url: str, key: str) -> tuple[str, str]:
-    """Somebody registers for a new event; (registration, trace)."""
+    """Return the registration id and the trace id of a new registration."""
     with httpx.Client(base_url=url, timeout=30, trust_env=False) as http:
         organizer = {"authorization": f"Bearer {key}"}
         event = http.post("/v1/events", json=EVENT, headers=organizer).json()["id"]
         assert http.post(f"/v1/events/{event}/open", headers=organizer).status_code == 200
-        answer = http.post(
+        response = http.post(
             f"/v1/events/{event}/registrations", json=person(1), headers={"idempotency-key": key_of(1)}
         )
-        assert answer.status_code == 201, answer.text
-        return answer.json()["registration"]["id"], answer.headers["x-trace-id"]
+        assert response.status_code == 201, response.text
+        return response.json()["registration"]["id"], response.headers["x-trace-id"]
 
 
 def ticker_of(config: str) -> str:
-    """What the doctor says of the ticker, without a canary."""
+    """Return the ticker's state according to `veltrix doctor`."""
     command = [sys.executable, "-m", "veltrix", "doctor", "--no-canary", "--config", config, "--json"]
-    ended = subprocess.run(command, capture_output=True, text=True, check=False, timeout=COMMAND_S)
-    samples = json.loads(ended.stdout)["looks"]
-    return str(next(sample["state"] for sample in samples if sample["name"] == "ticker"))
+    result = subprocess.run(command, capture_output=True, text=True, check=False, timeout=COMMAND_S)
+    checks = json.loads(result.stdout)["looks"]
+    return str(next(check["state"] for check in checks if check["name"] == "ticker"))
 
 
 @pytest.mark.slow
-@pytest.mark.timeout(400)  # on a busy machine brokers and processes take their time
-def test_a_cluster_is_seen_from_end_to_end(console: Console, monkeypatch: pytest.MonkeyPatch):
-    """One registration is one tree of spans over three processes, each step where it belongs; its path is
-    read back from the engines; every process is ready in `top`, and one that is killed is gone there; the
-    doctor's canary comes through, and it misses a service that is gone. Who has lost etcd says so."""
+@pytest.mark.timeout(400)  # on a busy machine brokers and processes start slowly
+def test_tools_trace_a_registration_and_report_killed_processes(
+    console: Console, monkeypatch: pytest.MonkeyPatch
+):
     with collecting() as collector:
         monkeypatch.setenv("VELTRIX_TRACING_ENDPOINT", collector.url)
         monkeypatch.setenv("VELTRIX_TRACING_SAMPLE_RATIO", "1")
@@ -73,9 +72,9 @@ def test_a_cluster_is_seen_from_end_to_end(console: Console, monkeypatch: pytest
         assert up["processes"]
         config = str(Path(console.directory) / "veltrix.toml")
         key = veltrix("key", "create", "--organizer", "acme", "--scope", "write", "--config", config)["key"]
-        looked = veltrix("doctor", "--config", config)
-        assert {sample["state"] for sample in looked["looks"]} <= {"well", "poor"}
-        url = next(sample["said"] for sample in looked["looks"] if sample["name"] == "registration")
+        doctor = veltrix("doctor", "--config", config)
+        assert {check["state"] for check in doctor["looks"]} <= {"well", "poor"}
+        url = next(check["said"] for check in doctor["looks"] if check["name"] == "registration")
         registration, trace_id = registered(url.rpartition(" ")[2], key)
         spans = collector.until(
             lambda spans: {span.name for span in spans if span.trace_id == trace_id} >= WHERE.keys()
@@ -88,32 +87,32 @@ def test_a_cluster_is_seen_from_end_to_end(console: Console, monkeypatch: pytest
 
     steps: dict[str, int] = {}
 
-    def sent() -> bool:
+    def is_sent_and_published() -> bool:
         path = veltrix("trace", registration, "--config", config)["commands"][0]
         assert path["trace_id"] == trace_id
         steps.clear()
         steps.update({step["step"]: step["at_ms"] for step in path["steps"]})
-        return "sent" in steps and "published" in steps  # the relay says so once a second
+        return "sent" in steps and "published" in steps  # the relay reports once a second
 
-    until(sent, lambda: f"only {', '.join(steps)}")
+    until(is_sent_and_published, lambda: f"only {', '.join(steps)}")
     assert list(steps) == ["asked", "appended", "decided", "published", "planned", "sending", "sent"]
-    # Each by the clock of who wrote it, in whole milliseconds.
+    # Each timestamp comes from its writer's clock and is rounded to milliseconds.
     assert all(sooner <= later + 2 for sooner, later in pairwise(steps.values()))
 
-    seen = veltrix("top", "--interval", "0.5", "--directory", str(console.directory))
-    assert {row["state"] for row in seen["services"]} == {"ready"}
-    assert all(row["owner"].startswith("processing") for row in seen["partitions"])
-    assert sum(row["next_offset"] for row in seen["partitions"]) >= 3
+    top = veltrix("top", "--interval", "0.5", "--directory", str(console.directory))
+    assert {row["state"] for row in top["services"]} == {"ready"}
+    assert all(row["owner"].startswith("processing") for row in top["partitions"])
+    assert sum(row["next_offset"] for row in top["partitions"]) >= 3
     console.ask("kill", "ticker-1")
-    seen = veltrix("top", "--interval", "0.5", "--directory", str(console.directory), code=1)
-    assert sum(row["state"] == "gone" for row in seen["services"]) == 1
-    until(  # its lease goes on for a moment
-        lambda: ticker_of(config) == "ill", lambda: "the doctor does not miss the ticker", timeout_s=60
+    top = veltrix("top", "--interval", "0.5", "--directory", str(console.directory), code=1)
+    assert sum(row["state"] == "gone" for row in top["services"]) == 1
+    until(  # the ticker's lease has to expire first
+        lambda: ticker_of(config) == "ill", lambda: "the doctor does not report the dead ticker", timeout_s=60
     )
 
     console.ask("kill", "etcd-1")
     log = console.directory / "logs" / "processing-1.log"
-    silent = '"message":"engine_silent","engine":"etcd"'
-    until(lambda: silent in log.read_text(), log.read_text, timeout_s=60)
-    roles = {one["name"]: one["role"] for one in console.ask("status", code=1)["processes"]}
+    expected_log = '"message":"engine_silent","engine":"etcd"'
+    until(lambda: expected_log in log.read_text(), log.read_text, timeout_s=60)
+    roles = {process["name"]: process["role"] for process in console.ask("status", code=1)["processes"]}
     assert roles["processing-1"] == "not lease_held"

@@ -36,7 +36,7 @@ def new_api_key(config):
 
 
 async def order(client, event, name):
-    """Order without JavaScript, and return the path that follows."""
+    """Order without JavaScript, and return the redirect's path."""
     page = (await client.get(f"/e/{event}?step=details")).raise_for_status()
     form = read_page(page.content, b"").form
     ordered = await client.post(
@@ -57,7 +57,10 @@ async def ticket_page(client, path):
 
 
 async def test_visitors_order_and_wait_while_postgres_is_down(console, engine_tools):
-    """Nobody has opened the event's page before. An earlier order's page waits, and its form is held."""
+    """The event's page was never requested before the outage.
+
+    An earlier order shows a waiting page, and its cancellation completes when PostgreSQL is back.
+    """
     assert console.run("up", "--no-watch").returncode == 0
     cluster = LocalCluster.open(console.directory, engine_tools)
     postgres, url = (

@@ -1,4 +1,6 @@
-"""While people pay, a cluster goes from a release to this version with pinned rules, back, and forward."""
+"""Payments continue while a cluster with a pinned rules version is upgraded, rolled back and upgraded
+again.
+"""
 
 import asyncio
 import json
@@ -44,7 +46,7 @@ class Purchase:
 
 
 class Shop:
-    """People who buy, and cancel tickets that were bought earlier, whichever release was running then."""
+    """Simulated customers who buy tickets and cancel earlier ones, across releases."""
 
     def __init__(self, client, stripe, key):
         self.client, self.stripe, self.key = client, stripe, key
@@ -108,7 +110,7 @@ class Shop:
         self.uncancelled += [purchase, purchase]
 
     async def cancel(self):
-        """The oldest ticket that is left, so that its payment was often recorded by the other release."""
+        """Cancel the oldest remaining ticket, whose payment was often recorded by the other release."""
         purchase = self.uncancelled.pop(0)
         purchase.cancelled += 1
         seat = purchase.seats[purchase.cancelled - 1]
@@ -123,11 +125,11 @@ class Shop:
             await self.cancel()
 
     async def goes_on(self):
-        enough = len(self.purchases) + BUYERS_AT_ONCE
-        await until(lambda: len(self.purchases) >= enough, "more purchases")
+        target = len(self.purchases) + BUYERS_AT_ONCE
+        await until(lambda: len(self.purchases) >= target, "more purchases")
 
     async def fail_a_refund(self):
-        """A refund comes back from the bank. Only the organizer may send it again."""
+        """Make Stripe report a refund as failed. Only the organizer may retry such a refund."""
         await until(self.refunded_purchases, "a refund")
         purchase = self.refunded_purchases()[0]
         refund = self.stripe.payments[purchase.session].refunds[0]
@@ -137,13 +139,19 @@ class Shop:
 
     def refunded_purchases(self):
         return [
-            each for each in self.purchases if self.stripe.payments[each.session].refunds and not each.failed
+            purchase
+            for purchase in self.purchases
+            if self.stripe.payments[purchase.session].refunds and not purchase.failed
         ]
 
     def wrong_refunds(self):
-        refunded = {each.id: self.stripe.payments[each.session].refunded for each in self.purchases}
+        refunded = {
+            purchase.id: self.stripe.payments[purchase.session].refunded for purchase in self.purchases
+        }
         return [
-            each for each in self.purchases if refunded[each.id] != each.cancelled * REFUND - sum(each.failed)
+            purchase
+            for purchase in self.purchases
+            if refunded[purchase.id] != purchase.cancelled * REFUND - sum(purchase.failed)
         ]
 
 
@@ -173,7 +181,7 @@ async def prepare_with_release(cluster, release, released):
 
 
 async def journal_sums(shop):
-    """What the journal says has come in and gone out."""
+    """Return the journal's total amount for each kind of entry."""
     sums, cursor = Counter(), ""
     while cursor is not None:
         page = await shop.request(
@@ -198,7 +206,7 @@ async def total_and_paid(shop, purchase):
 
 
 async def becomes(expected, read, *args):
-    """A webhook is acknowledged before its news is recorded."""
+    """Poll until `read` returns `expected`, because a webhook is acknowledged before it is recorded."""
     for _ in range(300):
         if (actual := await read(*args)) == expected:
             break
@@ -215,14 +223,14 @@ async def check_money(shop):
     sums = await journal_sums(shop)
     assert sums["payment"] == 2 * PRICE * len(shop.purchases)
     assert sums["refund"] - sums["refund_failed"] == sum(
-        each.refunded for each in shop.stripe.payments.values()
+        payment.refunded for payment in shop.stripe.payments.values()
     )
     assert not shop.wrong_refunds()
 
 
 @pytest.fixture
 def stripe():
-    """Stripe, on a local port."""
+    """A fake Stripe on a local port."""
     double = StripeDouble()
     yield double
     double.close()

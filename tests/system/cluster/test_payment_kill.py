@@ -25,11 +25,11 @@ MOMENTS = [
     ("processing", LOOKS, "after"),
     ("processing", REFUNDS, "after"),
 ]
-"""Who dies, and when: the registration process that asks the provider, or the process that decides."""
+"""Kill points: the kind of process, the request to the provider, and whether before or after it."""
 
 
 class ClusterBuyer(Buyer):
-    """Somebody who buys from a cluster in which processes die, and are started again."""
+    """A buyer on a cluster whose processes are killed and replaced."""
 
     def __init__(self, cluster, double, key) -> None:
         super().__init__(self, double, key)
@@ -38,37 +38,40 @@ class ClusterBuyer(Buyer):
         self.kind = ""
 
     async def start(self, *kinds) -> None:
-        """Start processes of these kinds."""
         await self.cluster.start(*kinds, **self.settings)
 
     def alive(self, kind):
-        """The processes of a kind that run, and have begun to."""
+        """Return the running processes of a kind that have finished starting."""
         return [
-            each
-            for each in self.cluster.processes
-            if each.kind == kind and each.watch and each.process.returncode is None
+            process
+            for process in self.cluster.processes
+            if process.kind == kind and process.watch and process.process.returncode is None
         ]
 
     def public(self):
-        """A client of a registration process that runs."""
+        """Return a client for a running registration process."""
         return httpx.AsyncClient(base_url=self.alive("registration")[0].watch, trust_env=False, timeout=40)
 
     def victim(self, asked) -> int:
-        """The registration process that asked, or the processing process."""
+        """Return the pid to kill: the processing process, or the registration process that sent the
+        request.
+        """
         if self.kind == "processing":
             return self.alive("processing")[0].process.pid
-        pids = [each.process.pid for each in self.alive("registration")]
+        pids = [process.process.pid for process in self.alive("registration")]
         return next(pid for pid in pids if asked.port in _ports(pid))
 
     async def revive(self) -> None:
-        """Nothing: another process goes on, and `supervise` replaces the dead one."""
+        """Only wait: another process takes over, and `supervise` replaces the dead one."""
         await asyncio.sleep(0.1)
 
     async def supervise(self) -> None:
         """Start another process for each that dies."""
         while True:
             await asyncio.sleep(0.1)
-            for dead in [each for each in self.cluster.processes if each.process.returncode is not None]:
+            for dead in [
+                process for process in self.cluster.processes if process.process.returncode is not None
+            ]:
                 assert (dead.kind, dead.process.returncode) == (self.kind, -signal.SIGKILL), dead.tail
                 self.cluster.processes.remove(dead)
                 await self.start(dead.kind)
@@ -77,13 +80,13 @@ class ClusterBuyer(Buyer):
 
 def _ports(pid) -> set[int]:
     """The local ports of a process's connections."""
-    return {each.laddr.port for each in psutil.Process(pid).net_connections("tcp")}
+    return {connection.laddr.port for connection in psutil.Process(pid).net_connections("tcp")}
 
 
 @pytest.mark.slow
 @pytest.mark.timeout(1200)
 async def test_a_payment_survives_kill_9_of_each_process(cluster) -> None:
-    """Everybody has one ticket, paid once, and one refund, while other processes go on."""
+    """Each buyer ends up with one ticket, one payment and one refund."""
     double = stripe.StripeDouble()
     code, out, err = await cluster.run(
         "key", "create", "--organizer", "acme", "--scope", "write", "--scope", "admin", "--json"
@@ -105,14 +108,16 @@ async def test_a_payment_survives_kill_9_of_each_process(cluster) -> None:
             while buyer.deaths < number:
                 assert not supervising.done(), supervising.exception()
                 await asyncio.sleep(0.1)
-        ours = [
-            page for page in double.payments.values() if page.sent["client_reference_id"] == payment["id"]
+        checkouts = [
+            checkout
+            for checkout in double.payments.values()
+            if checkout.sent["client_reference_id"] == payment["id"]
         ]
-        assert [(page.state, page.refunded) for page in ours if page.state != "open"] == [
-            ("complete", BACK_MINOR)
-        ]
+        assert [
+            (checkout.state, checkout.refunded) for checkout in checkouts if checkout.state != "open"
+        ] == [("complete", BACK_MINOR)]
     listed = await buyer.ask("GET", f"/v1/events/{event}/registrations")
-    assert [each["status"] for each in listed["items"]] == ["confirmed"] * len(MOMENTS)
+    assert [registration["status"] for registration in listed["items"]] == ["confirmed"] * len(MOMENTS)
     supervising.cancel()
     await sound(cluster, len(MOMENTS))
     double.close()

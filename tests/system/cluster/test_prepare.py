@@ -1,10 +1,10 @@
-"""`veltrix cluster prepare`."""
+"""Tests of `veltrix cluster prepare`."""
 
 import json
 
 
-async def test_passwords_come_from_a_folder_too(cluster, tmp_path):
-    """Kubernetes shows a secret as links into a hidden folder. Only the named files count."""
+async def test_prepare_reads_passwords_from_a_folder(cluster, tmp_path):
+    """Kubernetes mounts a secret as symlinks into a hidden folder, which must be ignored."""
     folder = tmp_path / "passwords"
     (folder / "..data").mkdir(parents=True)
     (folder / "..data" / "veltrix_audit").write_text("a secret\n")

@@ -1,4 +1,4 @@
-"""Processes that outlive the command that started them."""
+"""The local cluster's registry of background processes, which outlive the command that started them."""
 
 import json
 import os
@@ -11,8 +11,7 @@ from veltrix.lab.cluster.processes import Process, Registry, find, process_tree,
 SLEEP = [sys.executable, "-c", "import time; print('up', flush=True); time.sleep(600)"]
 
 
-def test_a_process_is_found_again_paused_and_ended(tmp_path: Path):
-    """What was started is found by its name, by another object too; signals reach it, and its end is seen."""
+def test_started_process_can_be_found_paused_and_stopped(tmp_path: Path):
     started = Registry(tmp_path).start("sleeper", SLEEP, tmp_path)
     registry = Registry(tmp_path)
     assert registry.find("sleeper") == started
@@ -21,41 +20,38 @@ def test_a_process_is_found_again_paused_and_ended(tmp_path: Path):
     while started.state == "running":
         pass  # the signal is on its way
     assert started.state == "paused"
-    stop_all([started], signal.SIGTERM, 5.0)  # hears it although it was paused
+    stop_all([started], signal.SIGTERM, 5.0)  # must also stop a paused process
     assert started.state == ""
     assert registry.find("sleeper") is None
-    assert registry.expected("sleeper")  # nobody said that it is meant to be down
+    assert registry.expected("sleeper")  # still expected to run until it is forgotten
     registry.forget("sleeper")
     assert not registry.expected("sleeper")
 
 
-def test_a_process_steps_back_behind_others(tmp_path: Path):
-    """Its niceness rises, and where Linux shares time out by session, its session's too."""
+def test_niceness_applies_to_the_process_and_its_autogroup(tmp_path: Path):
     started = Registry(tmp_path).start("modest", SLEEP, tmp_path, niceness=10)
     try:
         assert os.getpriority(os.PRIO_PROCESS, started.pid) > os.getpriority(os.PRIO_PROCESS, 0)
-        sessions = Path(f"/proc/{started.pid}/autogroup")
-        assert not sessions.exists() or sessions.read_text().split()[-1] == "10"
+        autogroup = Path(f"/proc/{started.pid}/autogroup")
+        assert not autogroup.exists() or autogroup.read_text().split()[-1] == "10"
     finally:
         stop_all([started], signal.SIGKILL, 5.0)
 
 
-def test_a_process_that_has_the_id_by_now_is_left_alone(tmp_path: Path):
-    """A pid file whose process is gone, while another got its id, is no reason to send a signal."""
+def test_stale_pid_file_does_not_signal_a_process_that_reused_the_pid(tmp_path: Path):
     registry = Registry(tmp_path)
-    stranger = registry.start("stranger", SLEEP, tmp_path)
+    unrelated = registry.start("stranger", SLEEP, tmp_path)
     try:
-        stale = Process(stranger.pid, "1")
+        stale = Process(unrelated.pid, "1")
         (tmp_path / "run" / "gone.json").write_text(json.dumps(stale._asdict()))
         assert registry.find("gone") is None
         assert not stale.send(signal.SIGKILL)
-        assert stranger.state == "running"
+        assert unrelated.state == "running"
     finally:
-        stop_all([stranger], signal.SIGKILL, 5.0)
+        stop_all([unrelated], signal.SIGKILL, 5.0)
 
 
-def test_a_family_is_a_process_and_all_below_it(tmp_path: Path):
-    """Children's children belong to it; they are what a killed node must take with it."""
+def test_process_tree_includes_the_root_and_its_child(tmp_path: Path):
     child = f"import subprocess, sys, time; subprocess.Popen({SLEEP!r}); time.sleep(600)"
     registry = Registry(tmp_path)
     root = registry.start("root", [sys.executable, "-c", child], tmp_path)
@@ -68,8 +64,7 @@ def test_a_family_is_a_process_and_all_below_it(tmp_path: Path):
     assert not any(find(member.pid) for member in members)
 
 
-def test_what_ended_before_has_no_say(tmp_path: Path):
-    """Of a process that was started again only what it said since is shown: the rest may be mended."""
+def test_log_tail_shows_only_output_since_the_last_start(tmp_path: Path):
     registry = Registry(tmp_path)
     for word in ("first", "second"):
         process = registry.start("brief", [sys.executable, "-c", f"print({word!r})"], tmp_path)

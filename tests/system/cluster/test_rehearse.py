@@ -1,6 +1,6 @@
-"""Faults on real processes of a small cluster with two processing processes, under load, in short.
+"""Short rehearsals (fault injection under load) on a small cluster, and the diagnosis of two Kafka outages.
 
-`make rehearse` has them all, and longer. Then two failures that stop everything, as the tools explain them.
+`make rehearse` runs all faults at full length.
 """
 
 from __future__ import annotations
@@ -40,31 +40,33 @@ SHORT = Rehearsal(rate_per_s=12.0, events=3, warm_s=3.0, after_s=4.0, hold_share
 
 @pytest.fixture(scope="module")
 def cluster(engine_tools: Tools) -> Iterator[LocalCluster]:
-    """A running cluster: one of each engine, two that decide."""
+    """A running cluster with one node per engine and two processing processes."""
     directory = Path(tempfile.mkdtemp(prefix="veltrix-test-rehearse-", dir="/var/tmp"))
     try:
-        it, _ = LocalCluster.create(directory, engine_tools, Profile.SMALL, processing=2)
-        it.up()
+        local_cluster, _ = LocalCluster.create(directory, engine_tools, Profile.SMALL, processing=2)
+        local_cluster.up()
     except EngineMissing as missing:
         shutil.rmtree(directory, ignore_errors=True)
         unavailable(missing)
-    yield it
-    it.down()
-    it.remove()
+    yield local_cluster
+    local_cluster.down()
+    local_cluster.remove()
     shutil.rmtree(directory, ignore_errors=True)
 
 
 async def rehearsed(cluster, name, rehearsal):
-    """The result of one rehearsal on a stage of its own."""
     async with staged(cluster) as stage:
         return await rehearse(stage, BY_NAME[name], rehearsal)
 
 
 @pytest.mark.parametrize("name", FAULTS)
-@pytest.mark.timeout(400)  # on a busy machine engines take their time
-def test_every_promise_is_kept(cluster: LocalCluster, name: str):
-    """Whatever dies: nothing acknowledged is lost, doubled, out of order or oversold, everybody is answered
-    and told once, the ledger is what the log leads to, and who was pushed aside stood still."""
+@pytest.mark.timeout(400)  # on a busy machine engines start slowly
+def test_guarantees_hold_under_each_fault(cluster: LocalCluster, name: str):
+    """Nothing acknowledged is lost, duplicated, reordered or oversold.
+
+    Everybody gets one response and one notice, the ledger matches the log, and a replaced owner stops
+    writing.
+    """
     result = run_on_fast_loop(rehearsed(cluster, name, SHORT))
     assert result.kept, (result.examples, result)
     assert result.commands > 50
@@ -89,45 +91,42 @@ def test_buyers_get_their_tickets_and_refunds(cluster: LocalCluster, name: str):
 def ready(cluster: LocalCluster) -> tuple[int, str]:
     """The status of registration's `/readyz`, and the problems that it names."""
     (node,) = cluster.plan.of(Kind.REGISTRATION)
-    answer = httpx2.get(f"http://{node.endpoint('http')}/readyz", trust_env=False, timeout=20)
-    return answer.status_code, " ".join(each["problem"] for each in answer.json().get("problems", []))
+    response = httpx2.get(f"http://{node.endpoint('http')}/readyz", trust_env=False, timeout=20)
+    return response.status_code, " ".join(entry["problem"] for entry in response.json().get("problems", []))
 
 
 def until_ready(cluster: LocalCluster, code: int, words: str = "") -> None:
-    """Return once `/readyz` has this status and names these words."""
+    """Wait until `/readyz` has this status and a problem that contains `words`."""
     until(
-        lambda: (told := ready(cluster))[0] == code and words in told[1],
+        lambda: (report := ready(cluster))[0] == code and words in report[1],
         lambda: str(ready(cluster)),
         timeout_s=120,
     )
 
 
 def veltrix(cluster: LocalCluster, *arguments: str) -> subprocess.CompletedProcess[str]:
-    """A command that fails, because the cluster does."""
     command = [sys.executable, "-m", "veltrix", *arguments]
     if arguments[0] != "top":
         command += ["--config", str(cluster.directory / "veltrix.toml")]
-    ended = subprocess.run(command, capture_output=True, text=True, check=False, timeout=COMMAND_S)
-    assert ended.returncode != 0, ended.stdout
-    return ended
+    result = subprocess.run(command, capture_output=True, text=True, check=False, timeout=COMMAND_S)
+    assert result.returncode != 0, result.stdout
+    return result
 
 
 def named(cluster: LocalCluster) -> tuple[str, str]:
     """The problems that `veltrix top` and `veltrix doctor` show."""
     top = veltrix(cluster, "top", "--json", "--interval", "0.2", "--directory", str(cluster.directory))
     doctor = veltrix(cluster, "doctor", "--no-canary", "--json")
-    ill = [look for look in json.loads(doctor.stdout)["looks"] if look["state"] == "ill"]
+    failed_checks = [check for check in json.loads(doctor.stdout)["looks"] if check["state"] == "ill"]
     return (
         " ".join(row["problem"] for row in json.loads(top.stdout)["problems"]),
-        " ".join(f"{look['name']}: {look['said']}" for look in ill),
+        " ".join(f"{check['name']}: {check['said']}" for check in failed_checks),
     )
 
 
 @pytest.mark.timeout(600)
-def test_kafka_that_hangs_is_named_by_every_tool(cluster: LocalCluster):
-    """Brokers that accept connections and never answer: registration is unready and says why, `top` shows it
-    at the first look, `doctor` names the broker, `trace` the remedy and no line of a client. A start that
-    waits for Kafka says so. When the brokers go on, everything does, without a restart."""
+def test_hanging_kafka_is_reported_by_every_tool(cluster: LocalCluster):
+    """The paused broker accepts connections but never responds. The cluster recovers when it resumes."""
     brokers, registration = cluster.plan.of(Kind.KAFKA), cluster.plan.of(Kind.REGISTRATION)
     cluster.pause(brokers)
     until_ready(cluster, 503, "0 of 1 Kafka brokers answer")
@@ -137,13 +136,15 @@ def test_kafka_that_hangs_is_named_by_every_tool(cluster: LocalCluster):
     trace = veltrix(cluster, "trace", f"reg_{0:032x}").stderr
     assert "FAIL [" not in trace
     assert "check that Kafka runs" in trace or "start Kafka's brokers" in trace
-    told: list[str] = []
+    report: list[str] = []
     starting = threading.Thread(
-        target=cluster.restart, args=(registration, lambda what, *_: told.append(what)), daemon=True
+        target=cluster.restart, args=(registration, lambda message, *_: report.append(message)), daemon=True
     )
     starting.start()
     until(
-        lambda: any("the process waits for Kafka" in what for what in told), lambda: str(told), timeout_s=120
+        lambda: any("the process waits for Kafka" in message for message in report),
+        lambda: str(report),
+        timeout_s=120,
     )
     cluster.resume(brokers)
     starting.join()
@@ -151,9 +152,8 @@ def test_kafka_that_hangs_is_named_by_every_tool(cluster: LocalCluster):
 
 
 @pytest.mark.timeout(600)
-def test_a_deleted_topic_is_named_by_every_tool(cluster: LocalCluster):
-    """Last, because it ends the cluster: the topic of commands is deleted. Registration is unready with the
-    reason, `top` and `doctor` name the topic, and processing logs it once a partition."""
+def test_deleted_command_topic_is_reported_by_every_tool(cluster: LocalCluster):
+    """This test must run last, because it destroys the shared cluster."""
     logs = {node.name: cluster.registry.log(node.name) for node in cluster.plan.of(Kind.PROCESSING)}
     before = {name: len(log.read_text().splitlines()) for name, log in logs.items()}
     admin = AdminClient({"bootstrap.servers": cluster.plan.endpoints(Kind.KAFKA)[0]})
@@ -164,7 +164,7 @@ def test_a_deleted_topic_is_named_by_every_tool(cluster: LocalCluster):
     assert "the topic veltrix.commands: missing" in doctor
     for name, log in logs.items():
         lines = [json.loads(line) for line in log.read_text().splitlines()[before[name] :] if line[:1] == "{"]
-        often = Counter(
+        error_counts = Counter(
             (line["message"], line.get("partition")) for line in lines if line["level"] == "error"
         )
-        assert max(often.values()) <= 2, often
+        assert max(error_counts.values()) <= 2, error_counts

@@ -1,4 +1,4 @@
-"""A cluster is upgraded from a release without a stop, while people register."""
+"""A cluster is upgraded from an earlier release without downtime, while people register."""
 
 import asyncio
 from uuid import uuid4
@@ -15,7 +15,7 @@ PEOPLE_AT_ONCE = 3
 
 @pytest.fixture(params=RELEASES)
 def released(tmp_path, request):
-    """The environment in which `veltrix` is a release."""
+    """Environment variables that make `veltrix` run an earlier release."""
     return release_environment(RELEASES[request.param], tmp_path)
 
 
@@ -29,7 +29,7 @@ class Crowd:
         self.enough = asyncio.Event()
 
     async def come(self, first):
-        """Register people with the numbers from `first` on, until there are enough."""
+        """Register people, numbered from `first`, until `stop` is set."""
         async with httpx.AsyncClient(trust_env=False, timeout=30, headers={"prefer": "wait=10"}) as client:
             for number in range(first, first + 1_000_000):
                 if self.enough.is_set():
@@ -38,9 +38,9 @@ class Crowd:
                     await self.register(client, number)
 
     async def register(self, client, number):
-        """One attempt. The same key makes every repetition the same request."""
+        """Make one attempt to register. The idempotency key makes retries safe."""
         try:
-            answer = await client.post(
+            response = await client.post(
                 f"{self.urls[-1]}/v1/events/{self.event}/registrations",
                 json=person(number),
                 headers={"idempotency-key": key_of(number)},
@@ -48,14 +48,13 @@ class Crowd:
         except httpx.TransportError:  # its process ended; the next attempt asks another
             await asyncio.sleep(0)
             return
-        assert answer.status_code in (201, 202, 429, 503), answer.text
-        if answer.status_code == 201:
-            self.registered[number] = answer.json()["registration"]["id"]
+        assert response.status_code in (201, 202, 429, 503), response.text
+        if response.status_code == 201:
+            self.registered[number] = response.json()["registration"]["id"]
 
     async def goes_on(self):
-        """Return once more people were registered."""
-        enough = len(self.registered) + 2 * PEOPLE_AT_ONCE
-        await until(lambda: len(self.registered) >= enough, "more registrations")
+        target = len(self.registered) + 2 * PEOPLE_AT_ONCE
+        await until(lambda: len(self.registered) >= target, "more registrations")
 
 
 @pytest.mark.alike
@@ -69,7 +68,7 @@ async def test_people_register_during_an_upgrade(
         tmp_path, kafka_broker, postgres_server, etcd_server, f"upgrade_{tmp_path.name[-8:].lower()}"
     )
     superuser = {"VELTRIX_POSTGRES_USER": cluster.superuser}
-    assert (await cluster.run("vault", "scrub", "--help", **released))[0] == 2, "this is no release"
+    assert (await cluster.run("vault", "scrub", "--help", **released))[0] == 2, "expected an earlier release"
     code, _, err = await cluster.run("cluster", "prepare", **superuser, **released)
     assert code == 0, err
     assert (await cluster.run("cluster", "settings", "set", "processing.batch_max=77", **released))[0] == 0
@@ -98,11 +97,11 @@ async def test_people_register_during_an_upgrade(
             crowd.enough.set()
         async with httpx.AsyncClient(base_url=crowd.urls[-1], trust_env=False, timeout=30) as client:
             client.headers["authorization"] = f"Bearer {key}"
-            answer = await client.get(
+            response = await client.get(
                 f"/v1/events/{event}/export", params={"by": "registration", "format": "ndjson"}
             )
-        assert answer.text.count("\n") == len(crowd.registered) == len(set(crowd.registered.values()))
-        assert all(registration in answer.text for registration in crowd.registered.values())
+        assert response.text.count("\n") == len(crowd.registered) == len(set(crowd.registered.values()))
+        assert all(registration in response.text for registration in crowd.registered.values())
         await until(lambda: cluster.mails() == len(crowd.registered), "a mail for everybody")
         await sound(cluster, len(crowd.registered))
         empty_etcd = {"VELTRIX_ETCD_PREFIX": f"/{uuid4().hex}"}

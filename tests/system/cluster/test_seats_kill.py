@@ -15,7 +15,7 @@ PARTIES = 150
 
 @pytest.mark.timeout(400)
 async def test_every_seat_is_sold_once_although_processes_die(cluster):
-    """Half of the buyers wish for the same seats. Each keeps the seats that the response named."""
+    """Half of the buyers request the same seats. The ledger must hold the seats that the responses named."""
     registration, owner, _ = await cluster.start("registration", "processing", "ticker")
     event = await open_event(
         registration.watch, await cluster.key(), hall="= Stalls\n[main]\nA-O: 1-10 _ 11-20"
@@ -34,7 +34,7 @@ async def test_every_seat_is_sold_once_although_processes_die(cluster):
                     return response.json()["registration"]["seats"]
             await asyncio.sleep(0.2)
 
-    async def queue(client):
+    async def buy_in_turn(client):
         nonlocal registration, owner
         for number in numbers:
             if number == PARTIES // 3:
@@ -47,7 +47,7 @@ async def test_every_seat_is_sold_once_although_processes_die(cluster):
 
     async with httpx.AsyncClient(trust_env=False, timeout=30) as client, asyncio.TaskGroup() as buyers:
         for _ in range(10):
-            buyers.create_task(queue(client))
+            buyers.create_task(buy_in_turn(client))
     assert len(dict(sold)) == len(sold) == 2 * PARTIES
     async with cluster.connect() as ledger:
         assert dict(await ledger.fetch("SELECT spot, seat FROM ledger.spots")) == dict(sold)

@@ -1,4 +1,4 @@
-"""`veltrix cluster` on one of each engine, as somebody at a terminal would use it."""
+"""The `veltrix cluster` commands on a local cluster with one node per engine."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ ENGINES = ("etcd-1", "kafka-1", "postgres-1")
 
 
 def survives(pid: int, before_s: float) -> bool:
-    """Whether the process still runs: no zombie that nobody reaped, no reused number."""
+    """Return whether the process still runs, ignoring zombies and reused pids."""
     try:
         process = psutil.Process(pid)
         return process.status() != psutil.STATUS_ZOMBIE and process.create_time() < before_s
@@ -21,17 +21,16 @@ def survives(pid: int, before_s: float) -> bool:
         return False
 
 
-@pytest.mark.timeout(300)  # on a busy machine brokers take their time
+@pytest.mark.timeout(300)  # on a busy machine brokers start slowly
 @pytest.mark.slow
-def test_engines_go_up_die_come_back_and_go_down(console: Console):
-    """Up, status, pause, kill, restart and down do what they say; a second up goes on with what is there."""
+def test_engines_can_be_started_paused_killed_restarted_and_stopped(console: Console):
     up = console.ask("up", "--engines")
-    assert {one["name"]: one["state"] for one in up["processes"] if one["name"] in ENGINES} == dict.fromkeys(
-        ENGINES, "ready"
-    )
-    pids = {one["name"]: one["pid"] for one in up["processes"]}
-    again = console.ask("up", "--engines")
-    assert {one["name"]: one["pid"] for one in again["processes"]} == pids
+    assert {
+        process["name"]: process["state"] for process in up["processes"] if process["name"] in ENGINES
+    } == dict.fromkeys(ENGINES, "ready")
+    pids = {process["name"]: process["pid"] for process in up["processes"]}
+    second_up = console.ask("up", "--engines")
+    assert {process["name"]: process["pid"] for process in second_up["processes"]} == pids
 
     assert console.ask("pause", "etcd-1") == {"paused": ["etcd-1"]}
     assert console.states(1)["etcd-1"] == "paused"
@@ -39,7 +38,7 @@ def test_engines_go_up_die_come_back_and_go_down(console: Console):
     assert console.ask("kill", "kafka-1", "postgres") == {"killed": ["kafka-1", "postgres-1"]}
     states = console.states(1)
     assert (states["etcd-1"], states["kafka-1"], states["postgres-1"]) == ("ready", "dead", "dead")
-    assert console.ask("pause", "etcd", "kafka") == {"paused": ["etcd-1"]}  # nothing is said of what is dead
+    assert console.ask("pause", "etcd", "kafka") == {"paused": ["etcd-1"]}  # dead processes are skipped
     assert console.ask("resume", "all") == {"resumed": ["etcd-1"]}
     for fault in ("kill", "pause", "resume"):
         dead = console.run(fault, "kafka-1")
@@ -50,9 +49,9 @@ def test_engines_go_up_die_come_back_and_go_down(console: Console):
     unknown = console.run("kill", "kafka-7")
     assert unknown.returncode == 2
     assert "there is no process kafka-7; there are etcd-1" in unknown.stderr
-    uncut = console.run("cut", "host-1")
-    assert uncut.returncode == 3
-    assert "no test hosts" in uncut.stderr
+    refused_cut = console.run("cut", "host-1")
+    assert refused_cut.returncode == 3
+    assert "no test hosts" in refused_cut.stderr
 
     before_s = time.time()
     assert console.ask("down")["down"]
@@ -60,9 +59,8 @@ def test_engines_go_up_die_come_back_and_go_down(console: Console):
     assert not [name for name in ENGINES if survives(pids[name], before_s)]
 
 
-def test_what_cannot_be_is_said_with_its_remedy(console: Console):
-    """A directory without a cluster ends a command with a code and words, not with a traceback."""
-    nowhere = console.run("status")
-    assert nowhere.returncode == 3
-    assert "there is no cluster" in nowhere.stderr
-    assert "veltrix cluster up" in nowhere.stderr
+def test_status_without_a_cluster_suggests_cluster_up(console: Console):
+    result = console.run("status")
+    assert result.returncode == 3
+    assert "there is no cluster" in result.stderr
+    assert "veltrix cluster up" in result.stderr

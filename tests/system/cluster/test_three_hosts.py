@@ -1,4 +1,4 @@
-"""docs/operators/cluster.md, as it is printed, on three machines with Debian and systemd."""
+"""Runs the commands of docs/operators/cluster.md verbatim on three machines with Debian and systemd."""
 
 import asyncio
 import json
@@ -74,8 +74,8 @@ class Sale:
             has_ended.set()
 
     async def continues(self):
-        enough = len(self.orders) + 3
-        await self.until(lambda: len(self.orders) >= enough, "nobody could buy")
+        target = len(self.orders) + 3
+        await self.until(lambda: len(self.orders) >= target, "nobody could buy")
 
     async def until(self, condition, failure):
         await self.shop.until(lambda: asyncio.to_thread(condition), failure)
@@ -156,7 +156,7 @@ async def replace_the_primarys_machine(site, sale):
 
 
 async def renew_certificates(site, sale):
-    """While the other machines restart, the one that was replaced is needed for each majority."""
+    """Renew certificates by a rolling restart, in which every quorum needs the replaced machine."""
     async with sale.while_people_buy(at_once=1):
         output = await site.follow("Generate the files", "Change settings or renew certificates")
     assert output.count("fit for production") == len(NAMES)
@@ -171,7 +171,7 @@ async def lose_data(site, engine):
 
 
 async def lose_everything(site, sale):
-    """Return how long before the loss the first lost order was paid."""
+    """Destroy and recover all machines, and return how many seconds of paid orders were lost."""
     async with sale.while_people_buy(at_once=1):
         await asyncio.sleep(1.5 * PROMISED_LOSS_S)
     loss_s = time.monotonic()
@@ -185,7 +185,7 @@ async def lose_everything(site, sale):
 
 @pytest.fixture
 def directory():
-    """On disk, because `tmp_path` may be in memory."""
+    """A temporary directory on disk, because `tmp_path` may be in memory."""
     with TemporaryDirectory(prefix="veltrix-test-hosts-", dir="/var/tmp") as path:
         yield Path(path)
 

@@ -1,4 +1,4 @@
-"""Tasks that run outside the process that accepts registrations."""
+"""Tasks that run in resource-limited subprocesses. A warm worker is a subprocess that is kept for reuse."""
 
 from __future__ import annotations
 
@@ -41,8 +41,7 @@ def temporary(tmp_path, monkeypatch):
 
 
 @pytest.mark.parametrize("isolation", [MemoryIsolation(), Processes(1)], ids=["memory", "processes"])
-async def test_a_task_reads_and_writes(isolation):
-    """The caller gets what the task wrote of what it was given."""
+async def test_isolated_task_receives_input_and_returns_output(isolation):
     with await isolation.run(tasks.copy, content(b"a" * 100_000, b"b"), LIMITS) as output:
         assert output.read() == b"a" * 100_000 + b"b"
 
@@ -56,23 +55,20 @@ async def test_a_task_reads_and_writes(isolation):
         (tasks.fail, Limit.CRASHED),
     ],
 )
-async def test_limits_end_a_task(task, limit):
-    """Whatever a task takes too much of is named, and nothing of its content is in the error."""
+async def test_failed_task_names_the_exceeded_limit_without_leaking_content(task, limit):
     with pytest.raises(TaskFailed) as failed:
         await Processes(1).run(task, content(b""), replace(LIMITS, cpu_s=1))
     assert failed.value.limit is limit
     assert "ada" not in str(failed.value)
 
 
-async def test_a_task_knows_no_secret(monkeypatch):
-    """Settings and secrets in the environment stay with the service."""
+async def test_task_does_not_inherit_veltrix_environment_variables(monkeypatch):
     monkeypatch.setenv("VELTRIX_SECRET", "x")
     with await Processes(1).run(tasks.environment, content(b""), LIMITS) as output:
         assert b"VELTRIX" not in output.read()
 
 
-async def test_nothing_is_left_of_a_cancelled_task(tmp_path):
-    """Its process has ended and its files are gone when the cancellation is over."""
+async def test_cancelled_task_leaves_no_process_or_files(tmp_path):
     pipe = tmp_path / "pipe"
     os.mkfifo(pipe)
     running = asyncio.create_task(Processes(1).run(tasks.wait, content(bytes(pipe)), LIMITS))
@@ -81,11 +77,10 @@ async def test_nothing_is_left_of_a_cancelled_task(tmp_path):
         running.cancel()
         with pytest.raises(asyncio.CancelledError):
             await running
-        assert opened.read() == b""  # its end is closed
+        assert opened.read() == b""  # the task's end of the pipe is closed
 
 
-async def test_nothing_is_left_when_the_service_is_killed(tmp_path, temporary):
-    """A task ends with its parent, also when that has no chance to end it, and removes its files."""
+async def test_task_exits_and_removes_its_files_when_its_parent_is_killed(tmp_path, temporary):
     pipe = tmp_path / "pipe"
     os.mkfifo(pipe)
     environment = os.environ | {"TMPDIR": str(temporary), "PYTHONPATH": str(ROOT)}
@@ -120,8 +115,7 @@ def test_a_warm_worker_is_reused_until_shutdown():
     assert not psutil.pid_exists(asyncio.run(serve()))
 
 
-async def test_an_idle_worker_ends(temporary):
-    """Its folder is removed too."""
+async def test_idle_worker_exits_and_its_folder_is_removed(temporary):
     worker = await worker_of(Processes(1), replace(WARM, warm_s=0.01))
     async with asyncio.timeout(30):
         while any(temporary.iterdir()):  # noqa: ASYNC110 - another process ends
@@ -130,7 +124,6 @@ async def test_an_idle_worker_ends(temporary):
 
 
 async def test_a_worker_ends_after_a_failure_or_with_files_left():
-    """The next task gets a new one."""
     isolation = Processes(1)
     worker = await worker_of(isolation)
     with pytest.raises(TaskFailed):
@@ -140,7 +133,7 @@ async def test_a_worker_ends_after_a_failure_or_with_files_left():
 
 
 @pytest.mark.parametrize("limit", ["WARM_WORKER_MAX_BYTES", "WARM_WORKER_CPU_S"])
-async def test_a_worker_ends_when_it_has_used_its_share(monkeypatch, limit):
-    """So earlier tasks cannot use up the limits of later ones."""
+async def test_worker_exits_after_using_its_memory_or_cpu_budget(monkeypatch, limit):
+    """Otherwise earlier tasks could use up the limits of later ones."""
     monkeypatch.setattr(processes, limit, 0)
     assert not psutil.pid_exists(await worker_of(Processes(1)))

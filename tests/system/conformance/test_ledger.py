@@ -1,3 +1,3 @@
-"""Runs the shared suite on real engines."""
+"""Runs the imported conformance tests against the adapters that need a real server."""
 
 from tests.support.conformance.suites.ledger import *  # noqa: F403 - pytest collects the tests from here

@@ -28,7 +28,7 @@ OPERATIONS = {
 
 
 def unknown(sent, parsed, path=""):
-    """The fields and enum values that a model has tolerated without knowing them."""
+    """Yield the fields and enum values that a model accepted but does not define."""
     if fields := getattr(type(parsed), "model_fields", None):
         parsed = {field.alias or name: getattr(parsed, name) for name, field in fields.items()}
     if isinstance(parsed, Enum) and parsed.value not in [member.value for member in type(parsed)]:
@@ -45,13 +45,12 @@ def unknown(sent, parsed, path=""):
 
 @pytest.fixture
 async def at(tmp_path):
-    at_mollie = await AtDouble.mollie(tmp_path)
-    yield at_mollie
-    await at_mollie.close()
+    provider = await AtDouble.mollie(tmp_path)
+    yield provider
+    await provider.close()
 
 
 async def test_requests_and_responses_fit_mollies_models(at):
-    """In every operation that the adapter uses."""
     from mollie import models
 
     faults, seen = set(), set()

@@ -1,5 +1,6 @@
-"""Stripe's own mock accepts every request that we send, in the version of the API that we name, and the
-double's responses fit the OpenAPI description in it."""
+"""Checks our requests against the official stripe-mock, and our fake Stripe's responses against the
+OpenAPI description embedded in stripe-mock.
+"""
 
 from __future__ import annotations
 
@@ -39,28 +40,30 @@ def description(program):
 
 @pytest.fixture
 def mock(tmp_path, program):
-    """Its URL. It forgets everything, and refuses parameters that Stripe does not know.
+    """The URL of a running stripe-mock, which is stateless and rejects unknown parameters.
 
-    Its version (`scripts/engines.sh`) describes the version of the API in `VERSION`: change both together.
+    Its version in `scripts/engines.sh` must match the API version in `VERSION`: change both together.
     """
-    address, other = (f"127.0.0.1:{free_port()}" for _ in range(2))  # it would listen on all addresses
-    command = [str(program), "-http-addr", address, "-https-addr", other, "-strict-version-check"]
+    address, https_address = (f"127.0.0.1:{free_port()}" for _ in range(2))  # the default is all interfaces
+    command = [str(program), "-http-addr", address, "-https-addr", https_address, "-strict-version-check"]
     with running(command, tmp_path / "log") as process:
         process.wait_until(lambda: "Listening" in process.log.read_text(), "stripe-mock")
         yield f"http://{address}"
 
 
 @pytest.mark.slow
-async def test_stripe_takes_our_requests(mock):
-    """Those of the account check, and of later pages. The mock's sessions have no currency and are never
-    paid, so their responses are completed. Steps that need the mock to remember something cannot pass."""
-    it, check, refusals = Stripe(mock), a_check(), set()
+async def test_stripe_mock_accepts_account_check_and_pagination_requests(mock):
+    """The mock's sessions have no currency and are never paid, so the test patches those responses.
+
+    Steps of the account check that need state are expected to fail.
+    """
+    provider, check, refusals = Stripe(mock), a_check(), set()
     stored = StoredProviderAccount("stripe", "sk_test_1", "whsec_1", ["card", "paypal"], test=True)
-    account, send = stored.opened, it._http._transport.send
+    account, send = stored.opened, provider._http._transport.send
     paid = {"currency": "eur", "status": "complete", "payment_status": "paid"}
     paid["payment_intent"] = {"id": "pi_1", "latest_charge": {"disputed": True}}
 
-    async def completing(*request):
+    async def send_and_patch(*request):
         status, body = await send(*request)
         response = json.loads(body)
         if status != 200:
@@ -69,10 +72,10 @@ async def test_stripe_takes_our_requests(mock):
             response | paid if response.get("object") == "checkout.session" else response
         ).encode()
 
-    it._http._transport.send = completing
-    await CheckRun(it, stored, check, check.started_ms).start()
+    provider._http._transport.send = send_and_patch
+    await CheckRun(provider, stored, check, check.started_ms).start()
     for minutes in (1, 2, 3):
-        await CheckRun(it, stored, check, check.started_ms + minutes * 60_000).advance()
+        await CheckRun(provider, stored, check, check.started_ms + minutes * 60_000).advance()
     assert {name: (step.reason, step.detail) for name, step in check.steps.items() if step.reason} == {
         "webhook": ("no_webhook", ""),
         "test_refund": ("unexpected", ""),
@@ -80,14 +83,14 @@ async def test_stripe_takes_our_requests(mock):
         "test_webhook": ("no_delivery", ""),
         "test_balance": ("unbalanced", ""),
     }
-    await it.open(account, opening())
-    await it.payouts(account, "po_1")
-    await it.payout(account, "po_1")
-    await it.movements(account, "po_1", "txn_1")
-    await it.payments(account, 0, 1_000, "cs_1")
-    await it.register_webhook(account, NOTICE_URL)
-    assert (await it.check(account)).test is True
-    await it.close_connections()
+    await provider.open(account, opening())
+    await provider.payouts(account, "po_1")
+    await provider.payout(account, "po_1")
+    await provider.movements(account, "po_1", "txn_1")
+    await provider.payments(account, 0, 1_000, "cs_1")
+    await provider.register_webhook(account, NOTICE_URL)
+    assert (await provider.check(account)).test is True
+    await provider.close_connections()
     assert not refusals, refusals
 
 
@@ -118,11 +121,10 @@ def misfits(value, schema, schemas, path):
     ]
 
 
-async def test_the_double_responds_as_stripe_describes(description, tmp_path):
-    """In every operation of a payment, its refund, its dispute and their payout."""
-    at = await AtDouble.stripe(tmp_path)
-    exchanges = await tour(at)
-    await at.close()
+async def test_fake_stripe_responses_match_the_openapi_description(description, tmp_path):
+    provider = await AtDouble.stripe(tmp_path)
+    exchanges = await tour(provider)
+    await provider.close()
     faults, schemas = set(), description["components"]["schemas"]
     for request, response in exchanges:
         path = next(

@@ -1,4 +1,4 @@
-"""What the tests of the console share."""
+"""Browser fixtures for the console's tests."""
 
 import pytest
 
@@ -7,14 +7,14 @@ from tests.support.browser import browser
 
 @pytest.fixture(scope="module")
 def shared_tab(tmp_path_factory):
-    """One browser for all tests: starting it takes longer than they do."""
+    """One browser per module, because starting it takes longer than the tests."""
     with browser(tmp_path_factory.mktemp("browser")) as started:
         yield started
 
 
 @pytest.fixture
 async def tab(shared_tab):
-    """It, without the last test's page, whose site has ended."""
+    """The shared tab, reset to a blank page with no recorded errors."""
     await shared_tab.open("about:blank")
     shared_tab.errors.clear()
     return shared_tab

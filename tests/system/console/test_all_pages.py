@@ -1,6 +1,6 @@
-"""Every page, with data of every kind.
+"""Crawls all pages of a platform filled with sample data, and checks links, caching and translations.
 
-Each kind of reader reads in one language; with `pytest --full` they read in all.
+Each kind of visitor crawls in one language, or in all languages with `pytest --full`.
 """
 
 from __future__ import annotations
@@ -25,7 +25,7 @@ from tests.support.filling.served import URL, to_fill
 from veltrix.domain import limits
 from veltrix.texts import CONSOLE_LANGUAGES, DEFAULT, texts
 
-pytestmark = pytest.mark.timeout(300)  # so that this long file begins early
+pytestmark = pytest.mark.timeout(300)  # also schedules this slow file early
 PUBLIC = (
     "/console/sign-in",
     "/d/",
@@ -41,7 +41,7 @@ PUBLIC = (
     "/tickets",
     "/u/",
 )
-"""Where pages for everybody are, whose links are followed too."""
+"""Path prefixes that the crawler of public pages follows."""
 LOST = (
     "/nothing",
     "/e/acme/gone",
@@ -51,9 +51,9 @@ LOST = (
     "/d/gone",
     "/console/sign-in/gone",
 )
-"""Addresses of pages that say why they show nothing."""
+"""Paths that respond with a 404 or 410 page."""
 READERS = ("", "owner", "viewer", "door", "phone")
-"""Everybody, three members with different rights, and a phone at the door."""
+"""An anonymous visitor, three members with different roles, and a check-in phone."""
 STRANGERS = (
     "/",
     "/console/sign-in",
@@ -63,7 +63,7 @@ STRANGERS = (
     "/openapi.json",
     "/openapi-core.json",
 )
-"""What people open who have no link."""
+"""Paths that visitors request without following a link."""
 NOT_LINKED = {
     "/a/{proof}": "a mail to a new address leads there",
     "/console/events/{event}/give-up-beacon": "needs a draw whose beacon is overdue",
@@ -105,20 +105,20 @@ NOT_LINKED = {
 }
 """Pages that no page or mail leads to, and why."""
 Pages = dict[tuple[str, str], Seen]
-"""What was seen, by reader and language."""
+"""Crawl results by reader and language."""
 
 
 @pytest.fixture(scope="module")
 def seen(full: bool) -> tuple[Pages, set[str]]:
-    """All pages that readers of each kind find by links, and the routes that there are."""
+    """The crawl results, and all GET routes outside the API."""
     return asyncio.run(_seen(full))
 
 
 def _reading(full: bool) -> Iterator[tuple[str, str]]:
-    """Who reads in which language. A sample has every reader and every language."""
-    for number, who in enumerate(READERS):
+    """Yield (reader, language) pairs. Even without `full`, every reader and language occurs."""
+    for number, reader in enumerate(READERS):
         for language in CONSOLE_LANGUAGES if full else [CONSOLE_LANGUAGES[number % len(CONSOLE_LANGUAGES)]]:
-            yield who, language
+            yield reader, language
 
 
 async def _seen(full: bool) -> tuple[Pages, set[str]]:
@@ -127,47 +127,50 @@ async def _seen(full: bool) -> tuple[Pages, set[str]]:
             await fill(platform)
             router = platform.connect.router
             console, public = Crawler(router, ("/console",)), Crawler(router, PUBLIC)
-            found: Pages = {}
-            for who, language in _reading(full):
-                begin = [
-                    each.path for each in platform.questions if each.who == who and not _is_api(each.path)
+            pages: Pages = {}
+            for reader, language in _reading(full):
+                start_paths = [
+                    question.path
+                    for question in platform.questions
+                    if question.who == reader and not _is_api(question.path)
                 ]
-                begin += [*_mailed(platform), *STRANGERS] if not who else []
-                client = platform.connect(**platform.users.get(who, {}), **{"accept-language": language})
-                crawler = console if who and "/console" in begin else public
-                found[who or "guest", language] = await crawler.crawl(client, begin)
+                start_paths += [*_mailed(platform), *STRANGERS] if not reader else []
+                client = platform.connect(**platform.users.get(reader, {}), **{"accept-language": language})
+                crawler = console if reader and "/console" in start_paths else public
+                pages[reader or "guest", language] = await crawler.crawl(client, start_paths)
             for language in CONSOLE_LANGUAGES:
-                found["lost", language] = await _lost(platform.connect(**{"accept-language": language}))
-            await _compare_visitors(platform, found)
-            routes = {each.path for each in router.endpoints if "GET" in each.operations}
-            return found, {route for route in routes if not _is_api(route)}
+                pages["lost", language] = await _lost(platform.connect(**{"accept-language": language}))
+            await _compare_visitors(platform, pages)
+            routes = {endpoint.path for endpoint in router.endpoints if "GET" in endpoint.operations}
+            return pages, {route for route in routes if not _is_api(route)}
 
 
 async def _compare_visitors(platform: Platform, pages: Pages) -> None:
-    """What is public must be the same for a member and a stranger, each rendered anew, and set no cookie."""
+    """Record cacheable responses that set a cookie, or differ between a member and an anonymous visitor."""
     visitors = [platform.connect(**next(iter(platform.users.values()))), platform.connect(cookie="a=b")]
-    paths = {path for it in pages.values() for path in it.public}
+    paths = {path for crawl in pages.values() for path in crawl.public}
     questions = {question.path for question in platform.questions}
     compared = pages["visitors", DEFAULT] = Seen()
     with pytest.MonkeyPatch.context() as patch:
         for name in ("EVENT_PAGE", "CHECKOUT_VIEW", "SERIES_PAGE", "EVENT_LIST"):
             patch.setattr(limits, f"{name}_FRESH_S", 0.0)
         for path in sorted(paths | set(filter(_is_api, questions))):
-            answers = [await visitor.get(path) for visitor in visitors]
-            if any("public" in answer.headers.get("cache-control", "") for answer in answers):
+            responses = [await visitor.get(path) for visitor in visitors]
+            if any("public" in response.headers.get("cache-control", "") for response in responses):
                 compared.public.append(path)
-                if answers[0].content != answers[1].content or any(answer.cookies for answer in answers):
+                if responses[0].content != responses[1].content or any(
+                    response.cookies for response in responses
+                ):
                     compared.broken.append(f"{path} is public, but not the same for everybody")
 
 
 async def _lost(client: httpx.AsyncClient) -> Seen:
-    """The pages of errors."""
-    seen = Seen()
+    crawl = Seen()
     for path in LOST:
-        answer = await client.get(path, headers={"accept": "text/html"})
-        assert answer.status_code in (404, 410), (path, answer.status_code)
-        seen.pages[path] = Page(answer.text)
-    return seen
+        response = await client.get(path, headers={"accept": "text/html"})
+        assert response.status_code in (404, 410), (path, response.status_code)
+        crawl.pages[path] = Page(response.text)
+    return crawl
 
 
 def _is_api(path: str) -> bool:
@@ -175,29 +178,34 @@ def _is_api(path: str) -> bool:
 
 
 def _mailed(platform: Platform) -> Iterator[str]:
-    """The links of all mails."""
+    """Yield the path of every link in the sent mails."""
     for text in platform.mails().values():
         mail = Parser(policy=policy.default).parsestr(text)
         body = mail.get_body(("plain",))
         yield from re.findall(rf"{re.escape(URL)}(/[^\s<>]+)", body.get_content())
 
 
-def test_every_page_has_data(seen):
+def test_crawl_reaches_every_route(seen):
     """If this fails for a new page, use its feature in tests/support/filling, and link to the page."""
     pages, routes = seen
-    reached = {route for each in pages.values() for route in each.routes}
+    reached = {route for crawl in pages.values() for route in crawl.routes}
     assert sorted(routes - reached - NOT_LINKED.keys()) == []
 
 
 def test_every_link_leads_to_a_page(seen):
-    """For members of every kind, guests and strangers."""
-    broken = [f"{who} ({language}): {each}" for (who, language), it in seen[0].items() for each in it.broken]
+    broken = [
+        f"{reader} ({language}): {problem}"
+        for (reader, language), crawl in seen[0].items()
+        for problem in crawl.broken
+    ]
     assert broken == []
 
 
-def test_what_is_public_is_the_same_for_everybody(seen):
-    """A proxy may hand it to the next visitor. No address of an order, a preview or the console is,
-    and of the API only the files of a draw are."""
+def test_cacheable_responses_are_the_same_for_every_visitor(seen):
+    """A proxy may serve them to anyone.
+
+    Orders, previews, the console and the API (except a draw's files) must never be cacheable.
+    """
     compared = seen[0]["visitors", DEFAULT]
     assert compared.broken == []
     is_draw_file = re.compile(r"/v1/events/\w+/draw(/entries|/results)?").fullmatch
@@ -207,32 +215,33 @@ def test_what_is_public_is_the_same_for_everybody(seen):
     assert all(path.startswith("/console/assets/") for path in compared.public if path.startswith("/console"))
 
 
-def test_every_text_is_there(seen):
-    """No placeholder is left, and no text is missing."""
-    ours = {text for each in CONSOLE_LANGUAGES for text in _strings(texts(each, "console"))}
+def test_no_page_has_a_leftover_placeholder_or_missing_text(seen):
+    catalogue_texts = {
+        text for language in CONSOLE_LANGUAGES for text in _strings(texts(language, "console"))
+    }
     wrong = {
         f"{text[:200]!r} on {path}"
-        for it in seen[0].values()
-        for path, page in it.pages.items()
+        for crawl in seen[0].values()
+        for path, page in crawl.pages.items()
         for text in page.texts
-        if nonsense(text) and text not in ours
+        if nonsense(text) and text not in catalogue_texts
     }
     assert sorted(wrong) == []
 
 
 @pytest.mark.parametrize("translated", CONSOLE_LANGUAGES[1:])
 def test_translated_pages_have_no_english(seen, translated):
-    """None has a text that stands in the English ones, and not in those of its language."""
-    english, ours = (
-        {*_strings(texts(each, "console")), *_strings(texts(each, "pages"))} for each in (DEFAULT, translated)
+    english, translations = (
+        {*_strings(texts(locale, "console")), *_strings(texts(locale, "pages"))}
+        for locale in (DEFAULT, translated)
     )
-    foreign = english - ours - {*_strings(CONFERENCE)}
+    english_only = english - translations - {*_strings(CONFERENCE)}
     wrong = {
         f"{text!r} on {path}"
-        for (_, language), it in seen[0].items()
-        for path, page in it.pages.items()
+        for (_, language), crawl in seen[0].items()
+        for path, page in crawl.pages.items()
         for text in page.texts
-        if language == translated and text in foreign
+        if language == translated and text in english_only
     }
     assert sorted(wrong) == []
 
@@ -241,5 +250,5 @@ def _strings(value: object) -> Iterator[str]:
     if isinstance(value, str):
         yield value
     elif isinstance(value, dict | list | tuple):
-        for each in value.values() if isinstance(value, dict) else value:
-            yield from _strings(each)
+        for item in value.values() if isinstance(value, dict) else value:
+            yield from _strings(item)

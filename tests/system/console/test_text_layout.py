@@ -15,7 +15,7 @@ pytestmark = pytest.mark.timeout(600)
 
 
 async def sign_in(tab, house, link):
-    """Sign the tab in; a client with the same session."""
+    """Sign the tab in, and return an HTTP client with the same session."""
     member = Browser(house.client())
     await member.open(link[link.index("/console") :])
     await member.send({})
@@ -55,7 +55,7 @@ async def test_damaged_text_is_found(tab, html, fault):
 
 
 async def test_the_pages_of_each_kind_are_legible_in_every_language(tab):
-    """The pages of buyers in all languages, and the console in its own."""
+    """Public pages are checked in all languages, and console pages in the console's languages."""
     async with a_site() as (house, url, link):
         await house.organizer.put("/v1/branding", json={"languages": list(LANGUAGES)})
         member = await sign_in(tab, house, link)
@@ -84,7 +84,7 @@ async def test_the_pages_of_each_kind_are_legible_in_every_language(tab):
 
 
 async def test_a_parent_chooses_among_forty_hosts_on_a_short_page(tab):
-    """Only one host's times are shown, below the chosen appointments."""
+    """At a parents' evening with forty teachers (hosts), only one host's time slots are shown at once."""
     async with a_site() as (house, url, link):
         event = await opened(house, await sign_in(tab, house, link), PARENTS_EVENING)
         await tab.open(f"{url}/e/{event['id']}")

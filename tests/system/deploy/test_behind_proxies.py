@@ -1,4 +1,6 @@
-"""Behind the examples for nginx and Caddy: an outage at the door, a CDN, and large bodies."""
+"""Veltrix behind the example nginx and Caddy configurations: outages, forwarded addresses and large
+bodies.
+"""
 
 import asyncio
 from contextlib import suppress
@@ -35,22 +37,22 @@ def caddy(directory, port, backend):
 
 @pytest.fixture(params=[nginx, caddy])
 def proxy(request, tmp_path):
-    """Its URL, and the port that it forwards to."""
+    """The URL of a running proxy, and the backend port that it forwards to."""
     port, backend = free_port(), free_port()
     url = f"http://127.0.0.1:{port}"
 
-    def answers():
+    def is_ready():
         with suppress(httpx.TransportError):
             return httpx.get(f"{url}/metrics", trust_env=False).status_code == 404
 
     with running(request.param(tmp_path, port, f"127.0.0.1:{backend}"), tmp_path / "proxy.log") as process:
-        process.wait_until(answers, "the proxy")
+        process.wait_until(is_ready, "the proxy")
         yield url, backend
 
 
 async def test_the_door_and_tickets_open_while_veltrix_is_down(proxy, tmp_path):
-    """The proxy's own page replaces no saved page, and the check-in arrives after the outage."""
-    (url, backend), t = proxy, texts("en", "console")["door"]
+    """The proxy's error page must not replace pages saved for offline use. The check-in syncs afterwards."""
+    (url, backend), labels = proxy, texts("en", "console")["door"]
     async with a_console() as (house, *_):
         event = await house.open_event()
         order = (await house.register(event, person("Ada"))).json()
@@ -62,8 +64,8 @@ async def test_the_door_and_tickets_open_while_veltrix_is_down(proxy, tmp_path):
                 await tab.open(f"{url}/r/{order['link']}")
                 await seen(tab, "document.querySelector('article').dataset.kept")
                 await tab.open(url + link[link.index("/door/") :])
-                await tab.fill({t["your_name"]: "Tom"})
-                await tab.follow(t["join_button"])
+                await tab.fill({labels["your_name"]: "Tom"})
+                await tab.follow(labels["join_button"])
                 await seen(tab, "document.querySelector('[data-door]').dataset.kept")
             await tab.open(f"{url}/r/{order['link']}")
             assert code in await tab.run("document.body.textContent")

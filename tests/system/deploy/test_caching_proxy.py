@@ -1,4 +1,4 @@
-"""Behind nginx with its example, only orders and personal pages reach Veltrix."""
+"""Caching with the example nginx configuration: only orders and personal pages should reach Veltrix."""
 
 import asyncio
 import time
@@ -20,12 +20,12 @@ from veltrix.texts import STANDARD_LANGUAGES
 
 @asynccontextmanager
 async def behind_nginx(directory, monkeypatch):
-    """A house, a client of its proxy, and the requests that got through."""
+    """Yield a platform, a client of its proxy, and the list of requests that reached the platform."""
     monkeypatch.setattr(limits, "PAGE_SHARED_S", 600)
-    port, reached = free_port(), []
+    port, backend_requests = free_port(), []
 
     async def app(scope, receive, send):
-        reached.append(f"{scope['method']} {scope['path']}?{scope['query_string'].decode()}")
+        backend_requests.append(f"{scope['method']} {scope['path']}?{scope['query_string'].decode()}")
         await house.service.app(scope, receive, send)
 
     url = f"http://127.0.0.1:{port}"
@@ -33,8 +33,8 @@ async def behind_nginx(directory, monkeypatch):
         with running(nginx(directory, port, backend.removeprefix("http://")), directory / "log") as proxy:
             async with httpx.AsyncClient(base_url=url, trust_env=False, timeout=60) as client:
                 await asyncio.to_thread(proxy.wait_until, lambda: _answers(url), "nginx")
-                reached.clear()
-                yield house, client, reached
+                backend_requests.clear()
+                yield house, client, backend_requests
 
 
 def _answers(url):
@@ -44,9 +44,8 @@ def _answers(url):
         return False
 
 
-async def test_a_crowd_costs_one_request_for_each_page(tmp_path, monkeypatch):
-    """Whatever their cookies and tracking parameters, and however their browsers put the same languages."""
-    async with behind_nginx(tmp_path, monkeypatch) as (house, client, reached):
+async def test_cache_ignores_cookies_tracking_parameters_and_language_weights(tmp_path, monkeypatch):
+    async with behind_nginx(tmp_path, monkeypatch) as (house, client, backend_requests):
         event = await house.open_event()
         paths = ["/?", "/e/acme?", f"/e/{event}?", f"/e/{event}?step=details&js=1&", f"/seats/{event}?"]
         paths += [f"/embed/{event}?"]
@@ -58,33 +57,32 @@ async def test_a_crowd_costs_one_request_for_each_page(tmp_path, monkeypatch):
             for path in paths
             for number in range(1, 9)
         ]
-        assert {answer.status_code for answer in await asyncio.gather(*visits)} == {200}
-        assert len(reached) == len(paths), reached
+        assert {response.status_code for response in await asyncio.gather(*visits)} == {200}
+        assert len(backend_requests) == len(paths), backend_requests
 
 
 async def test_the_files_of_a_draw_are_fetched_once(tmp_path, monkeypatch):
-    """That there is no list before closing is not remembered."""
-    async with behind_nginx(tmp_path, monkeypatch) as (house, client, reached):
+    """The 404 for the entry list before the draw closes must not be cached."""
+    async with behind_nginx(tmp_path, monkeypatch) as (house, client, backend_requests):
         draw = await open_draw(house)
         await draw.enter()
         paths = [f"/v1/events/{draw.event}/draw", f"/v1/events/{draw.event}/draw/entries"]
         assert (await client.get(paths[1])).status_code == 404
         await draw.close()
-        reached.clear()
+        backend_requests.clear()
         visits = [
             client.get(path, headers={"accept-language": tag}) for path in paths for tag in STANDARD_LANGUAGES
         ]
-        assert {answer.status_code for answer in await asyncio.gather(*visits)} == {200}
-        assert len(reached) == len(paths), reached
+        assert {response.status_code for response in await asyncio.gather(*visits)} == {200}
+        assert len(backend_requests) == len(paths), backend_requests
 
 
-async def test_the_proxy_tells_countdowns_the_time(tmp_path, monkeypatch):
-    """In milliseconds, like Veltrix, which no open tab reaches."""
-    async with behind_nginx(tmp_path, monkeypatch) as (_, client, reached):
+async def test_proxy_serves_the_time_without_asking_the_backend(tmp_path, monkeypatch):
+    async with behind_nginx(tmp_path, monkeypatch) as (_, client, backend_requests):
         before_ms = time.time_ns() // 10**6
-        answer = await client.get("/time")
-        assert before_ms <= answer.json()["now_ms"] <= time.time_ns() // 10**6
-        assert (answer.headers["cache-control"], reached) == ("no-store", [])
+        response = await client.get("/time")
+        assert before_ms <= response.json()["now_ms"] <= time.time_ns() // 10**6
+        assert (response.headers["cache-control"], backend_requests) == ("no-store", [])
 
 
 async def test_languages_and_codings_are_cached_apart(tmp_path, monkeypatch):
@@ -103,24 +101,24 @@ async def test_languages_and_codings_are_cached_apart(tmp_path, monkeypatch):
 
 
 async def test_personal_pages_are_never_cached(tmp_path, monkeypatch):
-    """Those with a code, a preview or a key."""
-    async with behind_nginx(tmp_path, monkeypatch) as (house, client, reached):
+    """Personal pages are those with an access code, a preview token or an idempotency key."""
+    async with behind_nginx(tmp_path, monkeypatch) as (house, client, backend_requests):
         event = await house.open_event(access_codes=[{"code": "HALF", "discount": {"percent": 50}}])
         draft = (await house.organizer.post("/v1/events", json=EVENT | {"slug": "draft"})).json()["id"]
         preview = (await house.organizer.post(f"/v1/events/{draft}/preview")).json()["url"]
         paths = [f"/e/{event}?code=half", f"/e/{event}?%63ode=half", preview, f"/e/{event}?step=details"]
         pages = [await client.get(path) for path in paths for _ in range(2)]
-        assert ({page.status_code for page in pages}, len(reached)) == ({200}, len(pages))
+        assert ({page.status_code for page in pages}, len(backend_requests)) == ({200}, len(pages))
         assert len({Outline(page.text).hidden["key"] for page in pages[-2:]}) == 2
 
 
 async def test_buyers_of_one_cached_form_get_their_own_orders(tmp_path, monkeypatch):
-    """Two with JavaScript, and one without. The second buyer sends Veltrix nothing before the order."""
-    async with behind_nginx(tmp_path, monkeypatch) as (house, client, reached):
+    """Two buyers have JavaScript and one does not. The second is served from the cache until ordering."""
+    async with behind_nginx(tmp_path, monkeypatch) as (house, client, backend_requests):
         event = await house.open_event(pools=[{"key": "main", "capacity": 9}])
         before_order = {}
         for name, scripts in (("Ada", True), ("Bob", True), ("Eve", False)):
-            reached.clear()
+            backend_requests.clear()
             with browser(tmp_path) as tab:
                 await tab.look(width=390, dark=False, language="en")
                 await tab.allow_scripts(scripts)
@@ -128,7 +126,7 @@ async def test_buyers_of_one_cached_form_get_their_own_orders(tmp_path, monkeypa
                 await tab.run("document.querySelector('.stepper input').value = 1")
                 await tab.follow("Continue")
                 await tab.fill({"Name": name, "E-mail": f"{name.lower()}@example.org"})
-                before_order[name] = list(reached)
+                before_order[name] = list(backend_requests)
                 await tab.follow("Buy now")
                 assert name in await tab.run("document.body.textContent")
                 if scripts:  # or its request for the service worker would count as the next buyer's
@@ -140,8 +138,11 @@ async def test_buyers_of_one_cached_form_get_their_own_orders(tmp_path, monkeypa
 
 
 async def test_a_restart_loses_no_order_and_doubles_none(tmp_path):
-    """The order is in the log when Veltrix goes, and its answer is lost. Meanwhile pages load themselves
-    again, but a form without JavaScript must not: that would drop it without a word."""
+    """Veltrix stops after appending the order, so the response is lost.
+
+    The proxy's error page reloads itself after a GET, but not after a POST, where that would silently drop
+    the form.
+    """
     port, backend = free_port(), free_port()
     url, settings = (
         f"http://127.0.0.1:{port}",

@@ -1,4 +1,4 @@
-"""The Helm chart, with each set of values."""
+"""Renders the Helm chart with several sets of values and checks the manifests."""
 
 import json
 import os
@@ -34,7 +34,7 @@ SETS = {
 
 
 def render(values):
-    """What scripts/release-tools.sh's Helm makes of the chart."""
+    """Render the chart with the Helm that scripts/release-tools.sh installs."""
     command = [
         str(tools() / "bin" / "python"),
         str(SUPPORT / "deploy" / "render_chart.py"),
@@ -46,11 +46,11 @@ def render(values):
 @pytest.mark.parametrize("name", SETS)
 def test_the_chart_is_valid(name, tmp_path):
     """Helm finds nothing wrong, Kubernetes knows each field, and Veltrix accepts its configuration."""
-    done = render(SETS[name])
-    assert done.returncode == 0, done.stderr
-    documents = json.loads(done.stdout)
+    result = render(SETS[name])
+    assert result.returncode == 0, result.stderr
+    documents = json.loads(result.stdout)
     file = tmp_path / "veltrix.toml"
-    own = {key: value for key, value in os.environ.items() if not key.startswith("VELTRIX_")}
+    clean_environment = {key: value for key, value in os.environ.items() if not key.startswith("VELTRIX_")}
     for document in documents:
         if document["kind"] == "ConfigMap":
             certificates = tmp_path / "certificate.pem"
@@ -59,7 +59,7 @@ def test_the_chart_is_valid(name, tmp_path):
                 re.sub(r"/etc/veltrix/\w+/[\w.]+", str(certificates), document["data"]["veltrix.toml"])
             )
             logins = {"VELTRIX_KAFKA_PASSWORD": "x", "VELTRIX_SMTP_PASSWORD": "x"}
-            environment = own | logins if name == "cluster" else own
+            environment = clean_environment | logins if name == "cluster" else clean_environment
             check = [sys.executable, "-m", "veltrix", "config", "check", "--config", str(file)]
             checked = subprocess.run(check, env=environment, capture_output=True, text=True, check=False)
             assert checked.returncode == 0, checked.stdout + checked.stderr
@@ -68,29 +68,40 @@ def test_the_chart_is_valid(name, tmp_path):
     assert kinds.count("StatefulSet") == (0 if name == "cluster" else 1)
 
 
-def test_pods_live_with_what_kubernetes_does():
-    """No variable of another service is taken for a setting, no pod gets the key of an authority, requests
-    that come late are answered, and a proxy on its host's network may connect."""
+def test_pods_are_configured_for_kubernetes_pitfalls():
+    """Service links are off (they look like settings), no pod gets a CA's private key, a preStop hook
+    covers late requests, and a proxy on the host network may connect.
+    """
     secret = {"externalSecret": {"enabled": True, "store": {"name": "vault"}, "settings": {"VELTRIX_X": "x"}}}
     documents = json.loads(render(SETS["cluster"] | secret).stdout)
     pods = {
-        each["metadata"]["name"].rpartition("-")[2]: each["spec"]["template"]["spec"]
-        for each in documents
-        if each["kind"] in ("Deployment", "Job")
+        document["metadata"]["name"].rpartition("-")[2]: document["spec"]["template"]["spec"]
+        for document in documents
+        if document["kind"] in ("Deployment", "Job")
     }
-    (single,) = [each for each in json.loads(render(URL).stdout) if each["kind"] == "StatefulSet"]
+    (single,) = [document for document in json.loads(render(URL).stdout) if document["kind"] == "StatefulSet"]
     for pod in (*pods.values(), single["spec"]["template"]["spec"]):
         assert pod["enableServiceLinks"] is False
     for pod in pods.values():
-        (mounted,) = [each["secret"] for each in pod["volumes"] if each["name"] == "postgres-certificates"]
+        (mounted,) = [
+            volume["secret"] for volume in pod["volumes"] if volume["name"] == "postgres-certificates"
+        ]
         assert mounted["items"] == [{"key": "ca.crt", "path": "ca.crt"}]
-        made = {each["spec"]["target"]["name"] for each in documents if each["kind"] == "ExternalSecret"}
-        assert made & {each["secretRef"]["name"] for each in pod["containers"][0]["envFrom"]}
-    hooks = [each for each in documents if "helm.sh/hook" in each["metadata"].get("annotations", {})]
-    assert {each["kind"] for each in hooks} == {"ConfigMap", "ExternalSecret", "Job"}, "they come first"
+        external_secrets = {
+            document["spec"]["target"]["name"]
+            for document in documents
+            if document["kind"] == "ExternalSecret"
+        }
+        assert external_secrets & {source["secretRef"]["name"] for source in pod["containers"][0]["envFrom"]}
+    hooks = [
+        document for document in documents if "helm.sh/hook" in document["metadata"].get("annotations", {})
+    ]
+    assert {hook["kind"] for hook in hooks} == {"ConfigMap", "ExternalSecret", "Job"}, (
+        "these must be installed first"
+    )
     for pod in (pods["registration"], single["spec"]["template"]["spec"]):
         assert pod["containers"][0]["lifecycle"]["preStop"]
-    (policy,) = [each for each in documents if each["kind"] == "NetworkPolicy"]
+    (policy,) = [document for document in documents if document["kind"] == "NetworkPolicy"]
     assert {"ipBlock": {"cidr": "10.0.0.0/8"}} in policy["spec"]["ingress"][0]["from"]
 
 
@@ -115,12 +126,11 @@ def test_cluster_example_fits_its_engines():
 
 
 def test_cluster_without_mail_server_gets_a_warning():
-    """Its spool ends with the pod."""
+    """Spooled mails would be lost with the pod."""
     notes = json.loads(render(URL | {"cluster": {"enabled": True}}).stdout)[-1]
     assert "mails are not sent" in notes["text"]
 
 
-def test_wrong_values_are_refused():
-    """The error names the value."""
+def test_missing_or_unknown_values_are_named_in_the_error():
     assert "publicUrl" in render({}).stderr
     assert "replica" in render(URL | {"replica": 3}).stderr

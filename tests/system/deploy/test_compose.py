@@ -1,4 +1,4 @@
-"""The compose file. There is no Docker here: each part is checked by the program that reads it."""
+"""Checks the compose file without Docker: each part is validated by the program that reads it."""
 
 import os
 import re
@@ -19,27 +19,25 @@ OURS = [name for name, service in SERVICES.items() if service["image"].startswit
 
 
 @pytest.mark.parametrize("name", OURS)
-def test_settings_are_accepted(name, tmp_path):
-    """Veltrix accepts the variables of each of its services, and knows the command."""
+def test_veltrix_accepts_each_services_variables_and_command(name, tmp_path):
     service = SERVICES[name]
     image = dict(re.findall(r"(VELTRIX_\w+)=(\S+)", (DEPLOY / "image" / "Dockerfile").read_text()))
-    own = {key: value for key, value in os.environ.items() if not key.startswith("VELTRIX_")}
-    environment = own | image | service["environment"] | {"XDG_CONFIG_HOME": str(tmp_path)}
+    clean_environment = {key: value for key, value in os.environ.items() if not key.startswith("VELTRIX_")}
+    environment = clean_environment | image | service["environment"] | {"XDG_CONFIG_HOME": str(tmp_path)}
     for command in (["config", "check"], [*service.get("command", ["serve"]), "--help"]):
-        done = subprocess.run(
+        result = subprocess.run(
             [sys.executable, "-m", "veltrix", *command],
             env=environment,
             capture_output=True,
             text=True,
             check=False,
         )
-        assert done.returncode == 0, done.stdout + done.stderr
+        assert result.returncode == 0, result.stdout + result.stderr
 
 
-def test_parts_belong_together():
-    """Profiles, dependencies, volumes and mounted files exist; the engines start only with the cluster."""
-    usual = {name for name, service in SERVICES.items() if "profiles" not in service}
-    assert usual == {"veltrix", "caddy", "mail"}
+def test_default_services_dependencies_and_volumes_are_consistent():
+    default_services = {name for name, service in SERVICES.items() if "profiles" not in service}
+    assert default_services == {"veltrix", "caddy", "mail"}
     for service in SERVICES.values():
         assert set(service.get("depends_on", ())) <= SERVICES.keys()
         for volume in service.get("volumes", ()):
@@ -47,24 +45,28 @@ def test_parts_belong_together():
             assert (FOLDER / source).exists() if source.startswith(".") else source in COMPOSE["volumes"]
 
 
-def test_what_ends_depends_on_nothing():
-    """podman 4 starts no service after one that has ended, if that one needed others that run."""
-    needed = [each for service in SERVICES.values() for each in dict(service.get("depends_on", {})).items()]
-    ended = {name for name, how in needed if how["condition"] == "service_completed_successfully"}
-    assert [name for name in ended if "depends_on" in SERVICES[name]] == []
-    assert ended == {"prepare"}
+def test_one_shot_services_have_no_dependencies():
+    """podman 4 cannot start a service after a completed one that itself depends on running services."""
+    dependencies = [
+        dependency
+        for service in SERVICES.values()
+        for dependency in dict(service.get("depends_on", {})).items()
+    ]
+    one_shot = {
+        name for name, options in dependencies if options["condition"] == "service_completed_successfully"
+    }
+    assert [name for name in one_shot if "depends_on" in SERVICES[name]] == []
+    assert one_shot == {"prepare"}
 
 
 def test_caddy_accepts_its_file():
-    """So does the Caddy that the proxies are tested with."""
     caddy = [str(tools() / "bin" / "caddy"), "adapt", "--config", str(FOLDER / "Caddyfile")]
     adapted = subprocess.run(caddy, capture_output=True, text=True, check=True).stdout
     assert '"registration:8080"' in adapted
     assert '"fields":{"request":{"filter":"delete"}}' in adapted, "its log would have private links"
 
 
-def test_prometheus_accepts_its_file(tmp_path):
-    """And every service of ours is scraped."""
+def test_prometheus_config_is_valid_and_scrapes_every_veltrix_service(tmp_path):
     try:
         promtool = Tools.here().promtool()
     except EngineMissing as missing:
@@ -74,7 +76,7 @@ def test_prometheus_accepts_its_file(tmp_path):
     file.write_text(text.replace("/etc/prometheus/", f"{DEPLOY}/prometheus/"))
     subprocess.run([str(promtool), "check", "config", str(file)], check=True, capture_output=True)
     targets = {
-        each["targets"][0].partition(":")[0]
-        for each in yaml.safe_load(text)["scrape_configs"][0]["static_configs"]
+        scrape["targets"][0].partition(":")[0]
+        for scrape in yaml.safe_load(text)["scrape_configs"][0]["static_configs"]
     }
     assert targets == set(OURS) - {"prepare"}

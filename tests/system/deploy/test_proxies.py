@@ -1,4 +1,4 @@
-"""The examples for nginx, Caddy and Traefik, with Veltrix below a path."""
+"""The example configurations for nginx, Caddy and Traefik, with Veltrix served under a path prefix."""
 
 import json
 import re
@@ -20,12 +20,12 @@ PATH = "/tickets"
 
 
 def nginx_below_path(directory, port, backend, certificate):
-    """The command that runs nginx with its example, and files for it."""
+    """Write the example nginx configuration, and return the command that runs it."""
     return nginx(directory, port, backend, certificate, PATH)
 
 
 def caddy(directory, port, backend, certificate):
-    """The same for Caddy."""
+    """Write the example Caddy configuration, and return the command that runs it."""
     text = (DEPLOY / "proxies" / "Caddyfile").read_text()
     tls = f"tls {certificate[0]} {certificate[1]}"
     text = changed(
@@ -40,15 +40,17 @@ def caddy(directory, port, backend, certificate):
 
 
 def traefik(directory, port, backend, certificate):
-    """The same for Traefik."""
+    """Write the example Traefik configuration, and return the command that runs it."""
     text = (DEPLOY / "proxies" / "traefik.yml").read_text()
     text = changed(
         text, {
             "127.0.0.1:8080": backend, "rule: Host(`tickets.example.org`)": "rule: PathPrefix(`/tickets`)",
         }
     )  # fmt: skip
-    usual = {"defaultCertificate": {"certFile": str(certificate[0]), "keyFile": str(certificate[1])}}
-    (directory / "veltrix.yml").write_text(f"{text}\ntls: {json.dumps({'stores': {'default': usual}})}\n")
+    default_store = {"defaultCertificate": {"certFile": str(certificate[0]), "keyFile": str(certificate[1])}}
+    (directory / "veltrix.yml").write_text(
+        f"{text}\ntls: {json.dumps({'stores': {'default': default_store}})}\n"
+    )
     static = {
         "global": {"checkNewVersion": False, "sendAnonymousUsage": False},
         "entryPoints": {"websecure": {"address": f"127.0.0.1:{port}"}},
@@ -59,7 +61,7 @@ def traefik(directory, port, backend, certificate):
 
 
 class Behind(Platform):
-    """A platform behind a proxy on this port."""
+    """A platform whose public URL is a local proxy."""
 
     BURST = 40
 
@@ -68,7 +70,7 @@ class Behind(Platform):
         self.public_url = f"https://127.0.0.1:{port}{PATH}"
 
     def environment(self):
-        """The settings that the examples name, and a small rate limit."""
+        """Add the settings that the examples require, and a low rate limit."""
         return super().environment() | {
             "VELTRIX_HTTP_PUBLIC_URL": self.public_url,
             "VELTRIX_HTTP_TRUSTED_PROXIES": "127.0.0.1/32",
@@ -77,18 +79,18 @@ class Behind(Platform):
         }
 
     async def start(self):
-        """Start; tests that need no proxy use the local URL."""
+        """Start the platform, and point `url` directly at it for setup requests."""
         await super().start()
         self.url = next(json.loads(line)["local_url"] for line in self.tail if '"serving"' in line)
 
-    def client(self, trusted, address):
-        """A visitor with this address."""
-        transport = httpx.AsyncHTTPTransport(verify=trusted, local_address=address)
+    def client(self, tls_context, address):
+        """Return a client that connects to the proxy from `address`."""
+        transport = httpx.AsyncHTTPTransport(verify=tls_context, local_address=address)
         return httpx.AsyncClient(transport=transport, base_url=self.public_url, timeout=30)
 
 
 async def data_of(lines):
-    """The next event of a stream."""
+    """Return the data of the next server-sent event."""
     async for line in lines:
         if line.startswith("data: "):
             return json.loads(line.removeprefix("data: "))
@@ -98,20 +100,19 @@ async def data_of(lines):
 @pytest.mark.slow
 @pytest.mark.parametrize("proxy", [nginx_below_path, caddy, traefik])
 async def test_a_proxy_serves_veltrix_below_a_path(tmp_path, proxy):
-    """People register over TLS, see live updates at once, and have their own rate limits. Metrics stay
-    inside."""
+    """Registration and live updates work over TLS, rate limits apply per visitor, and metrics are hidden."""
     authority, port = Authority(tmp_path), free_port()
-    trusted = ssl.create_default_context(cafile=str(authority.file))
+    tls_context = ssl.create_default_context(cafile=str(authority.file))
     platform = Behind(tmp_path / "data", port)
     await platform.start()
     try:
         event = await platform.open_event(await platform.key())
         command = proxy(tmp_path, port, platform.url.removeprefix("http://"), authority.issue("proxy"))
-        with running(command, tmp_path / "proxy.log") as it:
-            it.wait_until(lambda: answers(platform.public_url, trusted), proxy.__name__)
+        with running(command, tmp_path / "proxy.log") as process:
+            process.wait_until(lambda: answers(platform.public_url, tls_context), proxy.__name__)
             async with (
-                platform.client(trusted, "127.0.0.2") as ada,
-                platform.client(trusted, "127.0.0.3") as bo,
+                platform.client(tls_context, "127.0.0.2") as ada,
+                platform.client(tls_context, "127.0.0.3") as bo,
             ):
                 page = await ada.get(f"/e/{event}")
                 assert f'action="{PATH}/e/{event}"' in page.text
@@ -119,9 +120,11 @@ async def test_a_proxy_serves_veltrix_below_a_path(tmp_path, proxy):
                 async with ada.stream("GET", f"/v1/events/{event}/seats/stream") as stream:
                     lines = stream.aiter_lines()
                     before = await data_of(lines)
-                    sent = {"idempotency-key": key_of(1)}
-                    answer = await bo.post(f"/v1/events/{event}/registrations", json=person(1), headers=sent)
-                    assert answer.status_code == 201, answer.text
+                    headers = {"idempotency-key": key_of(1)}
+                    response = await bo.post(
+                        f"/v1/events/{event}/registrations", json=person(1), headers=headers
+                    )
+                    assert response.status_code == 201, response.text
                     assert await data_of(lines) != before
                 await until(platform.mails, "the mail")
                 mail = message_from_bytes(platform.mails()[0].read_bytes(), policy=default)
@@ -139,25 +142,25 @@ async def test_a_proxy_serves_veltrix_below_a_path(tmp_path, proxy):
 def test_a_proxy_logs_no_private_link_while_veltrix_is_down(tmp_path, proxy):
     """Error logs would name the request and its referrer."""
     authority, port = Authority(tmp_path), free_port()
-    trusted, log = ssl.create_default_context(cafile=str(authority.file)), tmp_path / "proxy.log"
+    tls_context, log = ssl.create_default_context(cafile=str(authority.file)), tmp_path / "proxy.log"
     command = proxy(tmp_path, port, f"127.0.0.1:{free_port()}", authority.issue("proxy"))
     url = f"https://127.0.0.1:{port}{PATH}/console/sign-in/SECRET?code=SECRET"
 
     def has_failed():
         try:
-            response = httpx.post(url, headers={"referer": url}, verify=trusted, trust_env=False)
+            response = httpx.post(url, headers={"referer": url}, verify=tls_context, trust_env=False)
         except httpx.TransportError:
             return False
         return response.status_code in (502, 503)
 
-    with running(command, log, signal.SIGTERM) as it:
-        it.wait_until(has_failed, proxy.__name__)
+    with running(command, log, signal.SIGTERM) as process:
+        process.wait_until(has_failed, proxy.__name__)
     assert "SECRET" not in log.read_text()
 
 
-def answers(url, trusted):
-    """Whether the proxy passes requests on; its port is open earlier."""
+def answers(url, tls_context):
+    """Return whether the proxy forwards requests yet. Its port opens earlier than that."""
     try:
-        return httpx.get(f"{url}/livez", verify=trusted, trust_env=False).status_code == 200
+        return httpx.get(f"{url}/livez", verify=tls_context, trust_env=False).status_code == 200
     except httpx.TransportError:
         return False

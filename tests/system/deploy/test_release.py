@@ -22,7 +22,7 @@ VERSION = tomllib.loads((ROOT / "pyproject.toml").read_text("utf-8"))["project"]
 @pytest.mark.slow
 def test_a_release_is_complete_and_reproducible(tmp_path):
     """Two builds have the same checksums. The installed wheel runs the demo, without a checkout around it."""
-    sums = []
+    checksums = []
     for name in ("one", "two"):
         command = [
             str(tools() / "bin" / "python"),
@@ -30,14 +30,14 @@ def test_a_release_is_complete_and_reproducible(tmp_path):
             str(tmp_path / name),
         ]
         environment = os.environ | {"SOURCE_DATE_EPOCH": "1750000000"}
-        sums.append(
+        checksums.append(
             subprocess.run(command, env=environment, check=True, capture_output=True, text=True).stdout
         )
-    assert sums[0] == sums[1]
-    kinds = {line.partition(VERSION)[2] for line in sums[0].splitlines()}
+    assert checksums[0] == checksums[1]
+    kinds = {line.partition(VERSION)[2] for line in checksums[0].splitlines()}
     assert kinds == {"-py3-none-any.whl", ".tar.gz", ".cdx.json", ".tgz", ".md"}
-    (parts,) = (tmp_path / "one").glob("*.cdx.json")
-    assert "uvicorn" in {part["name"] for part in json.loads(parts.read_text())["components"]}
+    (sbom,) = (tmp_path / "one").glob("*.cdx.json")
+    assert "uvicorn" in {component["name"] for component in json.loads(sbom.read_text())["components"]}
 
     (wheel,) = (tmp_path / "one").glob("*.whl")
     site = tmp_path / "site"
@@ -57,26 +57,41 @@ def test_a_release_is_complete_and_reproducible(tmp_path):
     environment = {key: value for key, value in os.environ.items() if not key.startswith("VELTRIX_")}
     environment |= {"PYTHONPATH": str(site), "XDG_STATE_HOME": str(tmp_path / "state")}
     demo = [sys.executable, "-m", "veltrix", "demo", "--people", "20"]
-    done = subprocess.run(demo, cwd=tmp_path, env=environment, capture_output=True, text=True, check=False)
-    assert done.returncode == 0, done.stdout + done.stderr
-    assert "VERDICT PASS" in done.stdout
-    assert "make " not in done.stdout
-    told = [sys.executable, "-m", "veltrix", "--version"]
-    said = subprocess.run(told, cwd=tmp_path, env=environment, capture_output=True, text=True, check=True)
+    demo_run = subprocess.run(
+        demo, cwd=tmp_path, env=environment, capture_output=True, text=True, check=False
+    )
+    assert demo_run.returncode == 0, demo_run.stdout + demo_run.stderr
+    assert "VERDICT PASS" in demo_run.stdout
+    assert "make " not in demo_run.stdout
+    version_command = [sys.executable, "-m", "veltrix", "--version"]
+    version_run = subprocess.run(
+        version_command, cwd=tmp_path, env=environment, capture_output=True, text=True, check=True
+    )
     commit = subprocess.run(
         ["git", "rev-parse", "HEAD"], cwd=ROOT, capture_output=True, text=True, check=True
     )
-    assert said.stdout == f"veltrix {VERSION} ({commit.stdout[:8]})\n"
+    assert version_run.stdout == f"veltrix {VERSION} ({commit.stdout[:8]})\n"
 
 
-def test_the_package_asks_for_the_versions_that_were_tested(tmp_path):
-    """Whoever installs it next year gets what these tests ran with, and nothing that only builds it."""
+def test_wheel_pins_the_tested_runtime_dependencies(tmp_path):
     with zipfile.ZipFile(build_wheel(ROOT, tmp_path)) as wheel:
-        about = wheel.read(f"veltrix-{VERSION}.dist-info/METADATA").decode()
-    needed = [Requirement(line) for line in re.findall("^Requires-Dist: (.*)$", about, flags=re.MULTILINE)]
-    here = [each for each in needed if each.marker is None or each.marker.evaluate({"extra": ""})]
-    exact = {each.name.lower() for each in here if str(each.specifier).startswith("==")}
-    assert {each.name.lower() for each in here} == exact
-    assert {"uvloop", "pyasn1"} < exact
-    assert "hatchling" not in exact
-    assert [str(each) for each in here if not each.specifier.contains(version(each.name))] == []
+        metadata = wheel.read(f"veltrix-{VERSION}.dist-info/METADATA").decode()
+    requirements = [
+        Requirement(line) for line in re.findall("^Requires-Dist: (.*)$", metadata, flags=re.MULTILINE)
+    ]
+    applicable = [
+        requirement
+        for requirement in requirements
+        if requirement.marker is None or requirement.marker.evaluate({"extra": ""})
+    ]
+    pinned = {
+        requirement.name.lower() for requirement in applicable if str(requirement.specifier).startswith("==")
+    }
+    assert {requirement.name.lower() for requirement in applicable} == pinned
+    assert {"uvloop", "pyasn1"} < pinned
+    assert "hatchling" not in pinned
+    assert [
+        str(requirement)
+        for requirement in applicable
+        if not requirement.specifier.contains(version(requirement.name))
+    ] == []

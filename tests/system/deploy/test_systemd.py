@@ -1,4 +1,4 @@
-"""The systemd units."""
+"""The shipped systemd units: validity, sandboxing and readiness notification."""
 
 import asyncio
 import re
@@ -18,14 +18,14 @@ EXPOSURE_MAX = 2.0  # of 10, as systemd counts
 
 @pytest.fixture
 def analyze():
-    """Runs systemd-analyze; its output."""
+    """A function that runs systemd-analyze and returns its output."""
     if shutil.which("systemd-analyze") is None:
         unavailable("the systemd units: there is no systemd-analyze (apt-get install systemd)")
 
     def run(*arguments):
-        done = subprocess.run(["systemd-analyze", *arguments], capture_output=True, text=True, check=False)
-        assert done.returncode == 0, done.stdout + done.stderr
-        return done.stdout
+        result = subprocess.run(["systemd-analyze", *arguments], capture_output=True, text=True, check=False)
+        assert result.returncode == 0, result.stdout + result.stderr
+        return result.stdout
 
     return run
 
@@ -35,29 +35,27 @@ def test_units_are_valid(analyze, tmp_path):
     for unit in UNITS:
         text = unit.read_text()
         for command in re.findall(r"^ExecStart=/opt/veltrix/bin/veltrix (\S+)(.*)$", text, re.MULTILINE):
-            known = subprocess.run(
+            help_run = subprocess.run(
                 [sys.executable, "-m", "veltrix", command[0], "--help"],
                 capture_output=True,
                 text=True,
                 check=True,
             )
             for option in re.findall(r"--[a-z-]+", command[1]):
-                assert option in known.stdout
+                assert option in help_run.stdout
         (tmp_path / unit.name).write_text(text.replace("/opt/veltrix/bin/veltrix", sys.executable))
     analyze("verify", "--recursive-errors=no", *(str(tmp_path / unit.name) for unit in UNITS))
 
 
 @pytest.mark.parametrize("name", [unit.name for unit in UNITS if unit.suffix == ".service"])
-def test_services_are_confined(analyze, name):
-    """`systemd-analyze security` rates them as little exposed."""
-    total = analyze("security", "--offline=true", "--no-pager", str(DEPLOY / "systemd" / name))
-    found = re.search(r"exposure level for \S+: ([\d.]+)", total)
-    assert found is not None
-    assert float(found[1]) <= EXPOSURE_MAX
+def test_services_have_a_low_systemd_exposure_score(analyze, name):
+    report = analyze("security", "--offline=true", "--no-pager", str(DEPLOY / "systemd" / name))
+    score = re.search(r"exposure level for \S+: ([\d.]+)", report)
+    assert score is not None
+    assert float(score[1]) <= EXPOSURE_MAX
 
 
-async def test_a_started_service_serves(platform, tmp_path):
-    """systemd waits until requests are answered, so the next command finds the platform."""
+async def test_service_notifies_systemd_when_it_is_ready(platform, tmp_path):
     with socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM) as manager:
         manager.bind(str(tmp_path / "notify"))
         manager.setblocking(False)

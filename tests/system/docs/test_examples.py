@@ -1,8 +1,8 @@
-"""The examples in the documents do what the documents say, on a real platform.
+"""Runs the documentation's examples against a real platform.
 
-Blocks of a page that are marked `sh example` are run in order by one shell; `retry` repeats a block until
-it succeeds. A block marked `json answer` (or `json lines`) has the shape of what the block before it printed:
-every name in it must be there with the same type, and the words in `SAME` must be the same.
+A page's `sh example` blocks run in order in one shell; `retry` repeats a block until it succeeds. A `json
+answer` or `json lines` block describes the previous block's output: every key must be present with the same
+type, and those in `SAME` must have the same value.
 """
 
 from __future__ import annotations
@@ -29,12 +29,11 @@ WITH_OWN_TEST = {MONEY.name, "templates.md", "webhooks.md"}
 PAGES = [page for page in pages.api_pages() if examples(page) and page.name not in WITH_OWN_TEST]
 
 
-async def test_the_readme_and_then_the_quick_start_do_what_they_say(platform, tmp_path):
-    """The README works from the start to the mail, with a curl of our own, and the API's quick start
-    continues with the same organizer."""
-    first = tmp_path / "readme"
-    first.mkdir()
-    outputs = await run(README, platform, first, with_stand_in(first))
+async def test_readme_and_quick_start_examples_work_in_sequence(platform, tmp_path):
+    """The README runs with a stand-in for curl. The quick start continues with the same organizer."""
+    readme_directory = tmp_path / "readme"
+    readme_directory.mkdir()
+    outputs = await run(README, platform, readme_directory, with_stand_in(readme_directory))
     assert unexpected(README, outputs) == []
     printed = "".join(printed_by(outputs).values())
     assert '"confirmed"' in printed
@@ -44,22 +43,22 @@ async def test_the_readme_and_then_the_quick_start_do_what_they_say(platform, tm
 
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
-async def test_a_page_of_the_api_does_what_it_says(page, shared_platform, tmp_path):
-    """After the quick start, every example works in order and responds as documented."""
+async def test_api_page_examples_respond_as_documented(page, shared_platform, tmp_path):
     await follow(page, shared_platform, tmp_path)
 
 
 @pytest.mark.parametrize("step", [1, -1], ids=["forwards", "backwards"])
 async def test_the_pages_work_after_each_other(step, shared_platform, tmp_path):
-    """No page changes what another one takes from the quick start."""
+    """No page may change quick start data that another page relies on."""
     others = [page for page in (*PAGES, MONEY) if page != QUICK_START]
     joined = tmp_path / "all.md"
     joined.write_text("\n".join(map(pages.read, others[::step])), encoding="utf-8")
     await follow(joined, shared_platform, tmp_path)
 
 
-async def test_the_page_about_money_does_what_it_says(shared_platform, tmp_path):
-    """Its invoice is a sample, for the price after the refund."""
+async def test_money_examples_produce_a_test_mode_invoice_for_the_price_after_refund(
+    shared_platform, tmp_path
+):
     await follow(MONEY, shared_platform, tmp_path)
     invoice = words((tmp_path / "invoice.pdf").read_bytes())
     assert "Only for practice" in invoice

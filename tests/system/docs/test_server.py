@@ -1,4 +1,4 @@
-"""docs/operators/index.md leads from an empty machine to a platform that sells tickets."""
+"""Runs the commands of the single-server guide, docs/operators/index.md, on a fresh Debian system."""
 
 import json
 import re
@@ -54,7 +54,7 @@ find /var/lib/veltrix ! -user veltrix | sed 's/^/not of the service: /'
 
 
 def authority(system, engine_tools):
-    """Pebble, which issues certificates as Let's Encrypt does, to who answers at ports 80 and 443."""
+    """Install Pebble, a test ACME server like Let's Encrypt, and configure Caddy to use it."""
     program = engine_tools.own / "bin" / "pebble"
     if not program.exists():
         unavailable("certificates: Pebble is missing (make engines builds it)")
@@ -83,8 +83,7 @@ def authority(system, engine_tools):
 
 @pytest.mark.slow
 @pytest.mark.timeout(5400)
-def test_the_page_works_as_it_is_printed(tmp_path, engine_tools):
-    """Every command, on a new Debian: install, certificate, mail, backup, update, replica and restore."""
+def test_guide_installs_updates_and_restores_a_server(tmp_path, engine_tools):
     with debian(tmp_path / "debian") as system:
         home = system / "root"
         wheel = build_wheel(ROOT, home)
@@ -106,19 +105,19 @@ def test_the_page_works_as_it_is_printed(tmp_path, engine_tools):
             LOST_DISK,
             AFTERWARDS,
         )
-        said = start(system, "\n".join(steps))
-    assert "is fit for production" in said
-    assert said.count("The deployment works") == 3
-    assert said.count("✓ replica: complete until") == 2
-    assert len(re.findall("^/etc/.*:1$", said, flags=re.MULTILINE)) == 3, "the operator's changes stay"
-    assert "is empty, but replica.url has a replica" in said
-    assert re.search(r"https://tickets\.example\.org/console/sign-in/\w+", said)
-    assert "metrics 404" in said
-    assert "Pebble Intermediate" in said
-    assert re.search("^not of the service", said, flags=re.MULTILINE) is None
+        output = start(system, "\n".join(steps))
+    assert "is fit for production" in output
+    assert output.count("The deployment works") == 3
+    assert output.count("✓ replica: complete until") == 2
+    assert len(re.findall("^/etc/.*:1$", output, flags=re.MULTILINE)) == 3, "the operator's changes stay"
+    assert "is empty, but replica.url has a replica" in output
+    assert re.search(r"https://tickets\.example\.org/console/sign-in/\w+", output)
+    assert "metrics 404" in output
+    assert "Pebble Intermediate" in output
+    assert re.search("^not of the service", output, flags=re.MULTILINE) is None
 
 
 def test_the_guide_has_at_most_eight_commands():
-    """They include building and copying the package."""
+    """The count includes building and copying the package."""
     blocks = pages.blocks(pages.read(pages.DOCS / "operators/index.md"))
     assert 0 < sum(len(block.text.replace("\\\n", "").strip().splitlines()) for block in blocks) <= 8

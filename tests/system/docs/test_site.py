@@ -32,18 +32,17 @@ def site(tmp_path_factory):
     return folder
 
 
-def test_the_navigation_has_every_page_under_its_reader(site):
-    """The four readers come in order, each followed by all pages of that folder."""
-    readers: dict[str, list[str]] = {}
+def test_navigation_lists_every_page_under_its_audience(site):
+    audiences: dict[str, list[str]] = {}
     for level, page in _NAVIGATION_ENTRY.findall(pages.read(site / "index.html")):
         if level == "1":
-            readers[page.partition("/")[0]] = []
-        readers[list(readers)[-1]].append(page)
-    assert list(readers) == ["organizers", "api", "operators", "contributors"]
-    readers["operators"].remove("runbooks")
-    for reader, listed in readers.items():
-        assert sorted(listed) == [page for page in PAGES if page.startswith(f"{reader}/")]
-    assert readers["contributors"][:3] == [
+            audiences[page.partition("/")[0]] = []
+        audiences[list(audiences)[-1]].append(page)
+    assert list(audiences) == ["organizers", "api", "operators", "contributors"]
+    audiences["operators"].remove("runbooks")
+    for audience, listed in audiences.items():
+        assert sorted(listed) == [page for page in PAGES if page.startswith(f"{audience}/")]
+    assert audiences["contributors"][:3] == [
         f"contributors/{name}" for name in ("index", "architecture", "recipes")
     ]
 

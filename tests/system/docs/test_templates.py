@@ -1,4 +1,4 @@
-"""The examples in docs/api/templates.md do what the page says, and its lists have everything."""
+"""Runs the examples of docs/api/templates.md against a real platform."""
 
 from __future__ import annotations
 
@@ -12,8 +12,9 @@ from tests.support.e2e.running import Platform, until
 PAGE = pages.DOCS / "api/templates.md"
 
 
-async def test_the_page_does_what_it_says(shared_platform: Platform, tmp_path):
-    """Every example works in order and answers as documented; the test mail goes out in these words."""
+async def test_template_examples_work_and_the_test_mail_uses_the_custom_subject(
+    shared_platform: Platform, tmp_path
+):
     await follow(PAGE, shared_platform, tmp_path)
     preview = json.loads((tmp_path / "preview.json").read_text(encoding="utf-8"))
     assert preview["subject"] == "Tomorrow: Sample event"

@@ -1,4 +1,4 @@
-"""Who has the last release updates as the manual says, finds everything again, and can go back."""
+"""Updates the previous release to this version and rolls it back, with the manual's commands."""
 
 import io
 import json
@@ -36,33 +36,33 @@ RESTORE = [
 
 
 def released(folder):
-    """The files of the last release."""
     command = ["git", "archive", "--format=zip", RELEASES[PREVIOUS]]
-    done = subprocess.run(command, cwd=ROOT, capture_output=True, check=False)
-    if done.returncode:
+    result = subprocess.run(command, cwd=ROOT, capture_output=True, check=False)
+    if result.returncode:
         unavailable(f"the update from {PREVIOUS} needs a checkout with history: git fetch --unshallow")
-    with zipfile.ZipFile(io.BytesIO(done.stdout)) as archive:
+    with zipfile.ZipFile(io.BytesIO(result.stdout)) as archive:
         archive.extractall(folder)
 
 
 def install(manual):
-    """The commands of its manual that install it, with data and with settings that need no mail server."""
+    """Return the old manual's installation commands, adapted to existing data and no mail server."""
     blocks = pages.blocks(manual.read_text(encoding="utf-8"))
-    name, files, *_ = [each.text for each in blocks if "server" in each.info]
+    name, files, *_ = [block.text for block in blocks if "server" in block.info]
     settings = "install -g veltrix -m 640 veltrix.toml /etc/veltrix/veltrix.toml"
     data = "chown -R veltrix: /var/lib/veltrix"
     return "\n".join([name, files, settings, data, "systemctl enable --now veltrix.service"])
 
 
 def answers(file):
-    """What tests/support/docs/server/ask.py has written."""
-    return {Asked(who, path): answer for who, path, answer in json.loads(file.read_text(encoding="utf-8"))}
+    """Load the responses that tests/support/docs/server/ask.py recorded."""
+    return {
+        Asked(user, path): response for user, path, response in json.loads(file.read_text(encoding="utf-8"))
+    }
 
 
 @pytest.mark.slow
 @pytest.mark.timeout(5400)
-def test_the_last_release_is_updated_and_put_back(tmp_path):
-    """Events, people, tickets and settings are the same with the new version, and again with the old one."""
+def test_data_is_unchanged_after_an_update_and_after_a_rollback(tmp_path):
     needs_root()
     released(tmp_path / "old")
     build_wheel(tmp_path / "old", tmp_path)
@@ -82,16 +82,18 @@ def test_the_last_release_is_updated_and_put_back(tmp_path):
         back,
         f"{ask} back.json",
     ]
-    said = run_as_root(tmp_path, "\n".join(steps))
+    output = run_as_root(tmp_path, "\n".join(steps))
     before, after, back = [answers(tmp_path / f"{name}.json") for name in ("before", "after", "back")]
-    assert re.findall(r"^veltrix (\d\S+)", said, re.MULTILINE) == [
+    assert re.findall(r"^veltrix (\d\S+)", output, re.MULTILINE) == [
         PREVIOUS,
         __version__,  # the last step of the update
         __version__,
         PREVIOUS,
     ]
-    assert "PASS" in said and "VERDICT OPEN" in said
-    assert sum(answer.get("pages", []) != [] for answer in before.values() if isinstance(answer, dict)) > 0
+    assert "PASS" in output and "VERDICT OPEN" in output
+    assert (
+        sum(response.get("pages", []) != [] for response in before.values() if isinstance(response, dict)) > 0
+    )
     assert unexplained(before, after) == ""
     assert [
         str(change)

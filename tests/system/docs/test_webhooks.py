@@ -1,4 +1,4 @@
-"""docs/api/webhooks.md does what it says: its receiver verifies what a real platform posts."""
+"""Runs the examples of docs/api/webhooks.md, including its sample receiver, against a real platform."""
 
 from __future__ import annotations
 
@@ -14,16 +14,14 @@ from tests.support.e2e.running import Platform
 
 
 class Allowing(Platform):
-    """A platform that may post to this machine."""
+    """A platform that may send webhooks to loopback addresses."""
 
     def environment(self) -> dict[str, str]:
-        """With the network allowed."""
         return super().environment() | {"VELTRIX_WEBHOOKS_ALLOW_NETWORKS": "127.0.0.0/8"}
 
 
 @pytest.fixture
 async def platform(tmp_path):
-    """A platform on an empty directory, stopped at the end whatever happened."""
     running = Allowing(tmp_path / "data")
     await running.start()
     try:
@@ -35,7 +33,7 @@ async def platform(tmp_path):
 
 @pytest.fixture
 async def hook(tmp_path):
-    """The page's own receiver, listening; its URL, and what it printed so far."""
+    """The URL and the standard output of the page's sample receiver."""
     (tmp_path / "receiver.py").write_text(code("receiver.py"), encoding="utf-8")
     with socket.socket() as free:
         free.bind(("127.0.0.1", 0))
@@ -49,9 +47,8 @@ async def hook(tmp_path):
     await process.wait()
 
 
-async def test_the_page_does_what_it_says(platform, hook, tmp_path):
-    """Every example works in order on a real platform, and its receiver verifies both pings. Facts that
-    were not planned yet when the endpoint was created may arrive too."""
+async def test_webhook_examples_work_and_the_sample_receiver_verifies_both_pings(platform, hook, tmp_path):
+    """Webhooks for changes from just before the endpoint was created may arrive too."""
     url, printed = hook
     await follow(PAGE, platform, tmp_path, HOOK=url)
     verified = b""

@@ -11,24 +11,23 @@ from tests.support.e2e.running import Platform, key_of, person, small_disk, unti
 from veltrix.app.problems.storage import LATEST_BACKUP
 
 
-async def test_a_backup_made_under_load_is_a_deployment(platform: Platform, tmp_path: Path):
-    """It passes the audit, has everybody who was registered before it began, and goes on from there."""
+async def test_backup_made_under_load_restores_to_a_working_platform(platform: Platform, tmp_path: Path):
     key = await platform.key()
     event = await platform.open_event(key, pools=[{"key": "main", "capacity": 10_000}])
     links: list[str] = []
-    enough = asyncio.Event()
+    stop = asyncio.Event()
 
     async def register(http, first):
         for number in range(first, first + 100_000):
-            if enough.is_set():
+            if stop.is_set():
                 return
-            answer = await http.post(
+            response = await http.post(
                 f"/v1/events/{event}/registrations",
                 json=person(number),
                 headers={"idempotency-key": key_of(number)},
             )
-            assert answer.status_code == 201, answer.text
-            links.append(answer.json()["link"])
+            assert response.status_code == 201, response.text
+            links.append(response.json()["link"])
 
     async with platform.public() as http, asyncio.TaskGroup() as people:
         for first in range(4):
@@ -39,56 +38,56 @@ async def test_a_backup_made_under_load_is_a_deployment(platform: Platform, tmp_
             "backup", str(tmp_path / "backups"), "--keys", str(tmp_path / "keys"), "--json"
         )
         during = len(links) - len(before)
-        enough.set()
+        stop.set()
     assert code == 0, out
     assert during > 0, "nobody registered meanwhile"
-    made = json.loads(out)
-    assert (made["verdict"], made["audit"]["verdict"]) == ("PASS", "PASS")
+    backup = json.loads(out)
+    assert (backup["verdict"], backup["audit"]["verdict"]) == ("PASS", "PASS")
     assert await platform.stop() == 0
 
-    again = Platform(tmp_path / "again")
-    place = ("--from", made["directory"], "--keys", made["keys"])
-    code, out = await again.run("restore", *place, "--json")
+    restored = Platform(tmp_path / "again")
+    source_options = ("--from", backup["directory"], "--keys", backup["keys"])
+    code, out = await restored.run("restore", *source_options, "--json")
     assert (code, json.loads(out)["audit"]) == (0, "PASS"), out
-    code, out = await again.run("restore", *place)
+    code, out = await restored.run("restore", *source_options)
     assert (code, "has data already" in out) == (3, True), out
-    assert (again.directory / LATEST_BACKUP).read_text() == f"{made['directory']}\n"
-    await again.start()
+    assert (restored.directory / LATEST_BACKUP).read_text() == f"{backup['directory']}\n"
+    await restored.start()
     try:
-        code, out = await again.run("restore", *place)
-        assert (code, "is in use by process" in out) == (3, True), "data may only be moved away from nobody"
-        async with again.public() as http:
+        code, out = await restored.run("restore", *source_options)
+        assert (code, "is in use by process" in out) == (3, True), "a running platform must block a restore"
+        async with restored.public() as http:
             for link in before:
                 assert (await http.get(f"/v1/registrations/{link}")).status_code == 200
-            answer = await http.post(f"/v1/events/{event}/registrations", json=person(0))
-            assert answer.status_code == 201
-        assert len(before) < len(await again.export(key, event)) <= len(links) + 1
-        await until(lambda: any(b"person0@" in mail.read_bytes() for mail in again.mails()), "the new mail")
+            response = await http.post(f"/v1/events/{event}/registrations", json=person(0))
+            assert response.status_code == 201
+        assert len(before) < len(await restored.export(key, event)) <= len(links) + 1
+        await until(
+            lambda: any(b"person0@" in mail.read_bytes() for mail in restored.mails()), "the new mail"
+        )
     finally:
-        assert await again.stop() == 0
+        assert await restored.stop() == 0
 
 
 @pytest.mark.slow
-async def test_courses_and_cards_are_put_back(platform: Platform, tmp_path: Path):
-    """Dates that were booked together still are, and a card has its visits."""
+async def test_restore_keeps_course_bookings_and_pass_visits(platform: Platform, tmp_path: Path):
     key = await platform.key()
     course = await a_course(platform, key)
     code, out = await platform.run("backup", str(tmp_path / "backups"), "--json")
     assert code == 0, out
     assert await platform.stop() == 0
-    again = Platform(tmp_path / "again")
-    code, out = await again.run("restore", "--from", json.loads(out)["directory"])
+    restored = Platform(tmp_path / "again")
+    code, out = await restored.run("restore", "--from", json.loads(out)["directory"])
     assert code == 0, out
-    await again.start()
+    await restored.start()
     try:
-        async with again.organizer(key) as client, again.public() as http:
+        async with restored.organizer(key) as client, restored.public() as http:
             await goes_on(course, client, http)
     finally:
-        assert await again.stop() == 0
+        assert await restored.stop() == 0
 
 
-async def test_old_backups_are_removed(shared_platform: Platform, tmp_path: Path):
-    """`--keep` leaves the newest complete ones, and nothing else is touched."""
+async def test_keep_option_removes_only_older_complete_backups(shared_platform: Platform, tmp_path: Path):
     backups = tmp_path / "backups"
     for name in ("2020-01-01T00-00-00Z", "2020-01-02T00-00-00Z", "2020-01-03T00-00-00Z", "other"):
         (backups / name).mkdir(parents=True)
@@ -96,18 +95,19 @@ async def test_old_backups_are_removed(shared_platform: Platform, tmp_path: Path
     (backups / "2020-01-02T00-00-00Z" / "backup.json").unlink()  # incomplete
     spool = shared_platform.directory / "spool"
     spool.mkdir(exist_ok=True)
-    gone = spool / "gone.eml"
-    gone.symlink_to("nowhere")  # like a mail that is erased while the others are copied
+    dangling_link = spool / "gone.eml"
+    dangling_link.symlink_to("nowhere")  # like a mail that is erased while the others are copied
     code, out = await shared_platform.run("backup", str(backups), "--keep", "2", "--json")
-    gone.unlink()
+    dangling_link.unlink()
     assert code == 0, out
     new = Path(json.loads(out)["directory"]).name
-    left = {each.name for each in backups.iterdir()}
-    assert left == {"2020-01-02T00-00-00Z", "2020-01-03T00-00-00Z", "other", new}
+    remaining = {entry.name for entry in backups.iterdir()}
+    assert remaining == {"2020-01-02T00-00-00Z", "2020-01-03T00-00-00Z", "other", new}
 
 
-async def test_a_full_disk_keeps_no_half_backup(shared_platform: Platform, tmp_path: Path):
-    """The message says so, and what was copied is removed again."""
+async def test_backup_to_a_full_disk_fails_and_removes_its_partial_copy(
+    shared_platform: Platform, tmp_path: Path
+):
     with small_disk(tmp_path / "small", 1) as full:
         code, out = await shared_platform.run("backup", str(full))
         assert (code, "full" in out, list(full.iterdir())) == (3, True, [])

@@ -1,4 +1,4 @@
-"""Buying in a browser, on a phone, with practice payments: to the payment page and back."""
+"""Browser test of buying a ticket with test mode payments, at phone width."""
 
 import pytest
 
@@ -24,10 +24,10 @@ FILL_IN = """for (const [id, value] of [["name", "Ada Lovelace"], ["email", "ada
 
 @pytest.mark.alike
 @pytest.mark.parametrize("language", STANDARD_LANGUAGES)
-async def test_somebody_buys_a_ticket(shared_platform: Platform, tmp_path, language):
-    """They go back without paying, have a card declined, pay with another one, and have the ticket. Then
-    the organizer gives a part back."""
-    t = texts(language, "pages")
+async def test_buyer_gets_a_ticket_after_abandoning_payment_and_a_declined_card(
+    shared_platform: Platform, tmp_path, language
+):
+    labels = texts(language, "pages")
     price = Formatter(language, 0).money(2500, "EUR")
     async with shared_platform.organizer(await shared_platform.key()) as organizer:
         await organizer.put("/v1/payment-account", json={"provider": "practice"})
@@ -35,26 +35,26 @@ async def test_somebody_buys_a_ticket(shared_platform: Platform, tmp_path, langu
         await organizer.post(f"/v1/events/{event}/open")
         with browser(tmp_path) as tab:
 
-            async def reads(text):
+            async def assert_shows(text):
                 assert text in await tab.run("document.querySelector('main').innerText")
                 assert await tab.violations() == []
 
             await tab.look(width=390, dark=False, language=language)
             await tab.open(f"{shared_platform.url}/e/{event}")
-            await tab.follow(t["continue"])
+            await tab.follow(labels["continue"])
             await tab.run(FILL_IN)
-            await tab.follow(t["buy"])
+            await tab.follow(labels["buy"])
             await arrived(tab, "/practice-payments/")
-            await reads(t["practice_note"])
-            await tab.follow(t["practice_back"])
-            await reads(t["done_unpaid"])
-            await tab.follow(t["pay_now"].format(amount=price))
+            await assert_shows(labels["practice_note"])
+            await tab.follow(labels["practice_back"])
+            await assert_shows(labels["done_unpaid"])
+            await tab.follow(labels["pay_now"].format(amount=price))
             await arrived(tab, "/practice-payments/")
-            await tab.follow(t["practice_decline"])
-            await reads(t["practice_declined"])
-            await tab.follow(t["practice_pay"])
-            await reads(t["done_paid"])
-            await reads(t["status_confirmed"])
+            await tab.follow(labels["practice_decline"])
+            await assert_shows(labels["practice_declined"])
+            await tab.follow(labels["practice_pay"])
+            await assert_shows(labels["done_paid"])
+            await assert_shows(labels["status_confirmed"])
         (payment,) = (await organizer.get(f"/v1/events/{event}/online-payments")).json()["items"]
         path = f"/v1/registrations/{payment['registration']}/refunds"
         refund = await organizer.post(path, json={"payment": payment["id"], "amount_minor": 500})
@@ -62,7 +62,7 @@ async def test_somebody_buys_a_ticket(shared_platform: Platform, tmp_path, langu
 
 
 async def arrived(tab, path):
-    """Wait until the page that leads to the provider has done so."""
-    here = f"location.pathname.startsWith({path!r}) && document.readyState === 'complete'"
-    while not await tab.run(here):
+    """Wait until a page under `path` has loaded."""
+    is_loaded = f"location.pathname.startsWith({path!r}) && document.readyState === 'complete'"
+    while not await tab.run(is_loaded):
         pass

@@ -1,4 +1,4 @@
-"""A real process whose clock was a day ahead: soon after the correction everything follows the right time."""
+"""A platform whose clock was a day ahead recovers soon after the clock is corrected."""
 
 from __future__ import annotations
 
@@ -28,9 +28,14 @@ async def wrong(tmp_path: Path) -> AsyncIterator[WrongPlatform]:
 @pytest.mark.alike
 @pytest.mark.parametrize("restarted", [True, False], ids=["while it is stopped", "while it runs"])
 @pytest.mark.slow
-async def test_all_is_well_after_a_correction(wrong: WrongPlatform, restarted: bool) -> None:
-    """A hold of that time ends after ten seconds and its seat goes to the waitlist, mails leave, a window
-    that was over is open, the log and `doctor` say why, and the audit passes."""
+async def test_holds_and_sale_windows_follow_the_corrected_clock(
+    wrong: WrongPlatform, restarted: bool
+) -> None:
+    """A hold made under the wrong clock still expires after ten seconds, and a sale window that seemed over
+    opens again.
+
+    The log and `doctor` report the correction.
+    """
     key, now = await wrong.key(), datetime.now(UTC)
     closes_at = f"{now + timedelta(hours=12):%Y-%m-%dT%H:%M:%SZ}"
     closed = await wrong.open_event(key, slug="closed", windows=[{"closes_at": closes_at}])
@@ -38,13 +43,13 @@ async def test_all_is_well_after_a_correction(wrong: WrongPlatform, restarted: b
 
     async def register(event: str, number: int) -> tuple[int, str]:
         async with wrong.public() as http:
-            answer = await http.post(
+            response = await http.post(
                 f"/v1/events/{event}/registrations",
                 json=person(number),
                 headers={"idempotency-key": key_of(number)},
             )
-        found = answer.json()
-        return answer.status_code, found["type"] if "type" in found else found["registration"]["status"]
+        body = response.json()
+        return response.status_code, body["type"] if "type" in body else body["registration"]["status"]
 
     assert await register(closed, 1) == (409, "urn:veltrix:problem:window_over")
     assert [await register(held, number) for number in (2, 3)] == [(201, "held"), (201, "waitlisted")]
@@ -61,8 +66,8 @@ async def test_all_is_well_after_a_correction(wrong: WrongPlatform, restarted: b
     def mails() -> str:
         return "\n".join(path.read_text(encoding="utf-8") for path in wrong.mails())
 
-    await until(lambda: "Subject: Your turn" in mails(), "a hold for who waited")
-    statuses = [each["status"] for each in await wrong.export(key, held)]
+    await until(lambda: "Subject: Your turn" in mails(), "the offer to the waitlisted person")
+    statuses = [row["status"] for row in await wrong.export(key, held)]
     assert statuses[0] == "expired"
     assert restarted or any("clock_jumped" in line for line in wrong.tail)
     code, out = await wrong.run("doctor", "--url", wrong.url, "--no-canary")

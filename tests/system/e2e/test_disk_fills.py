@@ -1,4 +1,4 @@
-"""A platform whose disk is full says so in every tool, and goes on once there is room."""
+"""A running platform reports a full disk in every tool, and recovers when space is freed."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ MIB = 24
 
 
 def fill(path: Path) -> None:
-    """Leave no room."""
+    """Write to `path` until the disk is full."""
     with path.open("wb") as file, pytest.raises(OSError, match="No space left"):
         while True:
             os.write(file.fileno(), b"x" * 4096)
@@ -25,46 +25,45 @@ def fill(path: Path) -> None:
 
 @pytest.mark.timeout(300)
 async def test_every_tool_names_the_full_disk(tmp_path: Path) -> None:
-    """Nobody sends anything, and `/readyz` turns 503 all the same; `top`, `doctor`, `config check` and the
-    log name the disk. With room again the process is ready, without a restart."""
+    """`/readyz` turns 503 even without traffic, and recovers without a restart."""
     with small_disk(tmp_path / "disk", MIB) as disk:
         platform = Platform(disk / "data")
         await platform.start()
         async with httpx.AsyncClient(base_url=platform.url, trust_env=False, timeout=30) as client:
 
             async def health() -> tuple[int, dict[str, Any]]:
-                answer = await client.get("/readyz")
-                return answer.status_code, answer.json()
+                response = await client.get("/readyz")
+                return response.status_code, response.json()
 
-            async def turned(wanted: int) -> dict[str, Any]:
+            async def wait_for_status(wanted: int) -> dict[str, Any]:
                 async with asyncio.timeout(START_TIMEOUT_S):
-                    while (found := await health())[0] != wanted:  # noqa: ASYNC110 - another process sends no signal
+                    while (result := await health())[0] != wanted:  # noqa: ASYNC110 - another process sends no signal
                         await asyncio.sleep(0.25)
-                return found[1]
+                return result[1]
 
-            document = await turned(200)
+            document = await wait_for_status(200)
             async with asyncio.timeout(START_TIMEOUT_S):
                 while "problems" not in document:  # the processes look at the disk every second
-                    document = await turned(200)
+                    document = await wait_for_status(200)
             assert "is nearly full" in document["problems"][0]["problem"]
             fill(disk / "filler")
-            document = await turned(503)
-            said = f"the disk of {platform.directory} is full"
+            document = await wait_for_status(503)
+            problem = f"the disk of {platform.directory} is full"
             assert document["problems"][0] == {
                 "check": "disk",
-                "problem": said,
+                "problem": problem,
                 "remedy": "free some space: nothing acknowledged is lost",
             }
             assert document["checks"]["commands_accepted"] is False
             code, out = await platform.run("top", "--json", "--interval", "0.2", platform.url)
-            assert (code, json.loads(out)["problems"][0]["problem"]) == (1, said)
+            assert (code, json.loads(out)["problems"][0]["problem"]) == (1, problem)
             code, out = await platform.run("doctor", "--no-canary", "--json", "--url", platform.url)
-            assert said in [look["said"] for look in json.loads(out)["looks"] if look["state"] == "ill"]
+            assert problem in [check["said"] for check in json.loads(out)["looks"] if check["state"] == "ill"]
             code, out = await platform.run("config", "check", "--production", "--json")
             assert "disk_full" in [finding["code"] for finding in json.loads(out)["findings"]]
             logged = [json.loads(line) for line in platform.tail if line[:1] == "{"]
             assert [line["message"] for line in logged].count("disk_unusable") == 1
             (disk / "filler").unlink()
             await until(lambda: any("disk_usable_again" in line for line in platform.tail), "room")
-            await turned(200)
+            await wait_for_status(200)
         assert await platform.stop() == 0

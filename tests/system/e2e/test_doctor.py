@@ -1,4 +1,8 @@
-"""`veltrix doctor` on a real platform: well, down, and with what its promises rest on taken away."""
+"""`veltrix doctor` on a healthy and on a broken platform.
+
+Its checks ("looks") end as well, poor (a warning), ill (a failure) or unseen (skipped). The canary is a trial
+registration.
+"""
 
 from __future__ import annotations
 
@@ -10,21 +14,20 @@ from tests.support.e2e.running import Platform
 
 
 async def looked(platform: Platform, *arguments: str) -> tuple[int, dict[str, dict[str, Any]]]:
-    """(exit code, looks by name)."""
+    """Return the exit code and the checks by name."""
     code, out = await platform.run("doctor", "--json", *arguments)
     document = json.loads(out)
     assert document["ok"] == (code == 0)
-    return code, {look["name"]: look for look in document["looks"]}
+    return code, {check["name"]: check for check in document["looks"]}
 
 
-async def test_a_platform_that_works(platform: Platform) -> None:
-    """The only warnings are about the replica, alerts and spooled mail. The canary's key is removed."""
-    code, looks = await looked(platform, "--url", platform.url)
-    assert code == 0, looks
-    others = {name: look["state"] for name, look in looks.items() if look["state"] != "well"}
-    assert others == dict.fromkeys(("replica.url", "alerts", "canary: its notice"), "poor")
-    assert looks["rules version"]["state"] == "well"
-    assert {name for name in looks if name.startswith("canary: ")} == {
+async def test_healthy_platform_passes_with_only_the_expected_warnings(platform: Platform) -> None:
+    code, checks = await looked(platform, "--url", platform.url)
+    assert code == 0, checks
+    warnings = {name: check["state"] for name, check in checks.items() if check["state"] != "well"}
+    assert warnings == dict.fromkeys(("replica.url", "alerts", "canary: its notice"), "poor")
+    assert checks["rules version"]["state"] == "well"
+    assert {name for name in checks if name.startswith("canary: ")} == {
         "canary: an event",
         "canary: a registration",
         "canary: its notice",
@@ -38,8 +41,7 @@ async def test_a_platform_that_works(platform: Platform) -> None:
     assert "The deployment works" in out
 
 
-async def test_a_platform_that_does_not(platform: Platform) -> None:
-    """What is down, or lacks a constraint, is ill, with a remedy; the canary is not sent into it."""
+async def test_broken_platform_fails_with_remedies_and_skips_the_canary(platform: Platform) -> None:
     url = platform.url
     assert await platform.stop() == 0
     database = sqlite3.connect(platform.directory / "ledger.db")
@@ -47,17 +49,17 @@ async def test_a_platform_that_does_not(platform: Platform) -> None:
     database.commit()
     database.close()
     (platform.directory / "master.key").chmod(0o644)
-    code, looks = await looked(platform, "--url", url)
+    code, checks = await looked(platform, "--url", url)
     assert code == 1
-    ill = {name for name, look in looks.items() if look["state"] == "ill"}
-    assert ill == {
+    failed = {name for name, check in checks.items() if check["state"] == "ill"}
+    assert failed == {
         "registration",
-        "data",  # nobody can use it without its key
+        "data",  # unusable, because the master key is refused
         "constraints of the ledger",
         f"{platform.directory / 'master.key'} (secrets.master_key_file)",
     }
-    assert looks["canary"]["state"] == "unseen"
-    assert all(look["remedy"] for look in looks.values() if look["state"] != "well")
+    assert checks["canary"]["state"] == "unseen"
+    assert all(check["remedy"] for check in checks.values() if check["state"] != "well")
     code, out = await platform.run("doctor", "--url", url)
     assert code == 1
     assert "has problems" in out and "Traceback" not in out

@@ -14,15 +14,17 @@ from tests.support.e2e.draws import ENTRANTS, EVENT_CHANGES, SHORT_LEASES, Entra
 from tests.support.e2e.running import START_TIMEOUT_S, Platform, wrong_clock
 
 AHEAD_S = 40
-"""The platform's clock after the first kill, so that the round is due."""
+"""How far the clock is set ahead after the first kill, so that the drand round is due."""
 
 
-async def test_a_killed_draw_goes_on_as_its_proof_defines(tmp_path: Path):
-    """Killed before the reveal and in the middle of the draw: each entry is decided and mailed once,
-    and no error is logged."""
+async def test_killed_draw_resumes_and_matches_its_proof(tmp_path: Path):
+    """The platform is killed before drand reveals the random value, and again during the draw.
+
+    Each entry is still decided and mailed once.
+    """
     platform = Platform(tmp_path / "data")
     with drand_double(lambda: round(1000 * (time.time() + AHEAD_S))) as drand:
-        drand.late_ms = 3_600_000  # the list gets its round, but not the signature
+        drand.late_ms = 3_600_000  # a round is assigned, but its signature is withheld
         platform.settings = drand.settings | SHORT_LEASES | {"VELTRIX_HTTP_PROCESSES": "2"}
         try:
             await platform.start()

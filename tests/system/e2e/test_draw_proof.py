@@ -1,4 +1,6 @@
-"""A running platform draws with a relay of drand, and its published files verify on the command line."""
+"""A draw takes its randomness from a fake drand relay, and `veltrix draw verify` accepts its published
+files.
+"""
 
 import asyncio
 import json
@@ -25,8 +27,11 @@ async def enter(platform, public, event, number):
 
 
 @pytest.mark.slow  # the round comes 30 s after closing
-async def test_the_published_files_give_the_places_that_people_were_told(tmp_path):
-    """The first relay lies. Without the double's key the proof fails, so it cannot pass as drand's."""
+async def test_published_draw_files_verify_an_entrants_place(tmp_path):
+    """The first relay returns the wrong round.
+
+    Verification needs the test key, so a test proof cannot pass as a real one.
+    """
     platform = Platform(tmp_path / "data")
     with drand_double() as lying, drand_double() as honest:
         lying.fault = Fault.OTHER_ROUND
@@ -43,15 +48,15 @@ async def test_the_published_files_give_the_places_that_people_were_told(tmp_pat
                 (tmp_path / "proof").write_bytes(proof.content)
                 (tmp_path / "list").write_bytes((await public.get(f"{path}/entries")).content)
                 (tmp_path / "results").write_bytes((await public.get(f"{path}/results")).content)
-                told = (await public.get(entries[0])).json()["registration"]["entry"]
+                entry = (await public.get(entries[0])).json()["registration"]["entry"]
         finally:
             await platform.stop()
     assert platform.errors == []
 
     verify = ("draw", "verify", str(tmp_path / "proof"), str(tmp_path / "list"), str(tmp_path / "results"))
-    code, out = await platform.run(*verify, "--entry", told["id"], "--test-beacon-key", PUBLIC_KEY, "--json")
-    assert (code, json.loads(out)["places"]) == (0, {told["id"]: told["place"]})
-    assert json.loads(out)["outcomes"] == {told["id"]: "won"}
+    code, out = await platform.run(*verify, "--entry", entry["id"], "--test-beacon-key", PUBLIC_KEY, "--json")
+    assert (code, json.loads(out)["places"]) == (0, {entry["id"]: entry["place"]})
+    assert json.loads(out)["outcomes"] == {entry["id"]: "won"}
     assert (await platform.run(*verify))[0] == 1
     assert {request.rpartition("/")[2] for request in lying.requested} == {
         "latest",

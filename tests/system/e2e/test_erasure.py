@@ -1,4 +1,7 @@
-"""Erasing a person: keys destroyed, nothing readable left, the audit still passes."""
+"""Erasing a person destroys their keys and leaves nothing readable on disk, and the audit still passes.
+
+Personal data in the log is stored in encrypted payloads (`box`), each under its own key in the vault.
+"""
 
 from __future__ import annotations
 
@@ -26,19 +29,19 @@ def _occurrences(directory: Path, needle: bytes) -> list[str]:
 
 
 async def test_an_erased_person_is_readable_nowhere(platform: Platform) -> None:
-    """After an erasure no file holds the name, the address or any key that opens a box of theirs."""
+    """No file holds the name, the address or any key to the person's encrypted payloads."""
     key = await platform.key()
     event = await platform.open_event(key, one_per_email=False)
     body = person(1)
     body["contact"] |= {"name": NAME, "email": EMAIL}
     async with platform.public() as http:
         path = f"/v1/events/{event}/registrations"
-        answer = await http.post(path, json=body, headers={"idempotency-key": key_of(1)})
+        response = await http.post(path, json=body, headers={"idempotency-key": key_of(1)})
         duplicate = await http.post(path, json=body, headers={"idempotency-key": key_of(1)})
         second = await http.post(path, json=body, headers={"idempotency-key": key_of(2)})
-        assert answer.status_code == duplicate.status_code == second.status_code == 201
+        assert response.status_code == duplicate.status_code == second.status_code == 201
         other = await http.post(path, json=person(3), headers={"idempotency-key": key_of(3)})
-        link = answer.json()["link"]
+        link = response.json()["link"]
     await until(lambda: len(platform.mails()) >= 3, "three mails")
     assert _occurrences(platform.directory / "spool", EMAIL.encode())
     keys_before = _vault_keys(platform.directory)
@@ -48,19 +51,19 @@ async def test_an_erased_person_is_readable_nowhere(platform: Platform) -> None:
         assert erased.status_code in (200, 201, 202, 204), erased.text
         spool = platform.directory / "spool"
         await until(lambda: not _occurrences(spool, EMAIL.encode()), "the spooled mails to be gone")
-        shown = await client.get(f"/v1/registrations/{answer.json()['registration']['id']}")
+        shown = await client.get(f"/v1/registrations/{response.json()['registration']['id']}")
         assert shown.status_code == 200
         assert shown.json()["erased"] is True
         assert shown.json()["contact"] is None
     async with platform.public() as http:
-        theirs = await http.get(f"/v1/registrations/{link}")
-        assert EMAIL not in theirs.text
-        others = await http.get(f"/v1/registrations/{other.json()['link']}")
-        assert "person3@example.org" in others.text
+        erased_view = await http.get(f"/v1/registrations/{link}")
+        assert EMAIL not in erased_view.text
+        other_view = await http.get(f"/v1/registrations/{other.json()['link']}")
+        assert "person3@example.org" in other_view.text
 
-    gone = keys_before - _vault_keys(platform.directory)
-    assert len(gone) == 3, "one key for each box of theirs, the duplicate's included"
-    for needle in (NAME.encode(), EMAIL.encode(), *gone):
+    destroyed_keys = keys_before - _vault_keys(platform.directory)
+    assert len(destroyed_keys) == 3, "expected one key per request, including the duplicate"
+    for needle in (NAME.encode(), EMAIL.encode(), *destroyed_keys):
         assert _occurrences(platform.directory, needle) == []
     assert _boxes_that_open(platform.directory, EMAIL) == 0
     assert _boxes_that_open(platform.directory, "person3@example.org") == 1
@@ -70,7 +73,7 @@ async def test_an_erased_person_is_readable_nowhere(platform: Platform) -> None:
 
 
 def _returned(notice: str) -> bytes:
-    """What a mail server says of a mail to an address that does not exist."""
+    """Return a mail server's bounce for the notice with this id."""
     text = f"""From: MAILER-DAEMON@mx.example
 To: no-reply@veltrix.invalid
 Subject: Undelivered Mail Returned to Sender
@@ -102,7 +105,7 @@ Message-ID: <{notice}@veltrix.invalid>
 
 
 def _vault_keys(directory: Path) -> set[bytes]:
-    """Every key in the vault, used or reserved."""
+    """Return every key in the vault, used or reserved."""
     database = sqlite3.connect(f"file:{directory / 'vault.db'}?mode=ro", uri=True)
     try:
         return {key for (key,) in database.execute("SELECT key FROM keys WHERE key IS NOT NULL")}
@@ -111,40 +114,43 @@ def _vault_keys(directory: Path) -> set[bytes]:
 
 
 def _rules_version(directory: Path) -> int:
-    """By which rules the first partition decides."""
+    """Return the rules version of the first partition."""
     with closing(sqlite3.connect(f"file:{directory / 'ledger.db'}?mode=ro", uri=True)) as database:
         version: int = database.execute("SELECT rules_version FROM partitions").fetchone()[0]
         return version
 
 
 def _copy(source: Path, target: Path) -> None:
-    """A backup of a database that may be in use."""
+    """Copy a SQLite database that may be in use."""
     with closing(sqlite3.connect(source)) as read, closing(sqlite3.connect(target)) as written:
         read.backup(written)
 
 
 def _boxes_that_open(directory: Path, email: str, boxes: int = 4) -> int:
-    """How many boxes in the log open, under any key that is left, to something with that address."""
+    """Count the log's payloads that still decrypt to data containing `email`.
+
+    `boxes` is the expected total.
+    """
     keys = [AESGCM(key) for key in _vault_keys(directory)]
     database = sqlite3.connect(f"file:{directory / 'log.db'}?mode=ro", uri=True)
     try:
         values = [value for (value,) in database.execute("SELECT value FROM records ORDER BY id")]
     finally:
         database.close()
-    found = [(envelope.event, box) for envelope in map(decode_command, values) for box in _boxes(envelope)]
-    assert len(found) == boxes
-    return sum(email.encode() in _opened(event, box, keys) for event, box in found)
+    payloads = [(envelope.event, box) for envelope in map(decode_command, values) for box in _boxes(envelope)]
+    assert len(payloads) == boxes
+    return sum(email.encode() in _opened(event, box, keys) for event, box in payloads)
 
 
 def _boxes(envelope: Envelope) -> list[EncryptedPayload]:
-    """The boxes of a command: its own, and those of guests with an own address."""
+    """Return a command's own encrypted payload and those of its guests."""
     guests = getattr(envelope.body, "guests", None) or ()
     boxes = [envelope.box, *(guest.box for guest in guests if guest is not None)]
     return [box for box in boxes if box is not None]
 
 
 def _opened(event: str, box: EncryptedPayload, keys: list[AESGCM]) -> bytes:
-    """What the box holds, as far as any of the keys opens it."""
+    """Return the plaintext, or empty bytes if none of the keys fits."""
     aad = f"{event}\0{box.command}\0{box.key_id}\0{box.form_version}".encode()
     for key in keys:
         with suppress(InvalidTag):
@@ -152,58 +158,57 @@ def _opened(event: str, box: EncryptedPayload, keys: list[AESGCM]) -> bytes:
     return b""
 
 
-async def test_what_people_were_told_and_chose_is_forgotten_with_them(platform: Platform) -> None:
-    """After texts of the organizer's own, exports, a stream, a report of a bounce and a suppression: no file
-    says who it was. That an address is not to be written to stays, as a hash, and still holds."""
+async def test_erasure_leaves_no_trace_of_mails_exports_or_bounces(platform: Platform) -> None:
+    """The address stays suppressed, because the suppression is stored as a hash."""
     key = await platform.key()
     event = await platform.open_event(key, one_per_email=False)
     body = person(1)
     body["contact"] |= {"name": NAME, "email": EMAIL}
-    own = {"subject": "In: {{ title }}", "text": "Dear {{ name }}, {{ seats }} {{ link }}"}
+    template = {"subject": "In: {{ title }}", "text": "Dear {{ name }}, {{ seats }} {{ link }}"}
     async with platform.organizer(key) as client, platform.public() as http:
-        saved = await client.put("/v1/templates/confirmed/en", json=own)
+        saved = await client.put("/v1/templates/confirmed/en", json=template)
         assert saved.status_code == 200, saved.text
         path = f"/v1/events/{event}/registrations"
-        made = (await http.post(path, json=body, headers={"idempotency-key": key_of(1)})).json()
+        order = (await http.post(path, json=body, headers={"idempotency-key": key_of(1)})).json()
         await until(lambda: len(platform.mails()) == 1, "the mail")
         assert b"Subject: In: Autumn evening" in platform.mails()[0].read_bytes()
-        async with http.stream("GET", f"/v1/registrations/{made['link']}/stream") as stream:
+        async with http.stream("GET", f"/v1/registrations/{order['link']}/stream") as stream:
             async for line in stream.aiter_lines():
                 if EMAIL in line:
                     break
-        shown = await http.get(f"/v1/registrations/{made['link']}/export")
+        shown = await http.get(f"/v1/registrations/{order['link']}/export")
         assert EMAIL in shown.text and NAME in shown.text
-        everything = (await client.get("/v1/people/export", params={"email": EMAIL})).json()
-        assert everything["events"][0]["decisions"][0]["data"]["name"] == NAME
-        assert [each["status"] for each in everything["events"][0]["notices"]] == ["unsent"]
+        export = (await client.get("/v1/people/export", params={"email": EMAIL})).json()
+        assert export["events"][0]["decisions"][0]["data"]["name"] == NAME
+        assert [notice["status"] for notice in export["events"][0]["notices"]] == ["unsent"]
         await client.post("/v1/templates/confirmed/en/preview", json={"event": event})
         await client.post("/v1/templates/confirmed/en/test", json={"to": EMAIL})
         await client.post("/v1/templates/confirmed/en/test", json={"to": "grace@example.org"})
         mia = {"name": "Mia", "role": "manager", "email": "mia@example.org"}
         await client.post("/v1/members", json=mia)
         await until(lambda: len(platform.mails()) == 4, "two test mails and the invitation")
-        report = _returned(everything["events"][0]["notices"][0]["id"])
-        back = await client.post("/v1/bounces", content=report, headers={"content-type": "message/rfc822"})
-        assert back.status_code == 200, back.text
+        report = _returned(export["events"][0]["notices"][0]["id"])
+        bounced = await client.post("/v1/bounces", content=report, headers={"content-type": "message/rfc822"})
+        assert bounced.status_code == 200, bounced.text
         erased = await client.post(f"/v1/events/{event}/erasures", json={"email": EMAIL})
         assert erased.status_code == 200, erased.text
         await until(lambda: len(platform.mails()) == 2, "the mails to be gone")
-        assert not _occurrences(platform.directory / "spool", EMAIL.encode()), "others' mails stay"
+        assert not _occurrences(platform.directory / "spool", EMAIL.encode()), "only others' mails may stay"
         after = (await client.get("/v1/people/export", params={"email": EMAIL})).json()
         assert after["events"][0]["decisions"][0]["data"] is None
         assert NAME not in str(after)
-        assert [(each["category"], each["reason"]) for each in after["choices"]] == [("*", "bounce")]
-        again = await http.post(path, json=body, headers={"idempotency-key": key_of(2)})
-        assert again.status_code == 201
+        assert [(choice["category"], choice["reason"]) for choice in after["choices"]] == [("*", "bounce")]
+        new_order = await http.post(path, json=body, headers={"idempotency-key": key_of(2)})
+        assert new_order.status_code == 201
 
-        async def told() -> list[str]:
-            found = await client.get(
-                "/v1/notices", params={"registration": again.json()["registration"]["id"]}
+        async def notice_statuses() -> list[str]:
+            response = await client.get(
+                "/v1/notices", params={"registration": new_order.json()["registration"]["id"]}
             )
-            return [each["status"] for each in found.json()["items"]]
+            return [notice["status"] for notice in response.json()["items"]]
 
         async with asyncio.timeout(30):
-            while await told() != ["suppressed"]:  # noqa: ASYNC110 - it is about another process
+            while await notice_statuses() != ["suppressed"]:  # noqa: ASYNC110 - polls another process
                 await asyncio.sleep(0.05)
         await client.post(f"/v1/events/{event}/erasures", json={"email": EMAIL})
         await until(lambda: _boxes_that_open(platform.directory, EMAIL, 2) == 0, "the keys to be gone")
@@ -214,9 +219,9 @@ async def test_what_people_were_told_and_chose_is_forgotten_with_them(platform: 
     assert code == 0, out
 
 
-async def test_a_guest_is_erased_for_good_and_the_contact_is_not(platform: Platform, tmp_path: Path) -> None:
-    """Nobody can read any more whom a contact registered; the contact's data stays. That also holds after a
-    start with an older key store, which is cleaned again, and the audit passes."""
+async def test_erasing_a_guest_keeps_the_contact_and_survives_restoring_an_old_vault(
+    platform: Platform, tmp_path: Path
+) -> None:
     key = await platform.key()
     event = await platform.open_event(key, one_per_email=False)
     await until(lambda: _rules_version(platform.directory) == NEWEST_RULES, "the newest rules")
@@ -224,11 +229,11 @@ async def test_a_guest_is_erased_for_good_and_the_contact_is_not(platform: Platf
     body["seats"] = [{"category": "std"}, {"category": "std", "attendee": {"name": NAME, "email": EMAIL}}]
     async with platform.public() as http, platform.organizer(key) as client:
         path = f"/v1/events/{event}/registrations"
-        made = await http.post(path, json=body, headers={"idempotency-key": key_of(1)})
-        assert made.status_code == 201, made.text
-        link = made.json()["link"]
-        again = await http.post(path, json=body, headers={"idempotency-key": key_of(1)})
-        assert again.status_code == 201, again.text
+        created = await http.post(path, json=body, headers={"idempotency-key": key_of(1)})
+        assert created.status_code == 201, created.text
+        link = created.json()["link"]
+        retry = await http.post(path, json=body, headers={"idempotency-key": key_of(1)})
+        assert retry.status_code == 201, retry.text
         await until(lambda: len(platform.mails()) == 2, "the mails to contact and guest")
         assert _occurrences(platform.directory / "spool", NAME.encode())
         _copy(platform.directory / "vault.db", tmp_path / "vault.db")
@@ -242,8 +247,8 @@ async def test_a_guest_is_erased_for_good_and_the_contact_is_not(platform: Platf
     for needle in (NAME.encode(), EMAIL.encode()):
         assert _occurrences(platform.directory, needle) == []
 
-    for each in platform.directory.glob("vault.db*"):
-        each.unlink()
+    for file in platform.directory.glob("vault.db*"):
+        file.unlink()
     _copy(tmp_path / "vault.db", platform.directory / "vault.db")
     assert _boxes_that_open(platform.directory, EMAIL) == 2
     await follow_advice(platform)

@@ -1,4 +1,7 @@
-"""kill -9 does not test fsync: the kernel keeps what was written. A system-call trace does."""
+"""Uses strace to check that the log is synced before anything is acknowledged.
+
+kill -9 cannot show this, because the kernel keeps unsynced writes.
+"""
 
 from __future__ import annotations
 
@@ -22,6 +25,7 @@ def _strace():
 
 
 async def _appends(directory: Path, synchronous: str) -> tuple[int, int]:
+    """Return the number of acknowledged appends, and how many of them were not yet synced."""
     trace, file = directory / "trace", directory / "log.db"
     script = SUPPORT / "e2e" / "append_and_say.py"
     process = await asyncio.create_subprocess_exec(
@@ -45,7 +49,7 @@ async def test_the_check_notices_a_log_that_does_not_sync(tmp_path: Path) -> Non
 
 
 async def test_fsync_returns_before_a_client_is_answered(tmp_path: Path) -> None:
-    """In the whole process: 202 leaves the socket only after the log was synced."""
+    """A real server sends its 202 response only after the log is synced."""
     trace = tmp_path / "trace"
     platform = Platform(tmp_path / "data", prefix=[*STRACE, "-o", str(trace)])
     await platform.start()
@@ -54,12 +58,12 @@ async def test_fsync_returns_before_a_client_is_answered(tmp_path: Path) -> None
         event = await platform.open_event(key)
         async with platform.public() as http:
             for number in range(5):
-                answer = await http.post(
+                response = await http.post(
                     f"/v1/events/{event}/registrations",
                     json=person(number),
                     headers={"idempotency-key": key_of(number), "prefer": "respond-async"},
                 )
-                assert answer.status_code == 202
+                assert response.status_code == 202
     finally:
         await platform.stop()
     lines = trace.read_text(errors="replace").splitlines()

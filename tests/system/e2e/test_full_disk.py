@@ -31,9 +31,9 @@ def small(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Path]:
             ["mount", "-o", "loop", str(image), str(mounted)],
         ]
     for command in commands:
-        done = subprocess.run(command, capture_output=True, text=True, check=False)
-        if done.returncode:
-            unavailable(f"a full disk needs the right to mount file systems: {done.stderr.strip()}")
+        result = subprocess.run(command, capture_output=True, text=True, check=False)
+        if result.returncode:
+            unavailable(f"a full disk needs the right to mount file systems: {result.stderr.strip()}")
     try:
         yield mounted
     finally:
@@ -41,7 +41,7 @@ def small(request: pytest.FixtureRequest, tmp_path: Path) -> Iterator[Path]:
 
 
 def fill(directory: Path, left_kib: int) -> Path:
-    """A file that leaves only so much free."""
+    """Create and return a file that leaves only `left_kib` free."""
     ballast = directory / "ballast"
     with ballast.open("wb", buffering=0) as file:
         for size in (1024 * 1024, 1024):
@@ -56,9 +56,7 @@ def fill(directory: Path, left_kib: int) -> Path:
 
 
 @pytest.mark.alike
-async def test_a_full_disk_is_named(small: Path) -> None:
-    """After an orderly stop, with nothing left or with a few kilobytes, `serve` and `audit` end with exit
-    code 3 and say that the disk is full. With room again, everything goes on."""
+async def test_serve_and_audit_report_a_full_disk_and_work_once_space_is_freed(small: Path) -> None:
     platform = Platform(small / "data")
     await platform.start()
     await platform.open_event(await platform.key())
@@ -66,14 +64,14 @@ async def test_a_full_disk_is_named(small: Path) -> None:
     for left_kib in (0, 30):
         ballast = fill(small, left_kib)
         for command in (("serve", "--port", "0"), ("audit",)):
-            code, said = await platform.run(*command)
-            assert code == 3, (left_kib, command, code, said)
-            assert "full" in said and "free some space" in said, (left_kib, command, said)
+            code, output = await platform.run(*command)
+            assert code == 3, (left_kib, command, code, output)
+            assert "full" in output and "free some space" in output, (left_kib, command, output)
         ballast.unlink()
     await platform.start()
     assert await platform.stop() == 0
-    code, said = await platform.run("audit")
-    assert code == 0, said
+    code, output = await platform.run("audit")
+    assert code == 0, output
 
 
 @pytest.mark.alike
@@ -82,11 +80,11 @@ async def test_a_disk_without_inodes_is_full(small: Path) -> None:
     platform = Platform(small / "data")
     await platform.start()
     assert await platform.stop() == 0
-    crowd = small / "crowd"
-    crowd.mkdir()
+    filler = small / "crowd"
+    filler.mkdir()
     with pytest.raises(OSError, match="No space left"):
         for number in range(1_000_000):
-            (crowd / str(number)).touch()
-    code, said = await platform.run("serve", "--port", "0")
+            (filler / str(number)).touch()
+    code, output = await platform.run("serve", "--port", "0")
     assert code == 3
-    assert "full" in said and "free some space" in said, said
+    assert "full" in output and "free some space" in output, output

@@ -1,4 +1,4 @@
-"""Several processes answer HTTP requests for one platform, and nobody can tell."""
+"""A platform with several HTTP worker processes behaves like a single server."""
 
 from __future__ import annotations
 
@@ -25,33 +25,37 @@ PLANNED = 'veltrix_notices_planned_total{kind="confirmed"}'
 
 
 @pytest.mark.parametrize("platform", [SETTINGS], indirect=True, ids=["two"])
-async def test_several_http_processes_are_one_platform(platform: Platform) -> None:
-    """They share rate limits, streams with their limit, and metrics, also with the process for notices. One
-    that is killed is replaced, and none outlives the platform or ends before it."""
+async def test_http_processes_share_limits_and_metrics_and_are_replaced_when_killed(
+    platform: Platform,
+) -> None:
+    """The workers must neither exit before the main process nor outlive it."""
     key = await platform.key()
     event = await platform.open_event(key)
     path = f"/v1/events/{event}/registrations"
 
     async def register(number: int) -> int:
         async with platform.public() as http:  # a connection of its own, which any process may accept
-            answer = await http.post(path, json=person(number), headers={"idempotency-key": key_of(number)})
-        return answer.status_code
+            response = await http.post(path, json=person(number), headers={"idempotency-key": key_of(number)})
+        return response.status_code
 
     async def free_seats() -> list[str]:
-        """What a stream tells until somebody has registered."""
-        seen = []
-        async with platform.public() as http, http.stream("GET", f"/v1/events/{event}/seats/stream") as told:
-            async for line in told.aiter_lines():
+        """Return a stream's updates until it shows that all 40 people have registered."""
+        updates = []
+        async with (
+            platform.public() as http,
+            http.stream("GET", f"/v1/events/{event}/seats/stream") as stream,
+        ):
+            async for line in stream.aiter_lines():
                 if line.startswith("data:"):
-                    seen.append(line)
+                    updates.append(line)
                     if '"free":60' in line.replace(" ", ""):
-                        return seen
-        return seen
+                        return updates
+        return updates
 
     [sender] = platform.children("notice")
     sender.suspend()  # it loses the facts that are on their way when it is killed
-    for each in platform.children("http"):
-        each.terminate()  # as systemd does with all processes; the deciding one says when to stop
+    for child in platform.children("http"):
+        child.terminate()  # as systemd does with all processes; workers wait for the main process
     streams = [asyncio.create_task(free_seats()) for _ in range(6)]
     assert await asyncio.gather(*map(register, range(PEOPLE))) == [201] * PEOPLE
     sender.kill()
@@ -82,33 +86,36 @@ async def test_several_http_processes_are_one_platform(platform: Platform) -> No
     )
     assert await _metric(platform, REGISTERED) == PEOPLE, "a counter fell"
 
-    answers = await asyncio.gather(*map(register, range(PEOPLE, 300)))
-    assert 429 in answers
-    assert answers.count(201) <= 200 - PEOPLE, "each process gave a whole burst"
+    statuses = await asyncio.gather(*map(register, range(PEOPLE, 300)))
+    assert 429 in statuses
+    assert statuses.count(201) <= 200 - PEOPLE, "each process gave a whole burst"
 
-    left = platform.children()
+    children = platform.children()
     await platform.kill()
-    await until(lambda: not any(each.is_running() for each in left), "the end of all processes")
-    assert second in left
+    await until(lambda: not any(child.is_running() for child in children), "the end of all processes")
+    assert second in children
     assert not psutil.pid_exists(first.pid)
 
 
 async def _streams_opened(platform: Platform, event: str, wanted: int) -> int:
-    """How many of these streams can be open at once."""
+    """Try to open `wanted` streams at once, and return how many were accepted."""
     async with AsyncExitStack() as stack:
-        answers = []
+        responses = []
         for _ in range(wanted):
             http = await stack.enter_async_context(platform.public())
-            answers.append(
+            responses.append(
                 await stack.enter_async_context(http.stream("GET", f"/v1/events/{event}/seats/stream"))
             )
-        assert {answer.status_code for answer in answers} <= {200, 503}  # all 503 until the first have ended
-        return sum(answer.status_code == 200 for answer in answers)
+        assert {response.status_code for response in responses} <= {
+            200,
+            503,
+        }  # all 503 until the first have ended
+        return sum(response.status_code == 200 for response in responses)
 
 
 async def _metric(platform: Platform, name: str) -> int:
     async with platform.public() as http:
         page = (await http.get("/metrics")).text
-    found = re.search(rf"^{re.escape(name)} (\S+)$", page, re.MULTILINE)
-    assert found is not None, page[:3000]
-    return round(float(found[1]))
+    match = re.search(rf"^{re.escape(name)} (\S+)$", page, re.MULTILINE)
+    assert match is not None, page[:3000]
+    return round(float(match[1]))

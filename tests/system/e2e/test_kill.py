@@ -33,11 +33,10 @@ class Crowd:
         self.enough = asyncio.Event()
 
     async def until_answered(self, count: int) -> None:
-        """Return once so many are answered."""
         await until(lambda: len(self.answers) >= count, f"{count} answers")
 
     async def client(self) -> None:
-        """One of them; a person begun is a person finished."""
+        """Register people one at a time until stopped, always finishing the current person."""
         while not self.enough.is_set():
             number, self.next = self.next, self.next + 1
             await self._until_answered(number)
@@ -50,42 +49,43 @@ class Crowd:
                 wait = "wait=10"
             try:
                 async with self.platform.public() as http:
-                    answer = await http.post(
+                    response = await http.post(
                         f"/v1/events/{self.event}/registrations",
                         json=person(number),
                         headers={"idempotency-key": key_of(number), "prefer": wait},
                     )
             except httpx.HTTPError:
-                await asyncio.sleep(0)  # the process died under us; `up` tells when there is another
+                await asyncio.sleep(0)  # the server died; `up` is set after its restart
                 continue
-            assert answer.status_code in (201, 202, 409, 503), answer.text
-            if answer.status_code == 202:
-                self.acknowledged.setdefault(number, answer.json())
-            elif answer.status_code != 503:
-                self.answers[number] = answer.json()
+            assert response.status_code in (201, 202, 409, 503), response.text
+            if response.status_code == 202:
+                self.acknowledged.setdefault(number, response.json())
+            elif response.status_code != 503:
+                self.answers[number] = response.json()
 
 
 @pytest.mark.alike
 @pytest.mark.parametrize("platform", [{HTTP: "2"}, {HTTP: "0"}], indirect=True, ids=["several", "one"])
 async def test_acknowledged_commands_survive_kill_9(platform: Platform) -> None:
-    """Under load and killed at random moments: nothing acknowledged is lost, doubled or reordered.
+    """The platform is killed at random moments under load, and nothing acknowledged is lost, duplicated or
+    reordered.
 
-    With processes for HTTP and notices, these are killed too, and replaced without a restart of the platform.
+    HTTP and notice workers are also killed individually.
     """
     seed = int(os.environ.get("VELTRIX_TEST_SEED", str(random.SystemRandom().randrange(10**6))))
     sys.stdout.write(f"seed {seed}, {ROUNDS} kills\n")
-    chance = random.Random(seed)
+    rng = random.Random(seed)
     key = await platform.key()
     event = await platform.open_event(key)
     crowd = Crowd(platform, event, seed)
     crowd.up.set()
     clients = [asyncio.create_task(crowd.client()) for _ in range(CLIENTS)]
     for _ in range(ROUNDS):
-        enough = len(crowd.answers) + chance.randrange(1, 80)
-        await crowd.until_answered(enough)
-        await asyncio.sleep(chance.random() * 0.02)
-        if platform.settings[HTTP] != "0" and chance.random() < 0.5:
-            chance.choice(platform.children()).kill()
+        target = len(crowd.answers) + rng.randrange(1, 80)
+        await crowd.until_answered(target)
+        await asyncio.sleep(rng.random() * 0.02)
+        if platform.settings[HTTP] != "0" and rng.random() < 0.5:
+            rng.choice(platform.children()).kill()
             continue
         crowd.up.clear()
         await platform.kill()
@@ -99,11 +99,11 @@ async def test_acknowledged_commands_survive_kill_9(platform: Platform) -> None:
     assert len(by_id) == len(rows)
     emails = [row["contact"]["email"] for row in rows]
     assert len(set(emails)) == len(emails), "somebody was registered twice"
-    for number, answer in crowd.answers.items():
-        if "registration" in answer:
-            row = by_id[answer["registration"]["id"]]
+    for number, response in crowd.answers.items():
+        if "registration" in response:
+            row = by_id[response["registration"]["id"]]
             assert row["contact"]["email"] == f"person{number}@example.org"
-            assert row["arrival"] == answer["registration"]["arrival"]
+            assert row["arrival"] == response["registration"]["arrival"]
     seated = [row for row in rows if row["status"] == "confirmed"]
     waiting = [row for row in rows if row["status"] == "waitlisted"]
     assert len(seated) == min(100, len(rows))
@@ -119,8 +119,7 @@ async def test_acknowledged_commands_survive_kill_9(platform: Platform) -> None:
     assert json.loads(out)["verdict"] == "PASS"
 
 
-async def test_same_key_same_answer_across_a_restart(platform: Platform) -> None:
-    """The replayed answer is the original decision, also from another process; another body is refused."""
+async def test_idempotency_key_replays_the_original_decision_after_a_restart(platform: Platform) -> None:
     key = await platform.key()
     event = await platform.open_event(key)
     path = f"/v1/events/{event}/registrations"
@@ -131,10 +130,10 @@ async def test_same_key_same_answer_across_a_restart(platform: Platform) -> None
     await platform.kill()
     await platform.start()
     async with platform.public() as http:
-        again = await http.post(path, json=person(7), headers=headers)
-        other = await http.post(path, json=person(8), headers=headers)
-    assert again.status_code == 201
-    assert again.headers["idempotent-replayed"] == "true"
-    assert again.json()["registration"] == first.json()["registration"]
-    assert other.status_code == 422
-    assert other.json()["type"] == "urn:veltrix:problem:key_reused"
+        retry = await http.post(path, json=person(7), headers=headers)
+        other_body = await http.post(path, json=person(8), headers=headers)
+    assert retry.status_code == 201
+    assert retry.headers["idempotent-replayed"] == "true"
+    assert retry.json()["registration"] == first.json()["registration"]
+    assert other_body.status_code == 422
+    assert other_body.json()["type"] == "urn:veltrix:problem:key_reused"

@@ -1,4 +1,4 @@
-"""Starting, stopping, and what must not start."""
+"""The lifecycle of a real server: a basic registration, graceful shutdown, and starting on damaged data."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from tests.support.e2e.running import Platform, key_of, person, until
 
 
 def _plant(platform: Platform, *values: bytes) -> None:
-    """Put records on the log that no adapter would append."""
+    """Insert records directly into the log, bypassing the adapter's validation."""
     database = sqlite3.connect(platform.directory / "log.db")
     try:
         for value in values:
@@ -26,18 +26,17 @@ def _plant(platform: Platform, *values: bytes) -> None:
         database.close()
 
 
-async def test_from_a_click_to_a_mail(shared_platform: Platform) -> None:
-    """A registration is answered, its mail lies in the spool, its link shows it, and GET changes nothing."""
+async def test_registration_is_mailed_readable_by_its_link_and_cancellable(shared_platform: Platform) -> None:
     key = await shared_platform.key()
     event = await shared_platform.open_event(key)
     async with shared_platform.public() as http:
-        answer = await http.post(
+        response = await http.post(
             f"/v1/events/{event}/registrations",
             json=person(101, seats=2),
             headers={"idempotency-key": key_of(1)},
         )
-        assert answer.status_code == 201, answer.text
-        link = answer.json()["link"]
+        assert response.status_code == 201, response.text
+        link = response.json()["link"]
         await until(lambda: shared_platform.mails("person101@"), "the mail")
         shown = await http.get(f"/v1/registrations/{link}")
         page = await http.get(f"/r/{link}")
@@ -51,22 +50,21 @@ async def test_from_a_click_to_a_mail(shared_platform: Platform) -> None:
         await until(lambda: len(shared_platform.mails("person101@")) == 2, "the second mail")
 
 
-async def test_a_graceful_stop_answers_everybody(platform: Platform) -> None:
-    """SIGTERM under load: who was accepted is answered or told where to look; exit code 0; audit clean."""
+async def test_graceful_stop_under_load_loses_no_accepted_registration(platform: Platform) -> None:
     key = await platform.key()
     event = await platform.open_event(key)
     async with platform.public() as http:
 
         async def register(number: int) -> int | None:
             try:
-                answer = await http.post(
+                response = await http.post(
                     f"/v1/events/{event}/registrations",
                     json=person(number),
                     headers={"idempotency-key": key_of(number)},
                 )
             except httpx.ConnectError:
-                return None  # it came after the door was closed, and was not accepted
-            return answer.status_code
+                return None  # the server had already stopped listening
+            return response.status_code
 
         clients = [asyncio.create_task(register(number)) for number in range(80)]
         await clients[0]
@@ -83,32 +81,31 @@ async def test_a_graceful_stop_answers_everybody(platform: Platform) -> None:
     assert code == 0, out
 
 
-async def test_a_second_process_is_refused(shared_platform: Platform) -> None:
-    """Two processes on one directory would be two owners: the second says so, with the remedy, at once."""
+async def test_second_server_on_the_same_data_directory_is_refused(shared_platform: Platform) -> None:
     code, out = await shared_platform.run("serve", "--port", "0")
     assert code == 3
     assert "Traceback" not in out
     assert str(shared_platform.directory) in out
 
 
-async def test_garbage_on_the_log_is_refused_and_the_partition_goes_on(platform: Platform) -> None:
-    """Garbage, an unknown version and an oversized record each get a refused decision of their own."""
+async def test_malformed_unknown_and_oversized_log_records_do_not_block_the_partition(
+    platform: Platform,
+) -> None:
     key = await platform.key()
     event = await platform.open_event(key)
     assert await platform.stop() == 0
     _plant(platform, b"\x00garbage", b'{"v":99}', b'{"v":1,"kind":"fly"}', b'{"v":1}' + b" " * 98_304)
     await platform.start()
     async with platform.public() as http:
-        answer = await http.post(
+        response = await http.post(
             f"/v1/events/{event}/registrations", json=person(1), headers={"idempotency-key": key_of(1)}
         )
-        assert answer.status_code == 201
+        assert response.status_code == 201
     code, out = await platform.run("audit", "--json")
     assert code == 0, out
 
 
-async def test_the_audit_finds_a_planted_difference(platform: Platform) -> None:
-    """One changed number in the ledger: the audit names the table and both rows, and exits with 1."""
+async def test_audit_fails_and_names_the_table_after_the_ledger_is_altered(platform: Platform) -> None:
     key = await platform.key()
     event = await platform.open_event(key)
     async with platform.public() as http:
@@ -122,16 +119,15 @@ async def test_the_audit_finds_a_planted_difference(platform: Platform) -> None:
     database.close()
     code, out = await platform.run("audit", "--json")
     assert code == 1
-    found = json.loads(out)
-    assert found["verdict"] == "FAIL"
-    assert found["difference"]["table"] == "pools"
+    report = json.loads(out)
+    assert report["verdict"] == "FAIL"
+    assert report["difference"]["table"] == "pools"
     code, out = await platform.run("audit")
     assert code == 1
     assert "VERDICT FAIL" in out
 
 
-async def test_a_log_of_another_ledger_stops_intake(platform: Platform) -> None:
-    """With a foreign log nothing is decided and nothing more is accepted, and the reason is in the log."""
+async def test_log_that_does_not_match_the_ledger_stops_intake(platform: Platform) -> None:
     key = await platform.key()
     event = await platform.open_event(key)
     assert await platform.stop() == 0
@@ -145,11 +141,11 @@ async def test_a_log_of_another_ledger_stops_intake(platform: Platform) -> None:
     async with platform.public() as http:
         await until(lambda: any("partition_stopped" in line for line in platform.tail), "the refusal")
         ready = await http.get("/readyz")
-        answer = await http.post(
+        response = await http.post(
             f"/v1/events/{event}/registrations", json=person(1), headers={"idempotency-key": key_of(1)}
         )
     assert ready.status_code == 503
     assert ready.json()["checks"]["partitions_sound"] is False
-    assert answer.status_code == 503
-    assert "retry-after" in answer.headers
+    assert response.status_code == 503
+    assert "retry-after" in response.headers
     assert "restore both" in "\n".join(platform.tail).lower()

@@ -1,4 +1,4 @@
-"""Invoices come with the mails about an order, without holding up the others."""
+"""Invoices are attached to the mails about an order, without delaying mails that have no invoice."""
 
 import email
 import email.policy
@@ -11,21 +11,21 @@ OWN_TEXT = {"subject": "Your place", "text": "Hello {{ name }}, your place: {{ l
 
 
 class House:
-    """What `paid` needs."""
+    """A stand-in for the in-process platform, because the payment helper only needs an `organizer` client."""
 
     def __init__(self, organizer):
         self.organizer = organizer
 
 
 async def mails_to(platform: Platform, address: str, count: int) -> list[email.message.EmailMessage]:
-    """The mails to an address, the oldest first, once there are so many."""
+    """Wait for `count` mails to an address, and return them oldest first."""
     await until(lambda: len(platform.mails(address)) >= count, f"{count} mails to {address}")
-    found = sorted(platform.mails(address), key=lambda each: each.stat().st_mtime_ns)
-    return [email.message_from_bytes(each.read_bytes(), policy=email.policy.default) for each in found]
+    files = sorted(platform.mails(address), key=lambda file: file.stat().st_mtime_ns)
+    return [email.message_from_bytes(file.read_bytes(), policy=email.policy.default) for file in files]
 
 
 def files_of(mail):
-    """The PDFs of a mail, by name."""
+    """Return a mail's PDF attachments by file name."""
     return {
         part.get_filename(): part.get_content()
         for part in mail.walk()
@@ -34,7 +34,7 @@ def files_of(mail):
 
 
 async def test_the_invoice_comes_with_the_order_and_with_the_confirmation(shared_platform: Platform):
-    """The first has account and date, and a company as buyer. The organizer's own text stays as it is."""
+    """The confirmation carries the invoice even if the organizer has a custom template for it."""
     key = await shared_platform.key()
     async with shared_platform.organizer(key) as organizer, shared_platform.public() as http:
         await organizer.put("/v1/invoice-details", json=SELLER)
@@ -51,9 +51,9 @@ async def test_the_invoice_comes_with_the_order_and_with_the_confirmation(shared
         [order] = await mails_to(shared_platform, "billed@example.org", 1)
         files = files_of(order)
         assert list(files) == ["PARTY-0001.pdf"]
-        shown = words(files["PARTY-0001.pdf"])
+        pdf_text = words(files["PARTY-0001.pdf"])
         for text in ("Example Engines Ltd", "PO 7781", "Ada", "DE02 1203", "€119.00 before", "Reference"):
-            assert text in shown
+            assert text in pdf_text
         assert "Invoice PARTY-0001" in order.get_body(("plain",)).get_content()
         [registration] = (await organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         await paid(House(organizer), registration["id"], 11900)
@@ -63,60 +63,61 @@ async def test_the_invoice_comes_with_the_order_and_with_the_confirmation(shared
 
 
 async def test_mails_without_an_invoice_do_not_wait(shared_platform: Platform):
-    """Who needs no invoice has their mail before those who do."""
     key = await shared_platform.key()
     async with shared_platform.organizer(key) as organizer, shared_platform.public() as http:
         await organizer.put("/v1/invoice-details", json=SELLER)
         event = await shared_platform.open_event(key, **TAXED)
         for number in range(900, 911):
             body = person(number) | ({} if number == 910 else {"invoice": {}})
-            answer = await http.post(
+            response = await http.post(
                 f"/v1/events/{event}/registrations", json=body, headers={"idempotency-key": key_of(number)}
             )
-            assert answer.status_code == 201, answer.text
+            assert response.status_code == 201, response.text
         await mails_to(shared_platform, "person910@", 1)
         assert not shared_platform.mails("person909@")
         [last] = await mails_to(shared_platform, "person909@", 1)
         assert list(files_of(last)) == ["PARTY-0010.pdf"]
 
 
-async def test_a_bookkeeper_gets_the_cancellation_too(shared_platform: Platform):
-    """When the name was wrong, and when tickets are sent again: both documents, and why there are two."""
+async def test_mails_after_an_invoice_correction_attach_cancellation_and_replacement(
+    shared_platform: Platform,
+):
     key = await shared_platform.key()
     async with shared_platform.organizer(key) as organizer:
         await organizer.put("/v1/invoice-details", json=SELLER)
         event = await shared_platform.open_event(key, **TAXED)
         body = person(4712) | {"invoice": {}}
-        made = await organizer.post(
+        created = await organizer.post(
             f"/v1/events/{event}/registrations", json=body, headers={"idempotency-key": key_of(4712)}
         )
-        registration = made.json()["registration"]["id"]
+        registration = created.json()["registration"]["id"]
         buyer = {"name": "Example Engines Ltd", "street": "1 Example Road", "city": "London", "country": "GB"}
         buyer["postal_code"] = "N1 1AA"
         [first] = await mails_to(shared_platform, "person4712@", 1)
         assert list(files_of(first)) == ["PARTY-0001.pdf"]
-        for what, content in (("invoices", {"buyer": buyer}), ("tickets", {})):
-            path = f"/v1/registrations/{registration}/{what}"
-            answer = await organizer.post(path, json=content, headers={"idempotency-key": key_of(4713)})
-            assert answer.status_code < 300, answer.text
+        for resource, content in (("invoices", {"buyer": buyer}), ("tickets", {})):
+            path = f"/v1/registrations/{registration}/{resource}"
+            response = await organizer.post(path, json=content, headers={"idempotency-key": key_of(4713)})
+            assert response.status_code < 300, response.text
         _, *others = await mails_to(shared_platform, "person4712@", 3)
         for mail in others:
             assert list(files_of(mail)) == ["PARTY-0002.pdf", "PARTY-0003.pdf"]
             assert "Your bookkeeping needs both." in " ".join(mail.get_body(("plain",)).get_content().split())
 
 
-async def test_mails_say_what_an_invoice_does_not(shared_platform: Platform):
-    """That it lacks the buyer's address, because another ticket makes it so large that the law wants one; and
-    that it is paid, although the document says until when to pay."""
+async def test_mails_ask_for_a_missing_address_and_confirm_that_the_invoice_is_paid(
+    shared_platform: Platform,
+):
+    """The third ticket raises the total above the amount from which the law requires the buyer's address."""
     key = await shared_platform.key()
     async with shared_platform.organizer(key) as organizer:
         await organizer.put("/v1/invoice-details", json=SELLER)
         event = await shared_platform.open_event(key, **(TAXED | {"payment": {"transfer": BANK}}))
         body = person(4714) | {"invoice": {}, "seats": [{"category": "std"}] * 2}
-        made = await organizer.post(
+        created = await organizer.post(
             f"/v1/events/{event}/registrations", json=body, headers={"idempotency-key": key_of(4714)}
         )
-        registration = made.json()["registration"]["id"]
+        registration = created.json()["registration"]["id"]
         await mails_to(shared_platform, "person4714@", 1)  # else the next one may overtake it
         path = f"/v1/registrations/{registration}/seats"
         added = await organizer.post(
@@ -126,15 +127,13 @@ async def test_mails_say_what_an_invoice_does_not(shared_platform: Platform):
         await mails_to(shared_platform, "person4714@", 2)
         await paid(House(organizer), registration, 35700)
         mails = await mails_to(shared_platform, "person4714@", 3)
-        said = [" ".join(mail.get_body(("plain",)).get_content().split()) for mail in mails]
-        assert ["needs your full address" in text for text in said] == [False, True, True]
+        bodies = [" ".join(mail.get_body(("plain",)).get_content().split()) for mail in mails]
+        assert ["needs your full address" in text for text in bodies] == [False, True, True]
         settled = "Invoice PARTY-0003 is paid: we have received €357.00."
-        assert [settled in text for text in said] == [False, False, True]
+        assert [settled in text for text in bodies] == [False, False, True]
 
 
-async def test_who_is_to_pay_reads_how_and_gets_the_invoice(shared_platform: Platform):
-    """At the entrance, and with an organizer's reminder. After cash was recorded, the mail names the
-    invoice."""
+async def test_invoice_and_reminder_explain_how_to_pay_at_the_door_or_by_transfer(shared_platform: Platform):
     key = await shared_platform.key()
     async with shared_platform.organizer(key) as organizer:
         await organizer.put("/v1/invoice-details", json=SELLER)
@@ -142,19 +141,19 @@ async def test_who_is_to_pay_reads_how_and_gets_the_invoice(shared_platform: Pla
         event = await shared_platform.open_event(key, **(TAXED | {"payment": terms}))
         ids = []
         for number, method in ((4716, "at_door"), (4717, "transfer")):
-            made = await organizer.post(
+            created = await organizer.post(
                 f"/v1/events/{event}/registrations",
                 json=person(number) | {"invoice": {}, "payment": method},
                 headers={"idempotency-key": key_of(number)},
             )
-            ids.append(made.json()["registration"]["id"])
+            ids.append(created.json()["registration"]["id"])
         [order] = await mails_to(shared_platform, "person4716@", 1)
-        [shown] = [words(each) for each in files_of(order).values()]
-        assert "Please pay €119.00 at the entrance of the event on " in " ".join(shown.split())
+        [pdf_text] = [words(pdf) for pdf in files_of(order).values()]
+        assert "Please pay €119.00 at the entrance of the event on " in " ".join(pdf_text.split())
         await paid(House(organizer), ids[0], 11900)
         _, confirmed = await mails_to(shared_platform, "person4716@", 2)
-        said = " ".join(confirmed.get_body(("plain",)).get_content().split())
-        assert "Invoice PARTY-0001 is paid: we have received €119.00." in said
+        body = " ".join(confirmed.get_body(("plain",)).get_content().split())
+        assert "Invoice PARTY-0001 is paid: we have received €119.00." in body
         reminder = texts("en", "console")["payment_reminder"]
         message = {
             "to": {"registrations": ids[1]},

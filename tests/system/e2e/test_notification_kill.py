@@ -1,6 +1,7 @@
-"""What was transmitted when a process was killed comes twice at the most, and is counted.
+"""After kill -9, a mail or webhook is duplicated only as often as an attempt's outcome is recorded as
+unknown.
 
-Mails go by STARTTLS and a login to a real server, webhooks to a receiver that verifies them.
+Mails go to a real SMTP server with STARTTLS and a login, and webhooks to a receiver that verifies them.
 """
 
 from __future__ import annotations
@@ -18,37 +19,34 @@ PEOPLE = 6
 
 
 class Near(Platform):
-    """A platform that may post to this machine, and soon takes a lease for lost."""
+    """A platform with short notification leases that may send webhooks to loopback addresses."""
 
     def __init__(self, directory: Path, **settings: str) -> None:
         super().__init__(directory)
         self._settings = {f"VELTRIX_{name.upper()}": value for name, value in settings.items()}
 
     def environment(self) -> dict[str, str]:
-        """With that said."""
-        said = {
+        defaults = {
             "VELTRIX_WEBHOOKS_ALLOW_NETWORKS": "127.0.0.0/8",
             "VELTRIX_NOTIFICATION_LEASE": "3s",
             "VELTRIX_SMTP_TIMEOUT": "2s",
         }
-        return super().environment() | said | self._settings
+        return super().environment() | defaults | self._settings
 
 
 async def register(platform: Platform, event: str) -> None:
-    """Everybody registers."""
     async with platform.public() as client:
         for number in range(PEOPLE):
-            answer = await client.post(
+            response = await client.post(
                 f"/v1/events/{event}/registrations",
                 json=person(number),
                 headers={"idempotency-key": key_of(number)},
             )
-            assert answer.status_code == 201, answer.text
+            assert response.status_code == 201, response.text
 
 
-async def test_duplicates_are_no_more_than_unknown(tmp_path: Path):
-    """Killed after the bodies of POSTs had arrived and before anything was answered: one notice for each
-    change and channel, everything arrives, and twice no more often than an outcome is recorded as unknown."""
+async def test_duplicate_webhooks_do_not_exceed_unknown_attempts(tmp_path: Path):
+    """The platform is killed after the requests have arrived, but before the receiver responds."""
     platform = Near(tmp_path / "data")
     async with a_receiver(hang) as receiver:
         await platform.start()
@@ -56,8 +54,8 @@ async def test_duplicates_are_no_more_than_unknown(tmp_path: Path):
         event = await platform.open_event(key)
         async with platform.organizer(key) as client:
             body = {"url": receiver.url, "kinds": ["registration.confirmed"]}
-            made = await client.post("/v1/endpoints", json=body)
-            assert made.status_code == 201, made.text
+            created = await client.post("/v1/endpoints", json=body)
+            assert created.status_code == 201, created.text
         await register(platform, event)
         async with asyncio.timeout(START_TIMEOUT_S):
             while len(receiver.ids) < PEOPLE // 2:
@@ -76,12 +74,11 @@ async def test_duplicates_are_no_more_than_unknown(tmp_path: Path):
     assert len({view["notice"]["fact"] for view in mails}) == len(mails) == PEOPLE
     assert set(receiver.ids) == {view["notice"]["id"] for view in webhooks}
     assert 1 <= before <= duplicates <= unknown
-    assert len(platform.mails()) == PEOPLE, "a spool knows a notice that it has"
+    assert len(platform.mails()) == PEOPLE, "the spool must not store a notice twice"
 
 
-async def test_mails_are_doubled_no_more_than_unknown(tmp_path: Path):
-    """Killed after the final dots of mails that a server has kept, and did not say so: each person has one
-    notice, every mail arrives under one id, and twice no more often than an outcome is unknown."""
+async def test_duplicate_mails_do_not_exceed_unknown_attempts(tmp_path: Path):
+    """The platform is killed after the server has stored the mails, but before it acknowledges them."""
     tls, _ = certificate(tmp_path)
     server = MailServer(mute=True)
     async with serving(server, tls=tls, login=True):

@@ -1,4 +1,4 @@
-"""Tasks and alerts reach a real ntfy server while mail does not work."""
+"""Organizer tasks and operator alerts reach a real ntfy push server, even when mail is not set up."""
 
 from __future__ import annotations
 
@@ -42,7 +42,7 @@ async def platform(tmp_path):
 
 
 async def test_a_subscriber_reads_the_tasks_and_a_test_message(platform, topic):
-    """As text with a link, and without the applicant."""
+    """The push message links to the console and must not name the applicant."""
     key, applicant = await platform.key(), person(1)
     event = await platform.open_event(key, title="Café @all", needs_approval=True)
     async with (
@@ -71,15 +71,15 @@ async def test_a_subscriber_reads_the_tasks_and_a_test_message(platform, topic):
 @pytest.mark.slow
 @pytest.mark.timeout(600)
 async def test_an_expired_stripe_key_alerts_within_five_minutes(tmp_path, topic, engine_tools):
-    """With the real intervals, one buyer and two HTTP processes: on the phone, and in Prometheus."""
+    """The test uses the production intervals, and expects the alert in both ntfy and Prometheus."""
     platform = Platform(tmp_path / "data")
 
-    def expire_and_wait(key, asked):
+    def expire_and_wait(key, monitoring):
         with closing(TroubledShop(platform.url, key, stripe)) as shop:
             stripe.secret, began_s = "rk_live_other", time.monotonic()
             shop.try_to_pay()
         for name, has_fired in (
-            ("Prometheus", lambda: asked.ask('ALERTS{alertstate="firing", kind="payments"}')),
+            ("Prometheus", lambda: monitoring.ask('ALERTS{alertstate="firing", kind="payments"}')),
             ("ntfy", lambda: "Stripe refuses the API key of acme" in next(pushed)),
         ):
             until(has_fired, lambda name=name: name, timeout_s=began_s + WITHIN_S - time.monotonic())
@@ -100,8 +100,8 @@ async def test_an_expired_stripe_key_alerts_within_five_minutes(tmp_path, topic,
         try:
             target = Target("embedded", "veltrix-1", platform.url.removeprefix("http://"))
             (tmp_path / "prometheus").mkdir()
-            with prometheus(engine_tools, tmp_path / "prometheus", [target], 15) as asked:
-                await asyncio.to_thread(expire_and_wait, await platform.key(), asked)
+            with prometheus(engine_tools, tmp_path / "prometheus", [target], 15) as monitoring:
+                await asyncio.to_thread(expire_and_wait, await platform.key(), monitoring)
         finally:
             await platform.stop()
     assert topic not in "".join(platform.tail)

@@ -1,4 +1,4 @@
-"""2,000 people buy at once, and the provider takes 25 requests a second."""
+"""2,000 people buy at once while the payment provider accepts only 25 requests per second."""
 
 import asyncio
 import json
@@ -24,15 +24,17 @@ WAITS = re.compile(r"about (\d+) (second|minute)")
 
 
 class Browsers:
-    """Many people's browsers, which share a few connections. A general client would need more of the machine
-    than the platform."""
+    """Simulated browsers that share a few lightweight connections.
+
+    A full HTTP client would use more CPU than the platform.
+    """
 
     def __init__(self, url):
-        self._turns = asyncio.Semaphore(CONNECTIONS)  # in order, or few people would go all the way first
+        self._turns = asyncio.Semaphore(CONNECTIONS)  # FIFO, so that all buyers advance together
         self._free = [HttpClient(Target.of(url), timeout_s=120) for _ in range(CONNECTIONS)]
 
     async def ask(self, method, path, body=None, headers=None):
-        """The answer to a request, once a connection is free."""
+        """Send a request as soon as a connection is free."""
         async with self._turns:
             client = self._free.pop()
             try:
@@ -41,46 +43,44 @@ class Browsers:
                 self._free.append(client)
 
     async def close(self):
-        """Close the connections."""
-        for each in self._free:
-            await each.close()
+        for client in self._free:
+            await client.close()
 
 
 async def registered(client, event, number):
-    """Somebody registers for an event: the link, and how long it took."""
+    """Register one person, and return the link and the duration in seconds."""
     began_s, body = time.monotonic(), json.dumps(person(number)).encode()
     headers = {"idempotency-key": key_of(number)}
-    made = await client.ask("POST", f"/v1/events/{event}/registrations", body, headers)
-    assert made.status == 201, made.body
-    return json.loads(made.body)["link"], time.monotonic() - began_s
+    response = await client.ask("POST", f"/v1/events/{event}/registrations", body, headers)
+    assert response.status == 201, response.body
+    return json.loads(response.body)["link"], time.monotonic() - began_s
 
 
 async def buys(browsers, double, event, number):
-    """Somebody orders, presses the button, waits as the page says, and pays: how long the payment page took,
-    and how long they were told that it takes, at first."""
+    """Order, wait for the payment page and pay. Return the actual and the first announced wait in seconds."""
     link, _ = await registered(browsers, event, number)
-    began_s, told_s = time.monotonic(), 0
+    began_s, estimate_s = time.monotonic(), 0
     page = await browsers.ask("POST", f"/r/{link}/pay?lang=en", b"key=" + key_of(number).encode(), FORM)
     shown_s = time.monotonic()
     while True:
         assert page.status == 200, page.body
-        after_s, following = REFRESH.search(page.body.decode()).groups()
-        if following.startswith(double.url):
+        after_s, next_url = REFRESH.search(page.body.decode()).groups()
+        if next_url.startswith(double.url):
             break
-        if found := WAITS.search(page.body.decode()):
-            told_s = told_s or int(found[1]) * (60 if found[2] == "minute" else 1)
+        if estimate := WAITS.search(page.body.decode()):
+            estimate_s = estimate_s or int(estimate[1]) * (60 if estimate[2] == "minute" else 1)
         await asyncio.sleep(int(after_s))
-        page = await browsers.ask("GET", following)
+        page = await browsers.ask("GET", next_url)
     took_s, waited_s = time.monotonic() - began_s, time.monotonic() - shown_s
-    assert told_s or waited_s < SHORT_S, f"somebody waited {waited_s:.0f} s and was not told how long"
-    assert double.pay(following.rpartition("/")[2])
+    assert estimate_s or waited_s < SHORT_S, f"somebody waited {waited_s:.0f} s and was not told how long"
+    assert double.pay(next_url.rpartition("/")[2])
     back = await browsers.ask("GET", f"/r/{link}/paid?lang=en")
     assert back.status == 303
-    return took_s, told_s
+    return took_s, estimate_s
 
 
 async def quick(browsers, event, first, until):
-    """The median time of registrations for a free event, one after the other until something is done."""
+    """Register repeatedly until the future `until` is done, and return the median duration."""
     times_s, number = [], first
     while not until.done():
         times_s.append((await registered(browsers, event, number))[1])
@@ -91,7 +91,7 @@ async def quick(browsers, event, first, until):
 
 @asynccontextmanager
 async def a_shop(platform):
-    """The platform with an account at a provider's double that takes 25 requests a second."""
+    """Connect the platform to a rate-limited fake Stripe, and yield the fake and an API key."""
     double = stripe.StripeDouble(per_second=25, prompt=True)
     await platform.stop()
     platform.settings |= {"VELTRIX_PAYMENTS_STRIPE_URL": double.url}
@@ -107,9 +107,10 @@ async def a_shop(platform):
 
 @pytest.mark.slow
 @pytest.mark.timeout(1200)
-async def test_a_rush_is_paid(platform: Platform) -> None:
-    """Everybody has a ticket and was told how long the way to it takes, the provider was hardly ever asked
-    too often, and another event stays fast."""
+async def test_all_buyers_in_a_rush_pay_while_few_requests_hit_the_providers_limit(
+    platform: Platform,
+) -> None:
+    """The latency of another event during the rush is printed, but not asserted."""
     async with a_shop(platform) as (double, key):
         pools = [{"key": "main", "capacity": PEOPLE}]
         event = await platform.open_event(key, slug="paid", pools=pools, payment={"online": {}})

@@ -23,13 +23,13 @@ MOMENTS = [
     (REFUNDS, "after", 0.0),
     (REFUNDS, "after", 0.02),
 ]
-"""A request to the provider, and how many seconds before or after its work there the platform dies."""
+"""Kill points: a request to the provider, before or after it takes effect, and a delay in seconds."""
 
 
 @pytest.mark.slow
 @pytest.mark.timeout(600)
 async def test_a_payment_survives_kill_9_at_each_step(platform: Platform) -> None:
-    """Everybody has one ticket, paid once, and one refund."""
+    """Each buyer ends up with one ticket, one payment and one refund."""
     double = stripe.StripeDouble()
     await platform.stop()
     platform.settings |= {"VELTRIX_PAYMENTS_STRIPE_URL": double.url}
@@ -46,12 +46,14 @@ async def test_a_payment_survives_kill_9_at_each_step(platform: Platform) -> Non
         # The refund may be done before a delayed kill.
         await buyer.until(f"/v1/events/{event}", lambda _, deaths=number: buyer.deaths >= deaths)
         assert buyer.deaths == number, moment
-        ours = [
-            page for page in double.payments.values() if page.sent["client_reference_id"] == payment["id"]
+        checkouts = [
+            checkout
+            for checkout in double.payments.values()
+            if checkout.sent["client_reference_id"] == payment["id"]
         ]
-        assert [(page.state, page.refunded) for page in ours if page.state != "open"] == [
-            ("complete", BACK_MINOR)
-        ]
+        assert [
+            (checkout.state, checkout.refunded) for checkout in checkouts if checkout.state != "open"
+        ] == [("complete", BACK_MINOR)]
     rows = await platform.export(await platform.key(), event)
     assert [row["status"] for row in rows] == ["confirmed"] * len(MOMENTS)
     code, out = await platform.run("audit", "--json")
@@ -59,9 +61,11 @@ async def test_a_payment_survives_kill_9_at_each_step(platform: Platform) -> Non
     double.close()
 
 
-async def test_mollie_works_on_ones_own_computer(platform: Platform) -> None:
-    """No webhook can come. The platform dies when Mollie has made the payment, and the buyer's return
-    confirms the ticket."""
+async def test_mollie_payment_on_localhost_is_confirmed_without_a_webhook(platform: Platform) -> None:
+    """The platform is killed just after Mollie creates the payment.
+
+    The buyer's return confirms the ticket.
+    """
     with closing(mollie.MollieDouble()) as double:
         await platform.stop()
         platform.settings |= {"VELTRIX_PAYMENTS_MOLLIE_URL": double.url}
@@ -73,11 +77,11 @@ async def test_mollie_works_on_ones_own_computer(platform: Platform) -> None:
         order = await buyer.ask("POST", f"/v1/events/{event}/registrations", person(1), 1)
         path = f"/v1/registrations/{order['registration']['id']}"
         buyer.die_at(("POST", "payments"), "after", 0.0)
-        payment = await buyer.until(f"{path}/online-payments", lambda shown: shown["url"], {}, method="POST")
-        page = double.payments[payment["url"].rpartition("/")[2]]
-        assert double.pay(page.id)
+        payment = await buyer.until(f"{path}/online-payments", lambda body: body["url"], {}, method="POST")
+        checkout = double.payments[payment["url"].rpartition("/")[2]]
+        assert double.pay(checkout.id)
         async with platform.public() as http:
-            await http.get(httpx.URL(page.sent["redirectUrl"]).path)
-        await buyer.until(path, lambda shown: shown["registration"]["status"] == "confirmed")
-        assert (buyer.deaths, "webhookUrl" in page.sent) == (1, False)
+            await http.get(httpx.URL(checkout.sent["redirectUrl"]).path)
+        await buyer.until(path, lambda body: body["registration"]["status"] == "confirmed")
+        assert (buyer.deaths, "webhookUrl" in checkout.sent) == (1, False)
         await platform.stop()

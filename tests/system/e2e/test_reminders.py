@@ -1,4 +1,4 @@
-"""Reminders from a real process: on time, once, and not again after it was killed."""
+"""A real server sends reminders on time, and does not repeat them after it is killed."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ import pytest
 from tests.support.e2e.running import WrongPlatform, key_of, person, until
 
 AHEAD_S = 600
-"""Until the reminders are due. The test skips this time once everybody has registered."""
+"""Seconds until the reminders are due. The test skips this time by advancing the clock."""
 
 
 @pytest.fixture
@@ -23,8 +23,9 @@ async def platform(tmp_path):
     await started.stop()
 
 
-async def test_everybody_who_comes_is_reminded_once(platform: WrongPlatform) -> None:
-    """A day before the start, in the organizer's words; who waits is not; and a kill doubles none."""
+async def test_only_confirmed_attendees_are_reminded_once_a_day_before_the_start(
+    platform: WrongPlatform,
+) -> None:
     key = await platform.key()
     now = datetime.now(UTC).replace(microsecond=0)  # an event begins at a whole second
     start = now + timedelta(hours=24, seconds=AHEAD_S)
@@ -36,17 +37,20 @@ async def test_everybody_who_comes_is_reminded_once(platform: WrongPlatform) -> 
         pools=[{"key": "main", "capacity": 2}],
     )
     async with platform.organizer(key) as client, platform.public() as http:
-        own = {"subject": "Tomorrow: {{ title }}", "text": "{{ name }}: {{ date }} {{ time }} {{ link }}"}
-        assert (await client.put("/v1/templates/reminder/en", json=own)).status_code == 200
+        template = {
+            "subject": "Tomorrow: {{ title }}",
+            "text": "{{ name }}: {{ date }} {{ time }} {{ link }}",
+        }
+        assert (await client.put("/v1/templates/reminder/en", json=template)).status_code == 200
         for number in range(3):
-            answer = await http.post(
+            response = await http.post(
                 f"/v1/events/{event}/registrations",
                 json=person(number),
                 headers={"idempotency-key": key_of(number)},
             )
-            assert answer.status_code == 201, answer.text
+            assert response.status_code == 201, response.text
             status = "waitlisted" if number == 2 else "confirmed"
-            assert answer.json()["registration"]["status"] == status
+            assert response.json()["registration"]["status"] == status
 
     def reminders() -> list[str]:
         texts = [path.read_text(encoding="utf-8") for path in platform.mails()]
@@ -67,7 +71,7 @@ async def test_everybody_who_comes_is_reminded_once(platform: WrongPlatform) -> 
             f"/v1/events/{event}", json={"starts_at": f"{start + timedelta(minutes=30):%Y-%m-%dT%H:%M:%S}"}
         )
         assert moved.status_code == 200, moved.text
-        await until(lambda: len(platform.mails()) >= 3 + 2 + 3, "word of the new time to all three")
+        await until(lambda: len(platform.mails()) >= 3 + 2 + 3, "three mails about the new time")
     assert len(reminders()) == 2
     assert await platform.stop() == 0
     code, out = await platform.run("audit", "--json")

@@ -1,5 +1,6 @@
-"""Backups that are put back: who was erased stays erased, what was decided is decided again, nobody is told
-twice by mistake."""
+"""Restoring older database files: erasures stay in force, decisions are replayed, and mails are not
+repeated.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +17,7 @@ EMAIL = "person1@example.org"
 
 
 def _keys(directory: Path) -> set[str]:
-    """The ids of the keys that the vault has."""
+    """Return the ids of the keys in the vault."""
     database = sqlite3.connect(f"file:{directory / 'vault.db'}?mode=ro", uri=True)
     try:
         return {key for (key,) in database.execute("SELECT id FROM keys WHERE key IS NOT NULL")}
@@ -29,13 +30,13 @@ async def _register(platform: Platform, event: str, *numbers: int) -> list[str]:
     links = []
     async with platform.public() as http:
         for number in numbers:
-            answer = await http.post(
+            response = await http.post(
                 f"/v1/events/{event}/registrations",
                 json=person(number),
                 headers={"idempotency-key": key_of(number)},
             )
-            assert answer.status_code == 201, answer.text
-            links.append(answer.json()["link"])
+            assert response.status_code == 201, response.text
+            links.append(response.json()["link"])
     return links
 
 
@@ -46,28 +47,27 @@ async def _erase(platform: Platform, key: str, event: str) -> None:
 
 
 def _decided(rows: list[dict[str, Any]]) -> list[tuple[object, ...]]:
-    """What was decided, without what an older vault cannot open any more."""
+    """Return the export fields that do not depend on keys, which an older vault may lack."""
     return [tuple(row[name] for name in ("id", "status", "arrival", "decided_at", "version")) for row in rows]
 
 
 def _back_up(platform: Platform, *names: str) -> Path:
-    """Copies of these files, of a platform that is stopped."""
-    place = platform.directory.parent / "backup"
-    place.mkdir()
+    """Copy the named files of a stopped platform, and return the backup directory."""
+    directory = platform.directory.parent / "backup"
+    directory.mkdir()
     for name in names:
-        shutil.copy(platform.directory / name, place / name)
-    return place
+        shutil.copy(platform.directory / name, directory / name)
+    return directory
 
 
 def _put_back(platform: Platform, backup: Path) -> None:
     for file in backup.iterdir():
-        for side in ("-wal", "-shm"):
-            (platform.directory / f"{file.name}{side}").unlink(missing_ok=True)
+        for suffix in ("-wal", "-shm"):
+            (platform.directory / f"{file.name}{suffix}").unlink(missing_ok=True)
         shutil.copy(file, platform.directory / file.name)
 
 
-async def test_an_older_vault_brings_nobody_back(platform: Platform) -> None:
-    """With a vault from before an erasure the repair destroys the keys again; others can be read."""
+async def test_restoring_an_older_vault_does_not_undo_an_erasure(platform: Platform) -> None:
     key = await platform.key()
     event = await platform.open_event(key)
     erased, other = await _register(platform, event, 1, 2)
@@ -76,23 +76,23 @@ async def test_an_older_vault_brings_nobody_back(platform: Platform) -> None:
     await platform.start()
     await _erase(platform, key, event)
     assert await platform.stop() == 0
-    (back,) = _keys(backup) - _keys(platform.directory)
+    (erased_key,) = _keys(backup) - _keys(platform.directory)
     _put_back(platform, backup)
-    assert back in _keys(platform.directory)
+    assert erased_key in _keys(platform.directory)
     await follow_advice(platform)
     await platform.start()
     async with platform.public() as http:
-        shown = (await http.get(f"/v1/registrations/{erased}")).json()
-        assert (shown["erased"], shown["contact"]) == (True, None)
+        registration = (await http.get(f"/v1/registrations/{erased}")).json()
+        assert (registration["erased"], registration["contact"]) == (True, None)
         assert "person2@example.org" in (await http.get(f"/v1/registrations/{other}")).text
     assert await platform.stop() == 0
-    assert back not in _keys(platform.directory)
+    assert erased_key not in _keys(platform.directory)
 
 
-async def test_an_older_ledger_and_vault_bring_nobody_back(platform: Platform) -> None:
-    """With ledger and vault from before an erasure only the log knows of it: it is carried out before
-    anything can be read, and what was decided since is decided again the same way. The audit names the orders
-    whose keys the older vault lacks."""
+async def test_restoring_an_older_ledger_and_vault_replays_the_erasure_from_the_log(
+    platform: Platform,
+) -> None:
+    """The audit then reports the two later orders, whose keys the older vault lacks."""
     key = await platform.key()
     event = await platform.open_event(key)
     (erased,) = await _register(platform, event, 1)
@@ -107,8 +107,8 @@ async def test_an_older_ledger_and_vault_bring_nobody_back(platform: Platform) -
     await follow_advice(platform)
     await platform.start()
     async with platform.public() as http:
-        shown = (await http.get(f"/v1/registrations/{erased}")).json()
-        assert (shown["erased"], shown["contact"]) == (True, None)
+        registration = (await http.get(f"/v1/registrations/{erased}")).json()
+        assert (registration["erased"], registration["contact"]) == (True, None)
     assert _decided(await platform.export(key, event)) == before
     code, out = await platform.run("audit", "--json")
     audit = json.loads(out)
@@ -116,9 +116,7 @@ async def test_an_older_ledger_and_vault_bring_nobody_back(platform: Platform) -
     assert [loss["owner"] for loss in audit["vault"]["losses"]] == ["person", "person"]
 
 
-async def test_what_may_have_been_sent_is_held(platform: Platform) -> None:
-    """Ledger and notices from before some registrations: `veltrix restore` decides again, holds their mails,
-    and an operator lets them go out or not."""
+async def test_mails_of_replayed_decisions_are_held_until_the_operator_sends_them(platform: Platform) -> None:
     key = await platform.key()
     event = await platform.open_event(key)
     await _register(platform, event, 1)
@@ -134,16 +132,16 @@ async def test_what_may_have_been_sent_is_held(platform: Platform) -> None:
         mail.unlink()
     code, out = await platform.run("restore", "--json")
     assert code == 0, out
-    told = json.loads(out)
-    assert (told["verdict"], told["audit"], told["decided"]) == ("PASS", "PASS", {"0": 2})
-    assert (told["held"], told["unplanned"]) == (
+    report = json.loads(out)
+    assert (report["verdict"], report["audit"], report["decided"]) == ("PASS", "PASS", {"0": 2})
+    assert (report["held"], report["unplanned"]) == (
         0,
         2,
-    )  # held once they are made: nobody must think there are none
+    )  # these two are held as soon as they are planned
     await platform.start()
     (link,) = await _register(platform, event, 4)
     assert link
-    await until(lambda: len(platform.mails()) == 1, "the mail of who came after the restore")
+    await until(lambda: len(platform.mails()) == 1, "the mail for the new registration")
     assert b"person4@example.org" in platform.mails()[0].read_bytes()
     assert await platform.stop() == 0
     code, out = await platform.run("restore", "--held-notices", "show", "--json")
@@ -154,9 +152,7 @@ async def test_what_may_have_been_sent_is_held(platform: Platform) -> None:
     await until(lambda: len(platform.mails()) == 3, "the mails that were held")
 
 
-async def test_a_ledger_that_is_gone_is_decided_anew_and_nobody_is_told_again(platform: Platform) -> None:
-    """Without ledger and notices, and no backup of them, the log leads to the same ledger; that people were
-    told nobody knows, so their mails are held."""
+async def test_lost_ledger_is_rebuilt_from_the_log_without_resending_mails(platform: Platform) -> None:
     key = await platform.key()
     event = await platform.open_event(key)
     await _register(platform, event, 1, 2)
@@ -172,13 +168,13 @@ async def test_a_ledger_that_is_gone_is_decided_anew_and_nobody_is_told_again(pl
     assert json.loads(out)["unplanned"] > 0
     await platform.start()
     await _register(platform, event, 3)
-    await until(lambda: len(platform.mails()) == 1, "the mail of who came after the restore")
+    await until(lambda: len(platform.mails()) == 1, "the mail for the new registration")
     assert b"person3@example.org" in platform.mails()[0].read_bytes()
     assert _decided(await platform.export(key, event))[: len(before)] == before
 
 
-async def test_a_restore_that_was_interrupted_must_end(platform: Platform) -> None:
-    """Until `veltrix restore` has ended well nothing starts, so that no mail goes out in between."""
+async def test_server_refuses_to_start_until_an_interrupted_restore_is_completed(platform: Platform) -> None:
+    """Otherwise mails could be sent from half-restored data."""
     assert await platform.stop() == 0
     (platform.directory / "restoring").touch()
     code, out = await platform.run("serve", "--port", "0")
@@ -188,9 +184,9 @@ async def test_a_restore_that_was_interrupted_must_end(platform: Platform) -> No
     await platform.start()
 
 
-async def test_a_lost_log_is_replaced_by_a_later_one(platform: Platform, tmp_path: Path) -> None:
-    """Without its log a ledger is refused, with the remedy; bound to a new one it goes on: old answers, links
-    and order stay, new arrivals come after them, and none is taken for another."""
+async def test_lost_log_is_replaced_by_a_new_generation_that_keeps_links_and_order(
+    platform: Platform, tmp_path: Path
+) -> None:
     key = await platform.key()
     event = await platform.open_event(key, pools=[{"key": "main", "capacity": 2}])
     links = await _register(platform, event, 1, 2, 3)

@@ -22,18 +22,18 @@ def use(platform: Platform, provider: Provider) -> None:
 
 
 async def buy(client: Buyer, event: str, number: int):
-    """The registration, and the payment at the provider."""
-    made = await client.ask("POST", f"/v1/events/{event}/registrations", person(number), number)
-    path = f"/v1/registrations/{made['registration']['id']}"
-    payment = await client.until(f"{path}/online-payments", lambda shown: shown["url"], {}, method="POST")
+    """Buy a ticket, and return the registration's path, the payment id and the provider's payment."""
+    order = await client.ask("POST", f"/v1/events/{event}/registrations", person(number), number)
+    path = f"/v1/registrations/{order['registration']['id']}"
+    payment = await client.until(f"{path}/online-payments", lambda body: body["url"], {}, method="POST")
     page = payment["url"].rpartition("/")[2]
     assert client.double.pay(page)
-    await client.until(path, lambda shown: shown["registration"]["status"] == "confirmed")
+    await client.until(path, lambda body: body["registration"]["status"] == "confirmed")
     return path, payment["id"], client.double.payments[page]
 
 
 async def test_the_restore_passes_only_once_the_money_is_settled(platform: Platform, tmp_path) -> None:
-    """It names the unknown payer and the refunded ticket, and only the rest of a refund is sent later."""
+    """The report names the unknown payer and the refunded ticket. A later refund sends only the remainder."""
     with closing(Provider()) as stripe:
         use(platform, stripe)
         await platform.stop()
@@ -73,7 +73,7 @@ async def test_the_restore_passes_only_once_the_money_is_settled(platform: Platf
         await until(lambda: ada_page.refunded == 2500, "the rest of the refund")
         (item,) = (await client.ask("GET", "/v1/unaccounted-payments"))["items"]
         await client.ask("POST", f"/v1/unaccounted-payments/{item['id']}/settle", {"action": "refund"})
-        await client.until(ada, lambda shown: shown["registration"]["payment"]["paid_minor"] == 0)
+        await client.until(ada, lambda body: body["registration"]["payment"]["paid_minor"] == 0)
         assert (ada_page.refunds[0].amount, lost_page.refunded) == (250, 2500)
         await client.ask("POST", "/v1/restore/resolve", {"resume_sales": [event]})
         assert await platform.run("payments", "check") == (0, "Compared 2 payments: no differences.\n")
@@ -87,8 +87,7 @@ async def test_the_restore_passes_only_once_the_money_is_settled(platform: Platf
 
 @pytest.mark.alike
 @pytest.mark.parametrize("rules_version", ["10", "11"])
-async def test_the_data_of_an_earlier_release_is_compared(tmp_path, rules_version) -> None:
-    """Its payments and refunds are recognized, and a refund that it lacks is taken over."""
+async def test_restore_reconciles_payments_and_refunds_of_an_earlier_release(tmp_path, rules_version) -> None:
     release, platform = Release(RELEASED / "0.7.0"), Platform(tmp_path / "data")
     platform.directory.mkdir(mode=0o700)
     release.unpack_embedded(platform.directory)

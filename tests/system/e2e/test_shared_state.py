@@ -1,6 +1,6 @@
-"""What several HTTP processes of a platform must know together: turns, counts, jobs, and the latest changes.
+"""State that a platform's HTTP processes must share: import locks, counters, jobs and event changes.
 
-Each request has a connection of its own, which any of the processes may accept.
+Each request uses a new connection, which any of the processes may accept.
 """
 
 from __future__ import annotations
@@ -31,89 +31,91 @@ def two_processes(tmp_path_factory: pytest.TempPathFactory) -> Iterator[SharedPl
     running.close()
 
 
-async def ask(platform: Platform, key: str, method: str, path: str, **sent: Any) -> httpx.Response:
-    """The answer to a request of an organizer, or of the public without a key."""
+async def ask(platform: Platform, key: str, method: str, path: str, **options: Any) -> httpx.Response:
+    """Send a request on a new connection: as the organizer, or anonymously if `key` is empty."""
     async with platform.organizer(key) if key else platform.public() as http:
-        return await http.request(method, path, **sent)
+        return await http.request(method, path, **options)
 
 
 @pytest.mark.slow
-async def test_a_list_that_two_import_registers_nobody_twice(two_processes: SharedPlatform) -> None:
-    """Four colleagues import the same list at the same moment."""
+async def test_concurrent_imports_of_one_list_register_nobody_twice(two_processes: SharedPlatform) -> None:
     key = await two_processes.key()
     event = await two_processes.open_event(key)
-    sent = {"content": LIST, "headers": {"content-type": "text/csv"}}
+    options = {"content": LIST, "headers": {"content-type": "text/csv"}}
 
-    async def accepted() -> int:
-        while True:  # where all four meet the same process, one is asked to come again
-            answer = await ask(two_processes, key, "POST", f"/v1/events/{event}/imports", **sent)
-            if answer.status_code != 503:
+    async def import_people() -> int:
+        while True:  # if all four reach the same process, one gets a 503
+            response = await ask(two_processes, key, "POST", f"/v1/events/{event}/imports", **options)
+            if response.status_code != 503:
                 break
-            await asyncio.sleep(int(answer.headers["retry-after"]))
-        return json.loads(answer.text.splitlines()[-1])["summary"]["accepted"]
+            await asyncio.sleep(int(response.headers["retry-after"]))
+        return json.loads(response.text.splitlines()[-1])["summary"]["accepted"]
 
-    counts = await asyncio.gather(*(accepted() for _ in range(4)))
+    counts = await asyncio.gather(*(import_people() for _ in range(4)))
     assert sorted(counts) == [0, 0, 0, PEOPLE], counts
 
 
-async def test_wrong_codes_are_counted_together(two_processes: SharedPlatform) -> None:
-    """Whichever process is asked, an address may try as many as with one process."""
+async def test_access_code_guess_limit_is_shared_between_processes(two_processes: SharedPlatform) -> None:
     key = await two_processes.key()
     event = await two_processes.open_event(key, access_codes=[{"code": "summer"}])
 
-    async def tried(code: str) -> int:
+    async def try_code(code: str) -> int:
         path = f"/v1/events/{event}/codes"
         return (await ask(two_processes, "", "POST", path, json={"code": code})).status_code
 
-    assert await tried("summer") == 200
-    found = await asyncio.gather(
-        *(tried(f"guess {number}") for number in range(limits.CODE_GUESSES_MAX + 20))
+    assert await try_code("summer") == 200
+    statuses = await asyncio.gather(
+        *(try_code(f"guess {number}") for number in range(limits.CODE_GUESSES_MAX + 20))
     )
-    assert found.count(429) >= 18, "two processes that count in the same microsecond may miss one"
-    assert await tried("summer") == 429
+    assert statuses.count(429) >= 18, "two processes that count in the same microsecond may miss one"
+    assert await try_code("summer") == 429
 
 
-async def test_a_job_is_done_once_whoever_works_on_it(two_processes: SharedPlatform) -> None:
-    """Both processes look for jobs. The preview, the begin and the result are seen by all."""
+async def test_each_job_runs_once_although_both_processes_poll_for_jobs(
+    two_processes: SharedPlatform,
+) -> None:
     key = await two_processes.key()
     event = await two_processes.open_event(key)
-    sent = {"content": LIST, "headers": {"content-type": "text/csv"}}
-    await ask(two_processes, key, "POST", f"/v1/events/{event}/imports", **sent)
-    orders = [{"action": "add_tag", "tag": f"tag {number}"} for number in range(4)]
+    options = {"content": LIST, "headers": {"content-type": "text/csv"}}
+    await ask(two_processes, key, "POST", f"/v1/events/{event}/imports", **options)
+    actions = [{"action": "add_tag", "tag": f"tag {number}"} for number in range(4)]
     path = f"/v1/events/{event}/actions"
-    made = await asyncio.gather(*(ask(two_processes, key, "POST", path, json=order) for order in orders))
-    jobs = [each.json()["id"] for each in made]
+    responses = await asyncio.gather(
+        *(ask(two_processes, key, "POST", path, json=action) for action in actions)
+    )
+    jobs = [response.json()["id"] for response in responses]
 
-    async def ended(job: str) -> dict[str, int]:
-        found = (await ask(two_processes, key, "GET", f"/v1/jobs/{job}")).json()
-        while found["ended_at"] is None:
-            if found["status"] == "preview":
+    async def run_to_completion(job: str) -> dict[str, int]:
+        state = (await ask(two_processes, key, "GET", f"/v1/jobs/{job}")).json()
+        while state["ended_at"] is None:
+            if state["status"] == "preview":
                 await ask(two_processes, key, "POST", f"/v1/jobs/{job}/begin")
-            found = (await ask(two_processes, key, "GET", f"/v1/jobs/{job}")).json()
-        counts: dict[str, int] = found["counts"]
+            state = (await ask(two_processes, key, "GET", f"/v1/jobs/{job}")).json()
+        counts: dict[str, int] = state["counts"]
         return counts
 
     async with asyncio.timeout(120):
-        assert await asyncio.gather(*map(ended, jobs)) == [{"done": PEOPLE}] * 4
+        assert await asyncio.gather(*map(run_to_completion, jobs)) == [{"done": PEOPLE}] * 4
     (row,) = (
         await ask(two_processes, key, "GET", f"/v1/events/{event}/registrations?q=p7@example.org")
     ).json()["items"]
-    assert sorted(row["tags"]) == [order["tag"] for order in orders], "changes at the same time are all kept"
+    assert sorted(row["tags"]) == [action["tag"] for action in actions], (
+        "changes at the same time are all kept"
+    )
 
 
-async def test_a_change_is_known_to_all_at_once(two_processes: SharedPlatform) -> None:
-    """A ticket that was just added can be imported, whichever process gets the list."""
+async def test_new_ticket_type_is_immediately_known_to_every_process(two_processes: SharedPlatform) -> None:
     key = await two_processes.key()
     event = await two_processes.open_event(key)
     categories = (await ask(two_processes, key, "GET", f"/v1/events/{event}")).json()["categories"]
-    keys = [{"key": each["key"], "pools": each["pools"]} for each in categories]
+    keys = [{"key": ticket_type["key"], "pools": ticket_type["pools"]} for ticket_type in categories]
     for number in range(15):
         keys.append({"key": f"new-{number}", "pools": keys[0]["pools"]})
         changed = await ask(two_processes, key, "PATCH", f"/v1/events/{event}", json={"categories": keys})
         assert changed.status_code == 200, changed.text
         row = f"name,email,categories\nAda,ada@example.org,new-{number}\n"
         path = f"/v1/events/{event}/imports?dry_run=true"
-        answer = await ask(
+        response = await ask(
             two_processes, key, "POST", path, content=row, headers={"content-type": "text/csv"}
         )
-        assert '"accepted":1' in answer.text, answer.text
+        assert '"accepted":1' in response.text, response.text

@@ -1,4 +1,4 @@
-"""Clients that keep connections open without a request, against a process with few files."""
+"""Clients that hold connections open without finishing a request, on a server with a low open-file limit."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ CLIENTS = 400
 
 
 async def held_open(url: str, number: int) -> None:
-    """A client that never finishes its headers; there are ten addresses of them."""
+    """Connect from one of ten loopback addresses, and never finish the headers."""
     address = httpx.URL(url)
     reader, writer = await asyncio.open_connection(
         address.host, address.port, local_addr=(f"127.0.1.{number % 10 + 1}", 0)
@@ -28,27 +28,29 @@ async def held_open(url: str, number: int) -> None:
 
 
 async def registered(url: str, event: str) -> int:
-    """The status for a person who tries again with the same key until there is an answer."""
+    """Retry a registration with the same idempotency key, and return the final status code."""
     async with asyncio.timeout(START_TIMEOUT_S):
         while True:
             try:
                 async with httpx.AsyncClient(base_url=url, trust_env=False, timeout=30) as client:
-                    answer = await client.post(
+                    response = await client.post(
                         f"/v1/events/{event}/registrations",
                         json=person(1),
                         headers={"idempotency-key": key_of(1)},
                     )
             except httpx.TransportError:
                 continue
-            if answer.status_code != 503:
-                return answer.status_code
+            if response.status_code != 503:
+                return response.status_code
 
 
 async def test_slow_clients_lock_nobody_out(tmp_path: Path) -> None:
-    """More of them than the process may have files: people still register, operators still read metrics, the
-    log says it once, and `doctor` names the cause and the remedy."""
-    few = ("sh", "-c", f'ulimit -n {FILES}; exec "$@"', "sh")
-    platform = Platform(tmp_path / "data", few)
+    """There are more slow clients than file descriptors.
+
+    The log reports that once, and `doctor` has a remedy.
+    """
+    ulimit_prefix = ("sh", "-c", f'ulimit -n {FILES}; exec "$@"', "sh")
+    platform = Platform(tmp_path / "data", ulimit_prefix)
     await platform.start()
     event = await platform.open_event(await platform.key())
     crowd = [asyncio.create_task(held_open(platform.url, number)) for number in range(CLIENTS)]
@@ -56,10 +58,10 @@ async def test_slow_clients_lock_nobody_out(tmp_path: Path) -> None:
         assert await registered(platform.url, event) == 201
         code, out = await platform.run("doctor", "--url", platform.url, "--json", "--no-canary")
         assert code == 0, out
-        looks = json.loads(out)["looks"]
-        [told] = [look for look in looks if (look["name"], look["state"]) == ("registration", "poor")]
-        assert "all connections that the open-file limit allows are taken" in told["said"]
-        assert "ulimit -n" in told["remedy"]
+        checks = json.loads(out)["looks"]
+        [warning] = [check for check in checks if (check["name"], check["state"]) == ("registration", "poor")]
+        assert "all connections that the open-file limit allows are taken" in warning["said"]
+        assert "ulimit -n" in warning["remedy"]
     finally:
         for client in crowd:
             client.cancel()

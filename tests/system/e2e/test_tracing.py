@@ -30,13 +30,11 @@ class Traced(Platform):
         }
 
     def environment(self) -> dict[str, str]:
-        """With the collector's address."""
         return super().environment() | self._settings
 
 
 @pytest.fixture
 def collector() -> Iterator[Collector]:
-    """One that runs."""
     with collecting() as running:
         yield running
 
@@ -53,51 +51,51 @@ async def traced(tmp_path: Path, collector: Collector) -> AsyncIterator[Traced]:
 
 
 async def register(platform: Platform, number: int, event: str, traceparent: str | bytes = "") -> str:
-    """Register somebody; returns the trace's id as the answer names it."""
+    """Register one person, and return the trace id from the response."""
     headers = {b"idempotency-key": key_of(number).encode()}
     if traceparent:
         headers[b"traceparent"] = traceparent.encode() if isinstance(traceparent, str) else traceparent
     async with platform.public() as http:
-        answer = await http.post(
+        response = await http.post(
             f"/v1/events/{event}/registrations", json=person(number), headers=list(headers.items())
         )
-    assert answer.status_code == 201, answer.text
-    return answer.headers["x-trace-id"]
+    assert response.status_code == 201, response.text
+    return response.headers["x-trace-id"]
 
 
 def of(spans: Sequence[Received], trace_id: str) -> dict[str, list[Received]]:
-    """The spans of one trace, by name."""
-    found: dict[str, list[Received]] = {}
+    """Return the spans of one trace, grouped by name."""
+    by_name: dict[str, list[Received]] = {}
     for span in spans:
         if span.trace_id == trace_id:
-            found.setdefault(span.name, []).append(span)
-    return found
+            by_name.setdefault(span.name, []).append(span)
+    return by_name
 
 
 PROCESSES_APART_NS = 1_000_000
-"""Each process sets its spans to the time of day once, to the millisecond."""
+"""Each process aligns its span clock with the wall clock once, to within a millisecond."""
 REQUEST = "POST /v1/events/{event}/registrations"
 ALL = {REQUEST, "append", "wait for the decision", "process", "decide", "commit", "publish", "plan notices",
        "send notice"}  # fmt: skip
 
 
-async def test_one_registration_is_one_tree(traced: Traced, collector: Collector) -> None:
-    """From the request to the accepted mail: every step is there once, below the request, in order; the
-    batch is a trace of its own that is linked with it both ways."""
+async def test_registration_produces_one_ordered_span_tree_linked_to_its_batch(
+    traced: Traced, collector: Collector
+) -> None:
     event = await traced.open_event(await traced.key())
     trace_id = await register(traced, 1, event)
     spans = await asyncio.to_thread(
         collector.until,
-        lambda spans: of(spans, trace_id).keys() >= ALL and any(s.name == "batch" for s in spans),
+        lambda spans: of(spans, trace_id).keys() >= ALL and any(span.name == "batch" for span in spans),
     )
     tree = of(spans, trace_id)
     assert tree.keys() == ALL
-    assert {name: len(found) for name, found in tree.items()} == dict.fromkeys(ALL, 1)
+    assert {name: len(group) for name, group in tree.items()} == dict.fromkeys(ALL, 1)
     [root] = tree[REQUEST]
     assert root.parent_id == ""
-    by_id = {found[0].span_id: found[0] for found in tree.values()}
+    by_id = {group[0].span_id: group[0] for group in tree.values()}
     for span in by_id.values():
-        assert span is root or span.parent_id in by_id, f"{span.name} hangs in the air"
+        assert span is root or span.parent_id in by_id, f"{span.name} has no parent in the trace"
         assert span.start_ns <= span.end_ns
         assert root.start_ns <= span.start_ns
     starts = [tree[name][0].start_ns for name in (REQUEST, "append", "process", "publish", "send notice")]
@@ -113,22 +111,26 @@ async def test_one_registration_is_one_tree(traced: Traced, collector: Collector
     assert parts == {"load", "decide", "commit"}
 
 
-async def test_a_callers_trace_goes_on_and_nonsense_is_ignored(traced: Traced, collector: Collector) -> None:
-    """A caller's trace is continued below its span; a hostile header begins a new trace, and harms nobody."""
+async def test_valid_traceparent_is_continued_and_invalid_ones_start_a_new_trace(
+    traced: Traced, collector: Collector
+) -> None:
     event = await traced.open_event(await traced.key())
     assert await register(traced, 1, event, f"00-{CALLER}-{SPAN}-00") == CALLER
-    others = [await register(traced, number, event, text) for number, text in enumerate(HOSTILE, 2)]
-    assert len({*others, CALLER}) == len(HOSTILE) + 1
+    new_traces = [await register(traced, number, event, text) for number, text in enumerate(HOSTILE, 2)]
+    assert len({*new_traces, CALLER}) == len(HOSTILE) + 1
     spans = await asyncio.to_thread(
         collector.until,
-        lambda spans: all(of(spans, each).keys() >= {REQUEST, "send notice"} for each in [CALLER, *others]),
+        lambda spans: all(
+            of(spans, trace_id).keys() >= {REQUEST, "send notice"} for trace_id in [CALLER, *new_traces]
+        ),
     )
     assert [span.parent_id for span in of(spans, CALLER)[REQUEST]] == [SPAN]
-    assert all(of(spans, each)[REQUEST][0].parent_id == "" for each in others)
+    assert all(of(spans, trace_id)[REQUEST][0].parent_id == "" for trace_id in new_traces)
 
 
-async def test_strangers_do_not_choose_what_is_traced(tmp_path: Path, collector: Collector) -> None:
-    """With nothing sampled a caller's flag counts where callers are trusted, and nowhere else."""
+async def test_callers_sampled_flag_counts_only_when_callers_are_trusted(
+    tmp_path: Path, collector: Collector
+) -> None:
     for trusted in (False, True):
         platform = Traced(tmp_path / f"trusted-{trusted}", collector.url, "0", trust=trusted)
         await platform.start()
@@ -136,12 +138,13 @@ async def test_strangers_do_not_choose_what_is_traced(tmp_path: Path, collector:
         await register(platform, 1, event)
         await register(platform, 2, event, f"00-{CALLER}-{SPAN}-01")
         assert await platform.stop() == 0
-        found = {span.trace_id for span in collector.spans if span.name != "batch" and span.parent_id}
-        assert CALLER in found if trusted else not collector.spans
+        trace_ids = {span.trace_id for span in collector.spans if span.name != "batch" and span.parent_id}
+        assert CALLER in trace_ids if trusted else not collector.spans
 
 
-async def test_a_collector_that_is_away_costs_nobody_anything(tmp_path: Path, collector: Collector) -> None:
-    """Spans that cannot be sent are dropped, counted and said once; requests are answered as ever."""
+async def test_failing_collector_drops_spans_without_affecting_requests(
+    tmp_path: Path, collector: Collector
+) -> None:
     collector.status = 500
     platform = Traced(tmp_path / "data", collector.url)
     await platform.start()
@@ -157,5 +160,5 @@ async def test_a_collector_that_is_away_costs_nobody_anything(tmp_path: Path, co
         processes = len(platform.children())
     finally:
         assert await platform.stop() == 0
-    said = [line for line in platform.tail if "spans do not reach the collector" in line]
-    assert len(said) == 1 + processes, "each process says it once"
+    warnings = [line for line in platform.tail if "spans do not reach the collector" in line]
+    assert len(warnings) == 1 + processes, "expected one warning per process"

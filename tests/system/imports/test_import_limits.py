@@ -1,4 +1,4 @@
-"""Import files made to harm the server, while people register."""
+"""Spreadsheets that expand to a huge size are refused on import, while registrations continue."""
 
 from __future__ import annotations
 
@@ -18,25 +18,25 @@ PEOPLE = 200
 
 
 @pytest.mark.parametrize(
-    "made",
+    "build_file",
     [lambda: bomb_xlsx(300 * MIB), lambda: bomb_xlsx(300 * MIB, declared=False), sparse_xlsx],
     ids=["zip bomb", "zip bomb that hides its size", "sparse sheet"],
 )
-async def test_a_file_that_unpacks_to_too_much_is_refused(made, tmp_path, monkeypatch):
-    """It is refused with a remedy, whoever registers meanwhile is answered, and nothing is left."""
-    content, others = made(), psutil.Process().children()
+async def test_a_file_that_unpacks_to_too_much_is_refused(build_file, tmp_path, monkeypatch):
+    """The error has a remedy, and no process or temporary file is left behind."""
+    content, earlier_children = build_file(), psutil.Process().children()
     monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
     async with a_house(isolation=Processes(1)) as house:
         event = await house.open_event(pools=[{"key": "main", "capacity": PEOPLE}])
         importing = asyncio.create_task(send(house, event, content, XLSX))
         registered = 0
         while not importing.done() and registered < PEOPLE:
-            answer = await house.register(event, person(f"P{registered}"))
-            assert answer.status_code == 201
+            response = await house.register(event, person(f"P{registered}"))
+            assert response.status_code == 201
             registered += 1
         _, problem = await importing
         assert problem["status"] == 422
         assert problem["errors"][0]["remedy"]
         assert registered > 1
-    assert [each for each in psutil.Process().children() if each not in others] == []
+    assert [child for child in psutil.Process().children() if child not in earlier_children] == []
     assert list(tmp_path.iterdir()) == []

@@ -1,4 +1,9 @@
-"""The invoices of mails are made in the background, and a mail never waits for one that cannot be made."""
+"""Invoice PDFs for mails are rendered in the background.
+
+If that fails or takes too long, the mail gets a link.
+
+`find` returns the attachments, or a number of seconds to wait while they are being rendered.
+"""
 
 import asyncio
 from dataclasses import replace
@@ -23,35 +28,33 @@ from veltrix.ports.isolation import Limit, TaskFailed
 
 
 class Broken:
-    """Runs no task."""
+    """A task runner whose tasks always exceed the memory limit."""
 
     async def run(self, task, content, most):
-        """Fail."""
         raise TaskFailed(Limit.MEMORY)
 
 
-async def test_a_mail_gets_its_files_once():
-    """And one whose invoice cannot be drawn gets the link."""
+async def test_mail_gets_the_pdf_or_a_link_if_rendering_fails():
     async with a_business() as (house, event):
         registration, link = await registered(house, event)
         await invoiced(house, link)
         registration = await house.service.base.ports.queries.registration(registration)
         entry = await house.service.base.event_cache.find(event)
         notice = "ntc_1", entry.event, registration, registration.invoices, "en"
-        good, bad = await files_of(house, Processes(1)), await files_of(house, Broken())
-        assert isinstance(good.find(*notice), float)
-        [file] = await found(good, *notice)
+        working, failing = await files_of(house, Processes(1)), await files_of(house, Broken())
+        assert isinstance(working.find(*notice), float)
+        [file] = await found(working, *notice)
         assert (file.title, file.name, file.number) == ("Invoice PARTY-0001", "PARTY-0001.pdf", 1)
         assert "PARTY-0001" in words(file.content)
-        [link] = await found(bad, *notice)
+        [link] = await found(failing, *notice)
         assert (link.title, link.content) == ("Invoice PARTY-0001", b"")
-        [german] = await found(bad, *notice[:-1], "de")
+        [german] = await found(failing, *notice[:-1], "de")
         assert german.title == "Rechnung PARTY-0001", "in the language of the mail"
-        for each in (good, bad):
-            await each.close()
+        for files in (working, failing):
+            await files.close()
 
 
-async def test_a_rush_gets_links(monkeypatch):
+async def test_mail_gets_a_link_when_the_rendering_backlog_is_too_long(monkeypatch):
     """Tickets are more urgent than their invoices."""
     monkeypatch.setattr(limits, "INVOICES_MAILED_S", 1.0)
     async with a_business() as (house, event):
@@ -60,16 +63,18 @@ async def test_a_rush_gets_links(monkeypatch):
         registration = await house.service.base.ports.queries.registration(registration)
         entry = await house.service.base.event_cache.find(event)
         files = await files_of(house, Processes(1))
-        about = entry.event, registration, registration.invoices, "en"
-        assert isinstance(files.find("ntc_1", *about), float)
-        [link] = files.find("ntc_2", *about)
+        invoice_args = entry.event, registration, registration.invoices, "en"
+        assert isinstance(files.find("ntc_1", *invoice_args), float)
+        [link] = files.find("ntc_2", *invoice_args)
         assert (link.title, link.content) == ("PARTY-0001", b"")
         await files.close()
 
 
 class Paused:
-    """The process is frozen during the first task, until that has run out of time. Also stands in for
-    `asyncio`, whose clock jumps."""
+    """A task runner that simulates a 600 s freeze of the process during the first task.
+
+    It also replaces the `asyncio` module in `attachments`, so that the loop's clock jumps.
+    """
 
     def __init__(self, monkeypatch):
         self.paused_s, time = 0, asyncio.get_running_loop().time
@@ -87,14 +92,13 @@ class Paused:
         return BytesIO(b"[4]\n%PDF")
 
 
-async def test_a_pause_of_the_process_costs_no_mail_its_pdf(monkeypatch):
-    """Neither those whose rendering or reading timed out, nor the backlog after it."""
+async def test_mails_still_get_their_pdfs_after_the_process_was_paused(monkeypatch):
     async with a_business() as (house, event):
         registration, link = await registered(house, event)
         await invoiced(house, link)
         registration = await house.service.base.ports.queries.registration(registration)
         entry = await house.service.base.event_cache.find(event)
-        about = entry.event, registration, registration.invoices, "en"
+        invoice_args = entry.event, registration, registration.invoices, "en"
         files = await files_of(house, Paused(monkeypatch))
         vault, failures = house.service.base.ports.vault, [Unavailable("the connection timed out")]
 
@@ -104,15 +108,14 @@ async def test_a_pause_of_the_process_costs_no_mail_its_pdf(monkeypatch):
             return await read_texts(vault, registrations)
 
         monkeypatch.setattr(attachments, "read_texts", read_after_a_failure)
-        [file] = await found(files, "ntc_0", *about)
+        [file] = await found(files, "ntc_0", *invoice_args)
         assert file.content == b"%PDF"
-        backlog = [files.find(f"ntc_{number}", *about) for number in range(1, 200)]
-        assert all(isinstance(answer, float) for answer in backlog), "they wait for their PDFs"
+        backlog = [files.find(f"ntc_{number}", *invoice_args) for number in range(1, 200)]
+        assert all(isinstance(result, float) for result in backlog), "they wait for their PDFs"
         await files.close()
 
 
-async def test_the_mail_with_an_invoice_for_several_dates_is_about_all():
-    """It has their days and the sum of the invoice, and not the place, tickets and sum of the first one."""
+async def test_mail_with_a_multi_date_invoice_shows_the_total_and_not_the_first_date():
     async with a_shop() as (house, _, _event):
         events, (first, *_) = await at_the_door(house)
         registration = await house.service.base.ports.queries.registration(first)
@@ -123,9 +126,9 @@ async def test_the_mail_with_an_invoice_for_several_dates_is_about_all():
     event = replace(event, spec=replace(event.spec, venue=event.spec.title))
     data = notice_data(NoticeKind.INVOICE, about=registration, of=event)
     mail = opened(Renderer(SENDER, SIGNER, TEXTS).mail(data, attached).content)
-    for said in (mail.text, mail.seen):
-        assert "for €75.00 covers: " in said
-        assert [each for each in ("€25.00", "10:00", "Standard") if each in said] == []
+    for body in (mail.text, mail.seen):
+        assert "for €75.00 covers: " in body
+        assert [detail for detail in ("€25.00", "10:00", "Standard") if detail in body] == []
 
 
 async def test_the_mail_with_a_corrected_booking_invoice_does_not_show_the_refund_of_one_date():

@@ -1,4 +1,4 @@
-"""A document looks as it did when it was written."""
+"""An invoice keeps the branding that it was issued with."""
 
 import io
 import zipfile
@@ -13,7 +13,7 @@ from veltrix.domain import limits
 
 
 async def branded(house, colour):
-    """The organizer takes a new colour, and a logo of it. Returns the logo's path."""
+    """Set the organizer's colour and a logo in that colour, and return the logo's path."""
     image = io.BytesIO()
     Image.new("RGB", (40, 20), colour).save(image, "PNG")
     headers = {"content-type": "image/png"}
@@ -24,12 +24,17 @@ async def branded(house, colour):
 
 
 async def test_a_document_keeps_its_logo_and_colour(monkeypatch):
-    """As a download, in the books and in a mail. Its logo is kept beyond the limit until it is deleted."""
+    """The download, the accounting archive and the mail have the same PDF.
+
+    The old logo is kept, despite the limit on logos, until the invoice's key is destroyed.
+    """
     monkeypatch.setattr(limits, "LOGOS_PER_ORGANIZER_MAX", 1)
     async with a_business() as (house, event):
         base, logo = house.service.base, await branded(house, "#aa0000")
-        made = (await house.register(event, person() | {"invoice": {}})).json()["registration"]["id"]
-        path = f"/v1/registrations/{made}/invoices/1/pdf"
+        registration_id = (await house.register(event, person() | {"invoice": {}})).json()["registration"][
+            "id"
+        ]
+        path = f"/v1/registrations/{registration_id}/invoices/1/pdf"
         first = (await house.organizer.get(path)).content
         assert b"/Subtype/Image" in first
         for colour in ("#006600", "#0000aa"):
@@ -38,7 +43,10 @@ async def test_a_document_keeps_its_logo_and_colour(monkeypatch):
 
         await house.organizer.put("/v1/branding", json={})
         await invoiced(house, (await registered(house, event, "Bo"))[1])
-        registration, entry = await base.ports.queries.registration(made), await base.event_cache.find(event)
+        registration, entry = (
+            await base.ports.queries.registration(registration_id),
+            await base.event_cache.find(event),
+        )
         with zipfile.ZipFile(io.BytesIO(await books(house, registration.invoices[0].date[:7]))) as archive:
             assert archive.read("PARTY-0001.pdf") == first
             assert b"/Subtype/Image" not in archive.read("PARTY-0002.pdf")

@@ -1,4 +1,4 @@
-"""Names in all scripts can be read on an invoice, and no character stops one."""
+"""Invoices render names in all writing systems, and no character makes rendering fail."""
 
 import re
 from random import Random
@@ -19,7 +19,7 @@ from veltrix.printing.typesetting import FONTS, font_folders, typst_compiler
 
 
 def drawn(buyer, *, fonts=True):
-    """The PDF of an invoice for this buyer."""
+    """Return the PDF of an invoice for this buyer. `fonts=False` ignores the system's fonts."""
     invoice, texts = any_invoice(Random(3))
     texts = structs.replace(texts, seller=SELLER, buyer=InvoiceParty(buyer, city="X", country="DE"))
     compiler = typst_compiler() if fonts else typst.Compiler(font_paths=[FONTS], ignore_system_fonts=True)
@@ -28,7 +28,7 @@ def drawn(buyer, *, fonts=True):
 
 @pytest.mark.parametrize("script", NAMES)
 def test_a_name_in_any_script_can_be_read(script):
-    """With the fonts that docs/operators/index.md and the image install."""
+    """This test needs the fonts that docs/operators/index.md and the container image install."""
     families = " ".join(typst.Fonts().families())
     if "Noto Sans Thai" not in families or not re.search("Noto Sans CJK|WenQuanYi Micro Hei", families):
         unavailable("Asian scripts: fonts are missing (apt-get install fonts-noto-core fonts-wqy-microhei)")
@@ -38,8 +38,7 @@ def test_a_name_in_any_script_can_be_read(script):
 @pytest.mark.parametrize(
     "name", ["Ada 👨‍👩‍👧 🎉", "Bo \ue000 {x}", *NAMES.values(), "".join(map(chr, range(0x4E00, 0x4E60)))]
 )
-def test_no_character_stops_an_invoice(name):
-    """On a machine without any fonts."""
+def test_invoice_renders_any_character_without_system_fonts(name):
     pdf = drawn(name, fonts=False)
     assert len(pypdfium2.PdfDocument(pdf)) >= 1
     assert "Harbour" in words(pdf)

@@ -1,4 +1,4 @@
-"""Invoices are PDF/A-3b, says veraPDF. It comes from Maven, once for each version, into .engines."""
+"""Validates invoices as PDF/A-3b with veraPDF, which is downloaded from Maven and cached in .engines."""
 
 import shutil
 import subprocess
@@ -24,19 +24,18 @@ EACH = 4
 
 
 def broken_rules(files):
-    """What veraPDF says about these files."""
+    """Return the rule violations that veraPDF reports for these files."""
     if not shutil.which("javac"):
         unavailable("veraPDF: that needs a JDK (apt-get install default-jdk-headless)")
     java = ["java", "-cp", f"{jars_of(HERE)}/*", str(HERE / "CheckPdfA.java"), *map(str, files)]
-    said = subprocess.run(java, check=True, capture_output=True, text=True, timeout=600).stdout.splitlines()
-    assert said[-1] == str(len(files))
-    return said[:-1]
+    lines = subprocess.run(java, check=True, capture_output=True, text=True, timeout=600).stdout.splitlines()
+    assert lines[-1] == str(len(files))
+    return lines[:-1]
 
 
 @pytest.mark.slow
 @pytest.mark.timeout(1200)
-def test_verapdf_finds_nothing(tmp_path):
-    """In some invoices of each language, with names in all scripts and with emoji."""
+def test_invoices_with_non_latin_names_and_emoji_are_valid_pdfa(tmp_path):
     random, compiler, files = Random(5), typst.Compiler(), []
     for language in STANDARD_LANGUAGES:
         for _ in range(EACH):
@@ -46,8 +45,8 @@ def test_verapdf_finds_nothing(tmp_path):
             sheet = sheet_of(replace(invoice, language=language), texts)
             files.append(tmp_path / f"{language}-{len(files)}.pdf")
             files[-1].write_bytes(draw_one(compiler, template(), shown_of(), sheet))
-    wrong = tmp_path / "wrong.pdf"
-    wrong.write_bytes(files[0].read_bytes().replace(b"fx:ConformanceLevel", b"fx:ConformanceLevle"))
-    found = broken_rules([*files, wrong])
-    assert found, "so that this test can fail"
-    assert [each for each in found if not each.startswith(str(wrong))] == []
+    corrupted = tmp_path / "wrong.pdf"
+    corrupted.write_bytes(files[0].read_bytes().replace(b"fx:ConformanceLevel", b"fx:ConformanceLevle"))
+    violations = broken_rules([*files, corrupted])
+    assert violations, "veraPDF must reject the corrupted file"
+    assert [violation for violation in violations if not violation.startswith(str(corrupted))] == []

@@ -39,7 +39,7 @@ def any_xrechnung(random):
 
 @pytest.mark.timeout(700)
 async def test_documents_obey_the_official_rules(tmp_path):
-    """Without a warning. While the seller has no contact, they are plain EN 16931."""
+    """Warnings count as violations. If the seller has no contact details, documents are plain EN 16931."""
     (jar,) = jars_of(SUPPORT / "invoices" / "xrechnung").glob("*.jar")
     with zipfile.ZipFile(jar) as archive:
         stylesheet = archive.extract(STYLESHEET, tmp_path)
@@ -47,15 +47,15 @@ async def test_documents_obey_the_official_rules(tmp_path):
     documents = await documents_of_all_kinds(GERMAN_SELLER, [PUBLIC_BODY], (19, 7))
     documents += [electronic_of(*any_xrechnung(random)) for _ in range(10)]
     without_contact = await documents_of_all_kinds(SELLER, [PUBLIC_BODY], (19, 7))
-    with rule_set(stylesheet) as broken, rule_set(EN_16931) as european_rules:
+    with rule_set(stylesheet) as xrechnung_rules, rule_set(EN_16931) as european_rules:
         for xml in documents:
             facturx.xml_check_xsd(xml, flavor="factur-x", level="en16931")
-            assert broken(xml) == [], xml.decode()
-            assert european_rules(xml.replace(SPECIFICATION, b"")) == [], "they know only their own name"
+            assert xrechnung_rules(xml) == [], xml.decode()
+            assert european_rules(xml.replace(SPECIFICATION, b"")) == [], "must be valid EN 16931"
         for xml in without_contact:
             assert b"xrechnung" not in xml
             assert european_rules(xml) == []
-            rules = {rule.split()[0] for rule in broken(xml)}
+            rules = {rule.split()[0] for rule in xrechnung_rules(xml)}
             assert rules - {"BR-DE-1"} == {
                 "BR-DE-2",
                 "BR-DE-21",
@@ -64,8 +64,7 @@ async def test_documents_obey_the_official_rules(tmp_path):
             }
 
 
-def test_the_pdf_embeds_it_as_xrechnung():
-    """ZUGFeRD wants another file name and level for it. The page shows what the XML has."""
+def test_pdf_embeds_the_xml_with_the_xrechnung_file_name_and_level():
     invoice, texts = any_xrechnung(Random(7))
     pdf = draw_one(typst.Compiler(), template(), shown_of(), sheet_of(replace(invoice, language="en"), texts))
     assert pypdfium2.PdfDocument(pdf).get_attachment(0).get_name() == "xrechnung.xml"

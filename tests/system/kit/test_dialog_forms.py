@@ -1,4 +1,6 @@
-"""What the script does with a dialog's form, against a small application made of the kit."""
+"""Browser tests of how kit.js (the shared UI components' script) submits forms in dialogs, on a minimal
+app.
+"""
 
 from __future__ import annotations
 
@@ -34,7 +36,7 @@ CHOOSE = """{
 
 
 def application(bodies):
-    """It appends what is posted to `bodies`."""
+    """Return an app with one dialog, which appends each posted body to `bodies`."""
     files = PageFiles("veltrix.site", "/assets")
     files.environment.loader = ChoiceLoader([DictLoader(TEMPLATES), files.environment.loader])
 
@@ -70,7 +72,7 @@ async def opened(tmp_path):
 
 
 async def test_a_file_and_typed_text_survive_errors_and_questions(opened):
-    """The last request still has both, and its redirect may lead to another site."""
+    """The final redirect must also work when it leads to another host."""
     tab, bodies = opened
     await tab.run(CHOOSE)
     await tab.open_dialog("Fail")
@@ -82,8 +84,7 @@ async def test_a_file_and_typed_text_survive_errors_and_questions(opened):
     assert await tab.run("location.hostname + location.hash") == "localhost#end"
 
 
-async def test_a_preview_follows_what_is_typed(opened):
-    """The field keeps its text."""
+async def test_preview_updates_while_the_field_keeps_its_typed_text(opened):
     tab, bodies = opened
     await tab.run("document.querySelector('[name=note]').focus()")
     await tab.type("typed")

@@ -1,4 +1,4 @@
-"""Dialogs and menus in a browser, on the pages of the team."""
+"""Browser tests of the shared dialogs and menus, using the console's team page."""
 
 from __future__ import annotations
 
@@ -71,8 +71,7 @@ async def test_a_dialog_shows_errors_results_and_questions_above_its_page(team, 
     await look(tab)
 
 
-async def test_a_dialog_loses_nothing_without_a_network_or_a_session(team):
-    """What was typed is sent once both are back."""
+async def test_dialog_keeps_typed_values_when_offline_or_signed_out(team):
     tab, url = team
     await tab.open_dialog("Invite member")
     await tab.fill(GRACE)
@@ -92,7 +91,6 @@ async def test_a_dialog_loses_nothing_without_a_network_or_a_session(team):
 
 
 async def test_without_scripts_a_dialog_is_a_page(team):
-    """It has a way back, and menus still open."""
     tab, url = team
     await tab.open(f"{url}/console/team/new")
     await look(tab)
@@ -118,15 +116,15 @@ addEventListener("DOMContentLoaded", () => {
 
 
 async def test_menus_open_and_close_without_popovers(team):
-    """As on iOS 16."""
+    """iOS 16 has no Popover API."""
     tab, url = team
-    shown = "[...document.querySelectorAll('.menu')].filter((menu) => menu.checkVisibility()).length"
+    visible_menus = "[...document.querySelectorAll('.menu')].filter((menu) => menu.checkVisibility()).length"
     await tab.run_on_new_pages(WITHOUT_POPOVERS)
     await tab.look(width=320, dark=False, language="en")
     await tab.open(f"{url}/console/team")
-    assert await tab.run(shown) == 0
+    assert await tab.run(visible_menus) == 0
     for closer in (".menu.open [popovertargetaction=hide]", "h1"):
         await tab.run("[...document.querySelectorAll('[popovertarget]')].find((b) => b.offsetParent).click()")
-        assert (await tab.run(shown), await tab.off_screen()) == (1, [])
+        assert (await tab.run(visible_menus), await tab.off_screen()) == (1, [])
         await tab.run(f"document.querySelector('{closer}').click()")
-        assert await tab.run(shown) == 0
+        assert await tab.run(visible_menus) == 0

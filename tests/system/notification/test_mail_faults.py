@@ -1,5 +1,6 @@
-"""Notices through a real mail server that fails: each gets a final status, and duplicates are accounted
-for."""
+"""Mail delivery through a failing SMTP server: every notice is eventually accepted, with bounded
+duplicates.
+"""
 
 from __future__ import annotations
 
@@ -17,18 +18,22 @@ from veltrix.ports.notification.notices import NoticeStatus
 
 
 def arrived(server: MailServer) -> Counter[str]:
-    """How often each notice arrived, by Message-ID."""
+    """Return how often each Message-ID arrived."""
     return Counter(str(message_from_bytes(mail[2])["Message-ID"]) for mail in server.accepted)
 
 
 async def ends(stage: Stage) -> list[NoticeStatus]:
-    """The status of every notice of the ledger's registrations."""
+    """Return the status of every notice of the ledger's registrations."""
     ids = {fact.fact.registration.id: None for fact in stage.facts if fact.fact.registration is not None}
-    return [status for each in ids for _, status, _, _ in await stage.notices.of_registration(each)]
+    return [
+        status
+        for registration in ids
+        for _, status, _, _ in await stage.notices.of_registration(registration)
+    ]
 
 
 @pytest.mark.parametrize(
-    ("step", "answer"),
+    ("step", "reply"),
     [
         ("RCPT", "450 4.7.1 greylisted, try again in 300 seconds"),
         ("RCPT", "451 4.7.1 too fast"),
@@ -38,9 +43,8 @@ async def ends(stage: Stage) -> list[NoticeStatus]:
         ("DATA", "451 4.3.0 later"),
     ],
 )
-async def test_what_passes_is_waited_for(stores, step, answer):
-    """Greylisting, throttling, a server that is busy or does not know us delay mails; each arrives once."""
-    server = MailServer(answers={step: answer})
+async def test_mails_arrive_once_after_a_temporary_smtp_refusal(stores, step, reply):
+    server = MailServer(answers={step: reply})
     async with mailing(server, stores) as (stage, parts, _):
         event = await stage.event()
         for name in ("Ada", "Bob", "Cyd"):
@@ -54,20 +58,19 @@ async def test_what_passes_is_waited_for(stores, step, answer):
         assert list(arrived(server).values()) == [1, 1, 1]
 
 
-@pytest.mark.parametrize(("how", "times"), [("drop", 2), ("hang", 1)])
-async def test_doubles_are_never_more_than_what_was_unknown(stores, how, times):
-    """A server that keeps a mail and dies before it says so, or hangs and keeps none: both are unknown, and
-    are tried again under the same id; each mail arrives at most once more than it was unknown."""
+@pytest.mark.parametrize(("fault", "times"), [("drop", 2), ("hang", 1)])
+async def test_mail_with_an_unknown_outcome_is_retried_with_the_same_message_id(stores, fault, times):
+    """A server that drops the connection has stored the mail, so it arrives twice. One that hangs has not."""
     server = MailServer()
     async with mailing(server, stores, timeout_s=0.3) as (stage, parts, _):
         event = await stage.event()
         for name in ("Ada", "Bob"):
             await stage.register(event, name)
         await stage.publish()
-        setattr(server, how, "DATA")
+        setattr(server, fault, "DATA")
         await parts.run()
         assert await ends(stage) == [NoticeStatus.UNKNOWN] * 2
-        setattr(server, how, "")
+        setattr(server, fault, "")
         server.release.set()
         await in_time(stage, parts)
         assert await ends(stage) == [NoticeStatus.ACCEPTED] * 2
@@ -75,21 +78,20 @@ async def test_doubles_are_never_more_than_what_was_unknown(stores, how, times):
         assert len({mail[2] for mail in server.accepted}) == 2
 
 
-async def test_many_mails_through_a_server_that_fails_now_and_then(stores):
-    """Every tenth mail is met by another fault: in the end one row a notice, and every one accepted."""
+async def test_all_mails_are_accepted_despite_intermittent_faults(stores):
     server = MailServer()
     faults = ["", "", "", "drop", "", "", "421 4.3.2 bye", "", "451 4.7.1 slow", ""]
     turns = iter(range(10_000))
-    say = server._say
+    real_reply = server._say
 
     async def failing(step, smtp):
         fault = faults[next(turns) % len(faults)] if step == "DATA" and len(server.accepted) < 40 else ""
         server.drop = step if fault == "drop" else ""
         if fault and fault != "drop":
             return fault
-        return await say(step, smtp)
+        return await real_reply(step, smtp)
 
-    server._say = failing  # type: ignore[method-assign]  # the server's own answers, but for some
+    server._say = failing  # type: ignore[method-assign]  # injects the faults
     async with mailing(server, stores, connections=3) as (stage, parts, _):
         event = await stage.event(with_room(60))
         for number in range(60):
@@ -102,5 +104,4 @@ async def test_many_mails_through_a_server_that_fails_now_and_then(stores):
 
 
 def with_room(seats: int):
-    """The stage's event with room for so many."""
     return replace(event_spec(), pools=(PoolSpec("main", seats),))

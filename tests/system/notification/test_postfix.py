@@ -1,4 +1,4 @@
-"""An organizer's account at a real Postfix and Dovecot."""
+"""Sending mail and reading bounces through an organizer's own account on a real Postfix and Dovecot."""
 
 from __future__ import annotations
 
@@ -27,13 +27,13 @@ def _short_waits(monkeypatch):
     monkeypatch.setattr("veltrix.notification.retry.delay_ms", lambda *_: 300)
 
 
-async def save(office, mailbox: str, port: int, **more):
+async def save(office, mailbox: str, port: int, **overrides):
     address = f"{mailbox}@{DOMAIN}"
-    return await office.save(port=port, sender=address, username=address, password=PASSWORD, **more)
+    return await office.save(port=port, sender=address, username=address, password=PASSWORD, **overrides)
 
 
 def test_the_server_cannot_relay(host):
-    """It refuses other domains, and has no program that could deliver to them."""
+    """The test server must be unable to deliver mail to other domains."""
     with smtplib.SMTP("127.0.0.1", host.smtp, "client.test") as client:
         client.starttls(context=host.tls)
         client.ehlo()
@@ -43,8 +43,7 @@ def test_the_server_cannot_relay(host):
 
 
 @pytest.mark.parametrize(("port", "first"), [("limited_at_mail", 4), ("limited_at_rcpt", 12)])
-async def test_a_rate_limit_only_delays(host, tmp_path, port, first):
-    """Each mail arrives once."""
+async def test_rate_limited_mails_are_delayed_and_arrive_once(host, tmp_path, port, first):
     mailboxes = [f"box{first + number}" for number in range(2 * MAILS_PER_PERIOD)]
     refusals = host.logs().count("rate limit exceeded")
     async with a_post_office(tmp_path, tls=host.tls) as office:
@@ -58,7 +57,10 @@ async def test_a_rate_limit_only_delays(host, tmp_path, port, first):
 
 @pytest.mark.parametrize(("mailbox", "security"), [("box1", "tls"), ("box2", "starttls")])
 async def test_refusals_and_late_bounces_reach_the_organizer(host, tmp_path, mailbox, security):
-    """Although the Message-ID was replaced. A full mailbox is not blocked, and the inbox stays unread."""
+    """Bounces are matched although the server replaced the Message-ID.
+
+    An address with a full mailbox is not blocked, and the organizer's inbox stays unread.
+    """
     imap = {"host": "127.0.0.1", "port": host.imaps if security == "tls" else host.imap, "security": security}
     async with a_post_office(tmp_path, tls=host.tls) as office:
         house, event = office.house, await office.house.open_event()

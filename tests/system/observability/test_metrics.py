@@ -1,4 +1,4 @@
-"""Metrics: that `/metrics` has exactly what the catalogue says, and that the numbers are right."""
+"""Each `Metrics` method updates the expected Prometheus series."""
 
 import pytest
 
@@ -10,7 +10,7 @@ ROUTE = {"route": "/v1/events/{event}", "method": "POST"}
 
 
 @pytest.mark.parametrize(
-    ("tell", "expected"),
+    ("record", "expected"),
     [
         (
             lambda m: m.answered("/v1/events/{event}", "POST", 201, 0.004),
@@ -182,11 +182,10 @@ ROUTE = {"route": "/v1/events/{event}", "method": "POST"}
         (lambda m: m.loop_lag(0.001), {"event_loop_lag_seconds_count": (1, {})}),
     ],
 )
-def test_every_method_moves_its_metric(tell, expected):
-    """What a service tells is on the page afterwards, and before it there was nothing."""
+def test_every_method_updates_its_metric(record, expected):
     metrics = Metrics()
     before = samples(metrics)
-    tell(metrics)
+    record(metrics)
     after = samples(metrics)
     for name, (number, labels) in expected.items():
         key = f"veltrix_{name}", tuple(sorted(labels.items()))
@@ -194,9 +193,11 @@ def test_every_method_moves_its_metric(tell, expected):
         assert before.get(key, 0) == 0
 
 
-def test_a_broker_that_is_named_no_more_is_down():
-    """librdkafka leaves a dead broker out of its figures: it is down then, not as it last was. A client that
-    wants no connection just now says nothing of it."""
+def test_broker_missing_from_the_statistics_is_reported_as_down():
+    """librdkafka omits a dead broker from its statistics.
+
+    An idle client (`up=None`) must not change the metric.
+    """
     metrics = Metrics()
     up = "veltrix_kafka_broker_up"
     metrics.kafka_client("log-read", CLIENT)

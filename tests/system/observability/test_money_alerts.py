@@ -1,4 +1,4 @@
-"""Troubles with money fire alerts on a real Prometheus, and `top` and `doctor` name them."""
+"""Payment faults fire alerts on a real Prometheus, and `top` and `doctor` report them."""
 
 from __future__ import annotations
 
@@ -30,7 +30,9 @@ SCRAPE_S = 5
 
 @pytest.mark.slow
 @pytest.mark.timeout(600)
-async def test_each_trouble_fires_an_alert_and_a_healthy_shop_none(tmp_path: Path, engine_tools: Tools):
+async def test_alerts_fire_for_each_payment_fault_but_not_for_normal_sales(
+    tmp_path: Path, engine_tools: Tools
+):
     """Refunds fail, webhooks are refused, the provider is down and jobs stall, with two HTTP processes."""
     platform = Platform(tmp_path / "data")
     with closing(TroubledStripe(prompt=True)) as stripe:
@@ -39,46 +41,50 @@ async def test_each_trouble_fires_an_alert_and_a_healthy_shop_none(tmp_path: Pat
         try:
             target = Target("embedded", "veltrix-1", urlsplit(platform.url).netloc)
             key, config = await platform.key(), configured(None, data=str(platform.directory)).config
-            with prometheus(engine_tools, tmp_path, [target], SCRAPE_S) as asked:
-                await asyncio.to_thread(sell_then_provoke, platform.url, key, stripe, asked, config)
+            with prometheus(engine_tools, tmp_path, [target], SCRAPE_S) as monitoring:
+                await asyncio.to_thread(sell_then_provoke, platform.url, key, stripe, monitoring, config)
             _, top = await platform.run("top", "--once", "--json", platform.url)
             code, doctor = await platform.run("doctor", "--no-canary", "--url", platform.url)
         finally:
             await platform.stop()
     problems = " ".join(row["problem"] for row in json.loads(top)["problems"])
-    for words in (
+    for expected in (
         "Stripe does not answer",
         "job for",
         "payment for",
         f"unresolved: {BUYERS}",
         "were refused",
     ):
-        assert words in problems
+        assert expected in problems
     assert code == 1
-    for words in (
+    for expected in (
         "the provider does not answer",
         "job_0",
         "failed refunds of acme",
         "refused webhooks of acme",
     ):
-        assert words in doctor
+        assert expected in doctor
 
 
-def sell_then_provoke(url: str, key: str, stripe: TroubledStripe, asked: Prometheus, config: Config) -> None:
-    until(lambda: asked.ask("veltrix_refunds_failed_total"), lambda: "the first scrape")
+def sell_then_provoke(
+    url: str, key: str, stripe: TroubledStripe, monitoring: Prometheus, config: Config
+) -> None:
+    until(lambda: monitoring.ask("veltrix_refunds_failed_total"), lambda: "the first scrape")
     with closing(TroubledShop(url, key, stripe)) as shop:
         shop.sell_normally()
         for scraped in (
             f'veltrix_provider_webhooks_total{{outcome="junk"}} == {2 * BUYERS}',
             'veltrix_journal_checks_total{outcome="balanced"} > 0',
         ):
-            until(lambda scraped=scraped: asked.ask(scraped), lambda scraped=scraped: scraped)
-        assert [alert.name for alert in MONEY.rules if asked.ask(alert.expr)] == []
-        assert asked.ask('ALERTS{alertstate="firing"}') == []
-        fired_s = seconds_until_alerts(asked, shop.provoke_all(lambda: plant_stalled_jobs(config)))
+            until(lambda scraped=scraped: monitoring.ask(scraped), lambda scraped=scraped: scraped)
+        assert [alert.name for alert in MONEY.rules if monitoring.ask(alert.expr)] == []
+        assert monitoring.ask('ALERTS{alertstate="firing"}') == []
+        fired_s = seconds_until_alerts(monitoring, shop.provoke_all(lambda: plant_stalled_jobs(config)))
         print(fired_s)  # noqa: T201 - the times in docs/operators/monitoring.md, with pytest -s
-    assert asked.ask(f"sum(veltrix_refunds_unresolved) == {BUYERS}")
-    assert asked.ask(f"veltrix_refunds_failed_total == {BUYERS}")
-    assert asked.ask(f'veltrix_provider_webhooks_total{{outcome="refused"}} == {BUYERS}')
-    assert asked.alert("VeltrixJournalUnbalanced") == "inactive"
-    assert [why for why in asked.all_unanswered(6 * SCRAPE_S) if why.startswith("veltrix-money")] == []
+    assert monitoring.ask(f"sum(veltrix_refunds_unresolved) == {BUYERS}")
+    assert monitoring.ask(f"veltrix_refunds_failed_total == {BUYERS}")
+    assert monitoring.ask(f'veltrix_provider_webhooks_total{{outcome="refused"}} == {BUYERS}')
+    assert monitoring.alert("VeltrixJournalUnbalanced") == "inactive"
+    assert [
+        problem for problem in monitoring.all_unanswered(6 * SCRAPE_S) if problem.startswith("veltrix-money")
+    ] == []

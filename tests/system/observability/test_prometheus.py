@@ -1,4 +1,4 @@
-"""A real Prometheus on a real platform under load: it is asked everything that dashboards and rules ask."""
+"""A real Prometheus scrapes a real platform and evaluates every dashboard query and alert rule."""
 
 from __future__ import annotations
 
@@ -25,12 +25,12 @@ from veltrix.observability.prometheus import Target
 
 RATE_S = 10
 SHOWN = frozenset().union(*catalogue.GROUPS_OF.values()) | catalogue.EMBEDDED_GROUPS
-# Made by the first who is turned away, and by the first notice that waits; embedded, there is no lease.
+# The first appears only once a notice has to wait, and an embedded platform has no lease.
 UNSEEN = {"veltrix_notices_waiting", "veltrix_lease_margin_seconds"}
 
 
 async def people(platform: Platform, event: str, numbers: Iterator[int]) -> None:
-    """Come one after the other until cancelled, or until nobody answers."""
+    """Register people until the task is cancelled or a request fails."""
     with suppress(httpx.HTTPError):
         async with platform.public() as client:
             for number in numbers:
@@ -40,44 +40,46 @@ async def people(platform: Platform, event: str, numbers: Iterator[int]) -> None
 
 @pytest.mark.slow
 @pytest.mark.timeout(240)
-async def test_every_question_is_answered(tmp_path: Path, engine_tools: Tools):
-    """On an embedded platform under load, every query of every panel parses and gives series with the labels
-    that it names, every rule is evaluated, and no alert fires; when it is stopped, one is pending."""
+async def test_all_queries_return_data_under_load_and_a_stop_raises_an_alert(
+    tmp_path: Path, engine_tools: Tools
+):
     platform = Platform(tmp_path / "data")
     await platform.start()
     target = Target("embedded", "veltrix-1", urlsplit(platform.url).netloc)
     try:
-        with prometheus(engine_tools, tmp_path, [target]) as asked:
+        with prometheus(engine_tools, tmp_path, [target]) as monitoring:
             event = await platform.open_event(await platform.key())
             numbers = count()
             load = [asyncio.create_task(people(platform, event, numbers)) for _ in range(4)]
-            await asyncio.to_thread(under_load, asked)
+            await asyncio.to_thread(under_load, monitoring)
             await platform.stop()
             for task in load:
                 task.cancel()
             await asyncio.gather(*load, return_exceptions=True)
-            await asyncio.to_thread(gone, asked)
+            await asyncio.to_thread(gone, monitoring)
     finally:
         if platform.process is not None and platform.process.returncode is None:
             await platform.stop()
 
 
-def under_load(asked: Prometheus) -> None:
-    """All is answered, sooner or later: rates need two scrapes."""
-    until(lambda: not asked.all_unanswered(RATE_S), lambda: "\n".join(asked.all_unanswered(RATE_S)))
-    assert asked.ill_rules() == {}
-    assert set(asked.unknown(SHOWN)) <= UNSEEN
-    assert [name for name, rule in asked.rules().items() if rule.get("state") == "firing"] == []
+def under_load(monitoring: Prometheus) -> None:
+    """Wait until all queries return data (rates need two scrapes), and assert that no alert fires."""
+    until(lambda: not monitoring.all_unanswered(RATE_S), lambda: "\n".join(monitoring.all_unanswered(RATE_S)))
+    assert monitoring.ill_rules() == {}
+    assert set(monitoring.unknown(SHOWN)) <= UNSEEN
+    assert [name for name, rule in monitoring.rules().items() if rule.get("state") == "firing"] == []
 
 
-def gone(asked: Prometheus) -> None:
-    """What nobody answers for is told."""
-    until(lambda: asked.alert("VeltrixServiceGone") == "pending", lambda: str(asked.targets()), timeout_s=30)
-    assert asked.targets() == {"veltrix-1": "down"}
+def gone(monitoring: Prometheus) -> None:
+    until(
+        lambda: monitoring.alert("VeltrixServiceGone") == "pending",
+        lambda: str(monitoring.targets()),
+        timeout_s=30,
+    )
+    assert monitoring.targets() == {"veltrix-1": "down"}
 
 
 async def test_a_scrape_during_shutdown_is_whole_or_refused(tmp_path: Path):
-    """While a platform under load stops, /metrics answers a whole page or not at all, never a part of one."""
     platform = Platform(tmp_path / "data")
     await platform.start()
     event = await platform.open_event(await platform.key())
@@ -105,14 +107,14 @@ async def test_a_scrape_during_shutdown_is_whole_or_refused(tmp_path: Path):
 def scrape(
     address: str, answered: threading.Event, ended: threading.Event, pages: list[bytes], refused: list[str]
 ) -> None:
-    """Ask again and again, on a connection of its own each time, until nobody answers."""
+    """Scrape on new connections until `ended` is set and a request has been refused."""
     while not (ended.is_set() and refused):
         connection = http.client.HTTPConnection(address, timeout=10)
         try:
             connection.request("GET", "/metrics")
-            answer = connection.getresponse()
-            page = answer.read()  # raises IncompleteRead for a part
-            assert answer.status == 200
+            response = connection.getresponse()
+            page = response.read()  # raises IncompleteRead for a part
+            assert response.status == 200
             pages.append(page)
             answered.set()
         except OSError as error:
@@ -125,7 +127,7 @@ def scrape(
 
 @contextmanager
 def page_of(metrics: Metrics) -> Iterator[str]:
-    """`/metrics` of a process that is not there otherwise, at "host:port"."""
+    """Serve these metrics over HTTP, and yield "host:port"."""
 
     class Handler(http.server.BaseHTTPRequestHandler):
         def do_GET(self) -> None:
@@ -137,7 +139,7 @@ def page_of(metrics: Metrics) -> Iterator[str]:
             self.wfile.write(body)
 
         def log_message(self, *_: object) -> None:
-            """Says nothing."""
+            """Suppress request logging."""
 
     server = http.server.ThreadingHTTPServer(("127.0.0.1", 0), Handler)
     thread = threading.Thread(target=server.serve_forever)
@@ -150,17 +152,16 @@ def page_of(metrics: Metrics) -> Iterator[str]:
         server.server_close()
 
 
-def test_a_hostile_label_value_arrives_as_it_is(tmp_path: Path, engine_tools: Tools):
-    """A label value with a line break, quotes and backslashes is one value in Prometheus, no more."""
+def test_label_value_with_newlines_and_quotes_is_escaped(tmp_path: Path, engine_tools: Tools):
     hostile = 'one\nveltrix_forged_total 1\n"two" \\ {three="four"}'
     metrics = Metrics()
     metrics.turned_away(hostile)
     with (
         page_of(metrics) as address,
-        prometheus(engine_tools, tmp_path, [Target("registration", "registration-1", address)]) as asked,
+        prometheus(engine_tools, tmp_path, [Target("registration", "registration-1", address)]) as monitoring,
     ):
-        until(lambda: asked.ask("veltrix_http_turned_away_total > 0"), lambda: str(asked.targets()))
-        (series,) = asked.ask("veltrix_http_turned_away_total > 0")
+        until(lambda: monitoring.ask("veltrix_http_turned_away_total > 0"), lambda: str(monitoring.targets()))
+        (series,) = monitoring.ask("veltrix_http_turned_away_total > 0")
         assert series["metric"]["reason"] == hostile
-        assert asked.ask("veltrix_forged_total") == []
-        assert asked.targets() == {"registration-1": "up"}
+        assert monitoring.ask("veltrix_forged_total") == []
+        assert monitoring.targets() == {"registration-1": "up"}

@@ -1,4 +1,4 @@
-"""Organizers' logos, colours and links on public pages."""
+"""Uploads of logos and event pictures: re-encoding, size limits and invalid files."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from veltrix.domain import limits
 
 
 def bomb(side: int) -> bytes:
-    """A small PNG file that says it is `side` pixels wide and high, and is."""
+    """Return a small, valid PNG file that is `side` pixels wide and high."""
 
     def chunk(kind: bytes, content: bytes) -> bytes:
         checked = kind + content
@@ -30,28 +30,26 @@ def bomb(side: int) -> bytes:
     return b"\x89PNG\r\n\x1a\n" + chunk(b"IHDR", head) + chunk(b"IDAT", rows) + chunk(b"IEND", b"")
 
 
-async def test_images_are_encoded_anew():
-    """Each format becomes a small image without metadata, at an address that changes with its content."""
+async def test_uploads_become_small_pngs_without_metadata_at_content_based_urls():
     async with a_house(isolation=Processes(1)) as house:
         urls = set()
-        for form, mode in (("PNG", "RGBA"), ("JPEG", "RGB"), ("WEBP", "RGB")):
-            made = await house.organizer.post(
-                "/v1/images", content=image(form, mode=mode), headers={"content-type": "image/png"}
+        for image_format, mode in (("PNG", "RGBA"), ("JPEG", "RGB"), ("WEBP", "RGB")):
+            response = await house.organizer.post(
+                "/v1/images", content=image(image_format, mode=mode), headers={"content-type": "image/png"}
             )
-            assert made.status_code == 201, made.text
-            told = made.json()
-            assert (told["width"], told["height"]) == (limits.LOGO_MAX_WIDTH, 160)
-            shown = await house.public.get(told["url"])
-            assert shown.headers["content-type"] == "image/png"
-            assert "immutable" in shown.headers["cache-control"]
-            assert b"Ada" not in shown.content
-            assert Image.open(BytesIO(shown.content)).size == (limits.LOGO_MAX_WIDTH, 160)
-            urls.add(told["url"])
+            assert response.status_code == 201, response.text
+            uploaded = response.json()
+            assert (uploaded["width"], uploaded["height"]) == (limits.LOGO_MAX_WIDTH, 160)
+            download = await house.public.get(uploaded["url"])
+            assert download.headers["content-type"] == "image/png"
+            assert "immutable" in download.headers["cache-control"]
+            assert b"Ada" not in download.content
+            assert Image.open(BytesIO(download.content)).size == (limits.LOGO_MAX_WIDTH, 160)
+            urls.add(uploaded["url"])
         assert len(urls) == 3, "teal differs a little between the formats, and with transparency"
 
 
-async def test_what_is_no_image_or_too_large_is_refused():
-    """A file of a few kilobytes with a billion pixels costs nothing, and neither SVG nor damage gets in."""
+async def test_oversized_vector_and_truncated_images_are_refused():
     huge = bomb(40_000)
     assert len(huge) < 250_000
     async with a_house(isolation=Processes(1)) as house:
@@ -61,23 +59,22 @@ async def test_what_is_no_image_or_too_large_is_refused():
             (b"%PDF-1.7", "is a drawing or a document, such as SVG or PDF"),
             (image("PNG")[:200], "is not an image that can be read"),
         ):
-            answer = await house.organizer.post(
+            response = await house.organizer.post(
                 "/v1/images", content=content, headers={"content-type": "image/png"}
             )
-            assert answer.status_code == 422, answer.text
-            assert answer.json()["errors"][0]["fault"] == fault
+            assert response.status_code == 422, response.text
+            assert response.json()["errors"][0]["fault"] == fault
 
 
-async def test_a_phones_photo_becomes_a_picture_and_the_advice_fits_the_use():
-    """50 megapixels in 15 MB are accepted; a PNG file of 225 is not."""
+async def test_50_megapixel_photo_is_accepted_and_225_megapixels_are_refused_with_advice():
     photo = BytesIO()
     Image.new("L", (8160, 6144), 90).save(photo, "JPEG")
     async with a_house(isolation=Processes(1)) as house:
         path, headers = "/v1/images?use=picture", {"content-type": "application/octet-stream"}
-        taken = await house.organizer.post(
+        accepted = await house.organizer.post(
             path, content=photo.getvalue() + bytes(15_000_000), headers=headers
         )
-        assert (taken.status_code, taken.json()["width"]) == (201, limits.PICTURE_MAX_PIXELS)
+        assert (accepted.status_code, accepted.json()["width"]) == (201, limits.PICTURE_MAX_PIXELS)
         refused = await house.organizer.post(path, content=bomb(15_000), headers=headers)
         assert re.search("1,?200 pixels are wide enough", refused.text)
 
@@ -93,7 +90,7 @@ async def test_a_phones_photo_becomes_a_picture_and_the_advice_fits_the_use():
     ],
 )
 async def test_the_largest_images_fit_into_the_limits(image_format, size, options):
-    """200 and 64 megapixels, in a process with limited memory and time."""
+    """The images have 200 and 64 megapixels, and are processed with the real memory and time limits."""
     photo = BytesIO()
     Image.new("RGB", size, "teal").save(photo, image_format, **options)
     async with a_house(isolation=Processes(1)) as house:

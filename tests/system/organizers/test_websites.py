@@ -1,4 +1,4 @@
-"""The public list of events, its calendar, and pages that other websites show in a frame."""
+"""Browser tests of the order form embedded in an iframe on an organizer's website."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ FRAME = """new Promise((resolve) => {
   };
   look();
 })"""
-"""The height of the frame, once the page in it has said it."""
+"""JavaScript that returns the iframe's height once the embedded page has reported it."""
 
 
 LINK = """new Promise((resolve) => {
@@ -26,7 +26,7 @@ LINK = """new Promise((resolve) => {
   };
   look();
 })"""
-"""The link that stands where the form was."""
+"""JavaScript that returns the link that replaces the form after an order."""
 
 
 async def test_one_line_embeds_the_form_on_listed_websites_only(tmp_path):
@@ -49,8 +49,7 @@ async def test_one_line_embeds_the_form_on_listed_websites_only(tmp_path):
                 assert "frame-ancestors" in tab.errors[0]
 
 
-async def test_who_registers_in_a_frame_gets_the_page_in_a_new_tab(tmp_path):
-    """The form is replaced by a link to it, and axe finds nothing wrong with what frames show."""
+async def test_embedded_form_opens_the_order_in_a_new_tab_and_shows_a_link(tmp_path):
     async with a_house() as house, served(house) as url:
         event = await house.open_event()
         await house.organizer.put("/v1/branding", json={"colour": "#ffee00", "imprint": "https://a.example"})
@@ -69,5 +68,5 @@ async def test_who_registers_in_a_frame_gets_the_page_in_a_new_tab(tmp_path):
             assert link.startswith(f"{url}/r/r1")
             assert await tab.violations() == []
             assert tab.errors == []
-            opened = tab._ask("Target.getTargets", {}, None)["targetInfos"]
-            assert "page" in {each["type"] for each in opened if each["url"].startswith(f"{url}/r/")}
+            targets = tab._ask("Target.getTargets", {}, None)["targetInfos"]
+            assert "page" in {target["type"] for target in targets if target["url"].startswith(f"{url}/r/")}

@@ -1,4 +1,4 @@
-"""What comes back for tickets that are given back: by itself, as it was promised."""
+"""Browser tests of how the order page shows refunds for returned tickets."""
 
 from tests.support.browser import browser
 from tests.support.payments.refunds import STEPS, give_back, paid
@@ -8,30 +8,28 @@ from tests.support.payments.shop import (
 from tests.support.serving import served
 
 
-async def test_amounts_stay_on_one_line(tmp_path):
-    """Also beside long words on a narrow phone."""
+async def test_amounts_do_not_wrap_on_a_narrow_phone(tmp_path):
     async with a_shop(**STEPS) as (house, provider, event), served(house) as url:
         _, link, _ = await paid(house, provider, event, "Ada", 2)
         await give_back(house, link, seat=2)
         with browser(tmp_path) as tab:
             await tab.look(width=320, dark=False, language="en")
             await tab.open(f"{url}/r/{link}?all=1")
-            lines = """[...document.querySelectorAll("main p")].flatMap(({ firstChild: text }) =>
+            count_lines = """[...document.querySelectorAll("main p")].flatMap(({ firstChild: text }) =>
               [...(text?.data ?? "").matchAll(/€[\\d.]*\\d/g)].map((amount) => {
                 const range = document.createRange();
                 range.setStart(text, amount.index);
                 range.setEnd(text, amount.index + amount[0].length);
                 return range.getClientRects().length;
               }))"""
-            found = await tab.run(lines)
-            assert len(found) > 1
-            assert set(found) == {1}
+            line_counts = await tab.run(count_lines)
+            assert len(line_counts) > 1
+            assert set(line_counts) == {1}
 
 
-async def test_the_refund_follows_the_choice_of_what_to_give_back(tmp_path):
-    """Its amount stands above the choices, and the only button gives back what was chosen."""
-    shown = "document.querySelector('dialog').innerText"
-    above = """[...document.querySelectorAll("dialog .outcome")].filter((outcome) => outcome.offsetParent)
+async def test_return_dialog_shows_the_refund_for_the_selected_tickets(tmp_path):
+    dialog_text = "document.querySelector('dialog').innerText"
+    is_above = """[...document.querySelectorAll("dialog .outcome")].filter((outcome) => outcome.offsetParent)
       .map((outcome) => outcome.offsetTop < document.querySelector("dialog .choice").offsetTop)"""
     async with a_shop(**STEPS) as (house, provider, event), served(house) as url:
         _, link, _ = await paid(house, provider, event, "Ada", 2)
@@ -40,13 +38,17 @@ async def test_the_refund_follows_the_choice_of_what_to_give_back(tmp_path):
             await tab.open(f"{url}/r/{link}")
             await tab.click("Manage")
             await tab.open_dialog("Give back tickets")
-            assert "You get" not in await tab.run(shown), "nothing is preselected"
+            assert "You get" not in await tab.run(dialog_text), "nothing is preselected"
             await tab.run("document.querySelector('dialog [type=radio]').click()")
-            assert "You get €25 back" in await tab.run(shown)
+            assert "You get €25 back" in await tab.run(dialog_text)
             await tab.run("[...document.querySelectorAll('dialog [type=radio]')].at(-1).click()")
-            text = await tab.run(shown)
+            text = await tab.run(dialog_text)
             assert ("You get €12.50 back" in text, "2 tickets" in text) == (True, False)
-            assert (await tab.run(above), await tab.violations(), await tab.off_screen()) == ([True], [], [])
+            assert (await tab.run(is_above), await tab.violations(), await tab.off_screen()) == (
+                [True],
+                [],
+                [],
+            )
             await tab.follow("Give back 1 ticket")
             assert "Ticket 2 was cancelled." in await tab.run("document.body.innerText")
             assert await tab.run("document.querySelectorAll('.qr').length") == 1

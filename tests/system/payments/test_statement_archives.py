@@ -1,4 +1,4 @@
-"""Archives of bank statements that are too large get a clear answer, at little cost."""
+"""Oversized ZIP archives of bank statements are refused with advice, using little memory and CPU."""
 
 import io
 import zipfile
@@ -12,7 +12,7 @@ from veltrix.ports.isolation import Limits, TaskFailed
 
 
 class Strict(Processes):
-    """Fails the test if a task reaches a limit."""
+    """A task runner that fails the test if a task reaches a resource limit."""
 
     async def run(self, task, content, limits):
         try:
@@ -26,7 +26,7 @@ class Strict(Processes):
     [(400, 1_000, "statements that do not overlap"), (401, 1, "at most 400 statements")],
 )
 async def test_a_large_archive_is_refused_before_it_is_parsed(monkeypatch, files, rows, advice):
-    """Within 400 MB and four seconds of CPU."""
+    """The refusal must need at most 400 MiB and four seconds of CPU."""
     monkeypatch.setattr(statement_import, "_LIMITS", Limits(400 * 2**20, 2**20, 4, 60.0))
     statement = "Date,Amount,Purpose\n" + "".join(f"2031-01-02,25.00,Gift {row}\n" for row in range(rows))
     archive = io.BytesIO()

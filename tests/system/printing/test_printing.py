@@ -1,4 +1,4 @@
-"""Badges and lists as PDF: what is on them, and where."""
+"""The content and layout of printed badges and PDF tickets."""
 
 from __future__ import annotations
 
@@ -22,41 +22,40 @@ NAMES = (
 
 
 async def test_badges_have_names_and_codes_where_the_labels_are():
-    """Two used labels stay free, every code can be scanned, and text is never markup."""
+    """Skipped labels stay blank, every code can be scanned, and names are never interpreted as markup."""
     async with a_house(isolation=Processes(1)) as house:
         event = await house.open_event(pools=[{"key": "main", "capacity": 9}])
         for number, name in enumerate(NAMES):
             contact = {"name": name, "email": f"{number}@example.org"}
-            made = await house.register(event, person() | {"contact": contact})
-            assert made.status_code == 201, made.text
-        answer = await house.organizer.get(f"/v1/events/{event}/badges?labels=5395&skip=3&codes=true")
-        first, second = pages_of(answer)
+            created = await house.register(event, person() | {"contact": contact})
+            assert created.status_code == 201, created.text
+        response = await house.organizer.get(f"/v1/events/{event}/badges?labels=5395&skip=3&codes=true")
+        first, second = pages_of(response)
         text = text_of(first)
         assert "#strong[x] *b* $a$" in text
         assert text.index("Ada Lovelace") < text.index("Zoë Müller"), "by name"
         left, bottom, right, top = first.get_mediabox()
         assert (right - left, top - bottom) == (612, 792)
         codes = [
-            each.text
+            barcode.text
             for page in (first, second)
-            for each in zxingcpp.read_barcodes(page.render(scale=3).to_pil())
+            for barcode in zxingcpp.read_barcodes(page.render(scale=3).to_pil())
         ]
         export = (await house.organizer.get(f"/v1/events/{event}/export?by=seat&format=csv")).text
         assert len(set(codes)) == len(NAMES)
-        assert all(each in export for each in codes)
-        free = first.get_textpage().get_text_bounded(left=0, right=612, bottom=792 - 42 - 168, top=792)
-        assert not free.strip()
+        assert all(code in export for code in codes)
+        first_row = first.get_textpage().get_text_bounded(left=0, right=612, bottom=792 - 42 - 168, top=792)
+        assert not first_row.strip()
 
 
-async def test_a_preview_shows_nobody_twice():
-    """It has two badges of different people, and one of somebody who is alone."""
+async def test_preview_has_one_badge_per_person_despite_several_tickets():
     async with a_house(isolation=Processes(1)) as house:
         event = await house.open_event(pools=[{"key": "main", "capacity": 9}])
         body = {"kind": "badges", "design": {"badges": {"codes": True}}}
         for name, badges in (("Ada", 1), ("Bo", 2)):
             assert (await house.register(event, person(name, seats=2))).status_code == 201
-            shown = await house.organizer.post(f"/v1/events/{event}/print-preview", json=body)
-            assert len(zxingcpp.read_barcodes(Image.open(io.BytesIO(shown.content)))) == badges
+            preview = await house.organizer.post(f"/v1/events/{event}/print-preview", json=body)
+            assert len(zxingcpp.read_barcodes(Image.open(io.BytesIO(preview.content)))) == badges
 
 
 async def test_badges_leave_out_emoji():

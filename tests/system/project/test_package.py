@@ -1,4 +1,4 @@
-"""The installed package."""
+"""The contents of the built wheel."""
 
 import subprocess
 import sys
@@ -13,6 +13,6 @@ def test_the_package_has_the_sql_files(tmp_path: Path):
     build = [sys.executable, "-m", "hatchling", "build", "--target", "wheel", "--directory", str(tmp_path)]
     subprocess.run(build, cwd=ROOT, check=True, capture_output=True)
     (wheel,) = tmp_path.glob("*.whl")
-    there = {name for name in zipfile.ZipFile(wheel).namelist() if name.endswith(".sql")}
-    assert there == {str(path.relative_to(ROOT / "src")) for path in (ROOT / "src").rglob("*.sql")}
-    assert there
+    packaged = {name for name in zipfile.ZipFile(wheel).namelist() if name.endswith(".sql")}
+    assert packaged == {str(path.relative_to(ROOT / "src")) for path in (ROOT / "src").rglob("*.sql")}
+    assert packaged

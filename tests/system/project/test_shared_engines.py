@@ -1,4 +1,6 @@
-"""The start of a shared engine is retried and reported."""
+"""The test harness retries and reports failed starts of the engines (Kafka, PostgreSQL, etcd) that tests
+share.
+"""
 
 import sys
 
@@ -15,7 +17,7 @@ LISTEN = (
 
 @pytest.fixture
 def failed_starts(monkeypatch):
-    """The reports of this test, which the run's summary must not show."""
+    """A separate list of failed starts, which keeps this test's failures out of the run's summary."""
     monkeypatch.setattr(shared_engines, "failed_starts", [])
     return shared_engines.failed_starts
 
@@ -33,7 +35,6 @@ def add_engine(monkeypatch, failures):
 
 
 def test_a_failed_start_is_retried_and_reported(monkeypatch, failed_starts):
-    """The test gets its engine, and the report has the engine's last words."""
     add_engine(monkeypatch, failures=1)
     with hosting() as engines:
         assert listens(HOST, engines.port("flaky"))
@@ -41,7 +42,6 @@ def test_a_failed_start_is_retried_and_reported(monkeypatch, failed_starts):
 
 
 def test_an_engine_that_never_starts_fails_its_tests(monkeypatch, failed_starts):
-    """After the last attempt."""
     add_engine(monkeypatch, failures=ATTEMPTS)
     with hosting() as engines, pytest.raises(pytest.fail.Exception, match="out of luck"):
         engines.port("flaky")

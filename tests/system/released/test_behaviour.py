@@ -48,7 +48,7 @@ BREAKS_OF_0_8_0 = [
 
 @pytest.fixture(scope="module")
 def last_release(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """Its checkout."""
+    """A checkout of the last release."""
     commit = next(iter(RELEASES.values()))
     return check_out(
         commit, tmp_path_factory.mktemp("release"), "docs/api", "tests/support", "tests/released/rules"
@@ -61,15 +61,17 @@ def test_only_intended_behaviour_differs(last_release: Path, tmp_path: Path, ful
     seeds = range(SEEDS_IN_FULL) if full else SEEDS
     released, current = play(last_release, ROOT, tmp_path, only or ".*", seeds)
     assert released
-    assert [label for label, seen in released.items() if ": examples" in label and seen["exit_code"]] == []
-    found = changes(released, current)
+    assert [
+        label for label, result in released.items() if ": examples" in label and result["exit_code"]
+    ] == []
+    differences = changes(released, current)
     unintended = [
-        str(change)[:400] for change in found if not any(entry.explains(change) for entry in INTENDED)
+        str(change)[:400] for change in differences if not any(entry.explains(change) for entry in INTENDED)
     ]
     if unintended:
         heading = f"Fix these {len(unintended)} differences, or add them to INTENDED in intended.py:"
         pytest.fail("\n".join([heading, *unintended[:100]]), pytrace=False)
-    assert only or [entry.why for entry in INTENDED if not any(map(entry.explains, found))] == []
+    assert only or [entry.why for entry in INTENDED if not any(map(entry.explains, differences))] == []
 
 
 @pytest.mark.slow
@@ -77,8 +79,8 @@ def test_the_breaks_of_an_earlier_release_are_found(tmp_path: Path):
     """The comparison of 0.7.0 with 0.8.0 shows each change that was released unnoticed."""
     earlier, later = (check_out(RELEASES[name], tmp_path / name) for name in ("0.7.0", "0.8.0"))
     stories = "|".join(entry.path.partition(":")[0] for entry in BREAKS_OF_0_8_0)
-    found = changes(*play(earlier, later, tmp_path, stories))
-    assert [entry.why for entry in BREAKS_OF_0_8_0 if not any(map(entry.explains, found))] == []
+    differences = changes(*play(earlier, later, tmp_path, stories))
+    assert [entry.why for entry in BREAKS_OF_0_8_0 if not any(map(entry.explains, differences))] == []
 
 
 @pytest.mark.parametrize(
@@ -93,18 +95,20 @@ def test_the_breaks_of_an_earlier_release_are_found(tmp_path: Path):
     ],
 )
 def test_everything_but_additions_and_wording_is_a_difference(changed, fields):
-    """Also a missing text, a second mail and a further webhook."""
-    seen = {
+    result = {
         "status": 200,
         "body": {"due_minor": 5, "detail": "It is due"},
         "mails": ["ada@example.org"],
         "webhooks": [],
     }
-    assert [change.field for change in changes({"step": seen}, {"step": seen | changed})] == fields
+    assert [change.field for change in changes({"step": result}, {"step": result | changed})] == fields
 
 
 def test_the_last_release_decides_new_simulator_logs_alike(last_release: Path, tmp_path: Path, full: bool):
-    """Under its newest rules, it makes the same bytes of today's commands, as a rolling update needs."""
+    """With its newest rules, the release must decide today's commands byte for byte as we do.
+
+    Rolling updates depend on that.
+    """
     version = max(recorded_versions(last_release / "tests/released/rules"))
     kinds = (
         seeds_with({"invoices", "bookings", "cards"}, UNRECORDED_SEED),

@@ -1,4 +1,6 @@
-"""Data that a release stored opens with today's code, is sound, and exports the same."""
+"""Data stored by each earlier release opens with the current code, passes the audit, and gives the
+responses that were recorded with that release.
+"""
 
 from __future__ import annotations
 
@@ -55,34 +57,33 @@ from veltrix.app.prepare import prepare
 from veltrix.config import Config
 from veltrix.ops.stores import audit
 
-pytestmark = pytest.mark.timeout(900)  # a release has about 2,000 answers
+pytestmark = pytest.mark.timeout(900)  # a release has about 2,000 recorded responses
 Headers = dict[str, str]
 OUTSIDE = SETTINGS.format(url="http://127.0.0.1:1", client="veltrix", secret="s3cret")
 
 
 @pytest.fixture(params=RELEASES, ids=lambda release: release.folder.name)
 def release(request: pytest.FixtureRequest) -> Release:
-    """Each release."""
-    found: Release = request.param
-    return found
+    selected: Release = request.param
+    return selected
 
 
 @pytest.fixture
 def embedded_settings(release: Release) -> Iterator[str]:
-    """Settings that lead to a local beacon, and to a provider as the embedded platform left it."""
+    """Settings for a fake drand beacon and a fake payment provider, in the embedded recording's state."""
     with restored_provider(release.provider_state("embedded")) as provider, drand_double() as beacon:
         yield OUTSIDE + provider.settings + beacon_settings(beacon, release.beacon_key("embedded"))
 
 
 @pytest.fixture
 def cluster_settings(release: Release) -> Iterator[str]:
-    """The same for the cluster."""
+    """Settings for a fake drand beacon and a fake payment provider, in the cluster recording's state."""
     with restored_provider(release.provider_state("cluster")) as provider, drand_double() as beacon:
         yield OUTSIDE + provider.settings + beacon_settings(beacon, release.beacon_key("cluster"))
 
 
 async def sound(config: Config) -> int:
-    """The audit passes; how many commands it has replayed."""
+    """Assert that the audit passes, and return the number of replayed commands."""
     report = await audit(config, lambda *_: None)
     assert report.passed, report.to_json()
     assert report.vault and report.vault.decrypted, report.vault
@@ -90,10 +91,10 @@ async def sound(config: Config) -> int:
 
 
 async def goes_on(organizer: httpx.AsyncClient) -> None:
-    """An event can be made, and somebody can register for it."""
-    made = await organizer.post("/v1/events", json=EVENT | {"slug": "made-today"})
-    assert made.status_code == 201, made.text
-    event = f"/v1/events/{made.json()['id']}"
+    """Create and open a new event, and register for it."""
+    created = await organizer.post("/v1/events", json=EVENT | {"slug": "made-today"})
+    assert created.status_code == 201, created.text
+    event = f"/v1/events/{created.json()['id']}"
     assert (await organizer.post(f"{event}/open")).status_code == 200
     key = {"idempotency-key": strong_key()}
     registered = await organizer.post(f"{event}/registrations", json=person(), headers=key)
@@ -101,22 +102,22 @@ async def goes_on(organizer: httpx.AsyncClient) -> None:
 
 
 def bearer(key: str) -> Headers:
-    """The header with an API key, where the release's own are not known."""
     return {"authorization": f"Bearer {key}"}
 
 
-async def same_answers(release: Release, of: str, connect: Connect, organizer: Headers) -> None:
-    """Every question of the release gets the answer that it got there, but for what was corrected."""
-    before = release.answers(of)
-    users = {ORGANIZER: organizer} | release.users(of)
-    pages = {asked: answer for asked, answer in before.items() if not asked.path.startswith("/v1/")}
-    questions = [Question(*asked, pages.get(asked, [])) for asked in before]
-    found = unexplained(before, await answers_to(connect, users, questions))
-    assert not found, f"if these are corrections, add them to CORRECTED in stored.py:\n{found}"
+async def same_answers(release: Release, deployment: str, connect: Connect, organizer: Headers) -> None:
+    """Repeat the recorded requests, and allow only the differences listed in CORRECTED."""
+    before = release.answers(deployment)
+    users = {ORGANIZER: organizer} | release.users(deployment)
+    pages = {request: response for request, response in before.items() if not request.path.startswith("/v1/")}
+    questions = [Question(*request, pages.get(request, [])) for request in before]
+    differences = unexplained(before, await answers_to(connect, users, questions))
+    assert not differences, f"if these are corrections, add them to CORRECTED in stored.py:\n{differences}"
 
 
-async def test_a_data_directory_opens(release: Release, embedded_settings: str, tmp_path: Path):
-    """The audit passes, everything reads as it did, and people can register."""
+async def test_released_data_directory_reads_the_same_and_accepts_registrations(
+    release: Release, embedded_settings: str, tmp_path: Path
+):
     async with moved_clock() as clock:
         clock.stop(release.time_ms("embedded"))
         config = config_of(tmp_path, embedded_settings)
@@ -161,7 +162,7 @@ async def test_the_test_money_that_a_release_booked_is_reversed(tmp_path: Path):
 
 
 async def restore(cluster: Cluster, release: Release) -> None:
-    """Put a release's databases and log in the place of those that are empty, and upgrade them."""
+    """Load a release's databases and log into an empty cluster, and upgrade them."""
     postgres, server = cluster.config.postgres, cluster.server
     databases = {kind: getattr(postgres, setting) for kind, setting in DATABASES.items()}
     for kind, name in databases.items():
@@ -193,18 +194,19 @@ async def cluster(
     postgres_server: PostgresServer,
     etcd_server: str,
 ) -> AsyncIterator[Cluster]:
-    """A cluster on what a release's cluster stored."""
+    """A cluster loaded with a release's data."""
     engines = kafka_broker, postgres_server, etcd_server
-    made = await Cluster.make(tmp_path / "cluster", *engines, PARTITIONS, cluster_settings)
+    restored = await Cluster.make(tmp_path / "cluster", *engines, PARTITIONS, cluster_settings)
     try:
-        await restore(made, release)
-        yield made
+        await restore(restored, release)
+        yield restored
     finally:
-        await made.drop()
+        await restored.drop()
 
 
-async def test_a_cluster_opens(release: Release, cluster: Cluster):
-    """The audit passes, everything reads as it did, and people can register."""
+async def test_released_cluster_data_reads_the_same_and_accepts_registrations(
+    release: Release, cluster: Cluster
+):
     async with moved_clock() as clock:
         clock.stop(release.time_ms("cluster"))
         config = cluster.config
@@ -287,13 +289,12 @@ async def test_this_version_can_be_recorded(tmp_path: Path):
     assert Release(tmp_path).answers("embedded")
 
 
-def test_a_difference_is_told():
-    """A value that changed, a row that is gone and one that came are found; a field that is new is none."""
+def test_comparison_reports_changed_values_and_rows_but_not_new_fields():
     row = {"id": "reg_1", "seats": [{"number": 1, "status": "held"}]}
-    asked = Asked("acme", "/v1/x")
-    before = {asked: [row, {"id": "reg_2"}]}
+    request = Asked("acme", "/v1/x")
+    before = {request: [row, {"id": "reg_2"}]}
     changed = {"id": "reg_1", "seats": [{"number": 1, "status": "cancelled", "new": 1}]}
-    assert unexplained(before, {asked: [changed, {"id": "reg_3"}]}).splitlines() == [
+    assert unexplained(before, {request: [changed, {"id": "reg_3"}]}).splitlines() == [
         "/v1/x [].seats[].status reg_1 1: was 'held' and is 'cancelled'",
         "/v1/x [] reg_2: was {'id': 'reg_2'} and is None",
         "/v1/x [] reg_3: was None and is {'id': 'reg_3'}",
@@ -302,9 +303,9 @@ def test_a_difference_is_told():
 
 
 def test_a_correction_explains_only_what_it_names():
-    """By path, field and both values, each of which may be left out."""
-    found = Difference("/v1/events/evt_1", "seats[].paid", "reg_1", 5, 7)
-    assert Corrected("all").explains(found)
-    assert Corrected("some", r"/v1/events/\w+", r".*\.paid", 5, lambda paid: paid > 5).explains(found)
+    """A correction matches by path, field, old value and new value, each of which is optional."""
+    difference = Difference("/v1/events/evt_1", "seats[].paid", "reg_1", 5, 7)
+    assert Corrected("all").explains(difference)
+    assert Corrected("some", r"/v1/events/\w+", r".*\.paid", 5, lambda paid: paid > 5).explains(difference)
     for other in ({"path": "/v1/events"}, {"field": "paid"}, {"before": 6}, {"today": lambda paid: paid > 7}):
-        assert not Corrected("another", **other).explains(found)
+        assert not Corrected("another", **other).explains(difference)

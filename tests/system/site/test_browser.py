@@ -1,4 +1,6 @@
-"""The pages in a real browser: axe finds nothing wrong, and the script does what the form does without it."""
+"""Browser tests of the public pages: accessibility (axe), layout, and the checkout with and without
+JavaScript.
+"""
 
 from __future__ import annotations
 
@@ -36,8 +38,8 @@ OFFERED: dict[str, Any] = CONFERENCE | {
     "access_codes": [{"code": "HALF", "categories": ["conf"], "discount": {"percent": 50}, "uses": 1}],
 }
 LOOKS = ((1280, False), (390, True))
-FEWER = """document.querySelectorAll(".operation ~ .operation").forEach((each) => each.remove())"""
-"""Leaves one operation of each section in the API's description, whose 17,000 elements are alike."""
+FEWER = """document.querySelectorAll(".operation ~ .operation").forEach((node) => node.remove())"""
+"""JavaScript that keeps one operation per section of the API reference, which has 17,000 similar elements."""
 TOTAL = "document.getElementById('total').textContent"
 SENT = "Object.fromEntries(new FormData(document.getElementById('form')))"
 
@@ -53,28 +55,28 @@ async def type_in(tab: Browser, fields: dict[str, str]) -> None:
 
 
 async def pages_of(house: House) -> list[str]:
-    """The address of every kind of page."""
-    made, path = await conference(house, {"category": "conf", "addons": ["rust", "eat"]}, BOB, **OFFERED)
-    event, seats = made["registration"]["event"], made["registration"]["seats"]
+    """Create sample data, and return a path for every kind of page."""
+    order, path = await conference(house, {"category": "conf", "addons": ["rust", "eat"]}, BOB, **OFFERED)
+    event, seats = order["registration"]["event"], order["registration"]["seats"]
     offered = await house.public.post(
         f"/v1{path.replace('/r/', '/registrations/')}/offers", json={"seat": seats[0]["number"]}
     )
-    own = house.signer.seat_link(made["registration"]["id"], seats[1]["number"], 1)
+    ticket_link = house.signer.seat_link(order["registration"]["id"], seats[1]["number"], 1)
     full = await house.open_event(pools=[{"key": "main", "capacity": 1}], waitlist={"size": 5})
     free = await house.open_event(categories=[{"key": "free"}])
     seated, waiting = [(await house.register(full, person(name))).json()["link"] for name in ("Eve", "Bob")]
     return [
         "/", "/docs", f"/e/{event}?seats=2&code=half", f"/e/{event}?n.conf=3&n.eat=1&step=details",
         f"/e/{full}", f"/e/{full}?step=details", f"/e/{free}", "/docs?operation=register", "/e/evt_x",
-        "/e/acme", path, f"{path}/change", f"{path}/mail", f"/r/{seated}/tickets", f"/r/{own}",
-        f"/r/{own}/change", f"/r/{waiting}", f"{path}/details", f"{path}/offer", f"{path}/cancel",
+        "/e/acme", path, f"{path}/change", f"{path}/mail", f"/r/{seated}/tickets", f"/r/{ticket_link}",
+        f"/r/{ticket_link}/change", f"/r/{waiting}", f"{path}/details", f"{path}/offer", f"{path}/cancel",
         f"/o/{offered.json()['offer']}", f"/o/{offered.json()['offer'][:-1]}", f"/tickets/{event}?done=sent",
         "/docs?q=refund", "/docs/organizers/payments.md",
     ]  # fmt: skip
 
 
-async def test_axe_finds_nothing(tmp_path, full):
-    """On no page, wide or narrow, by day or by night. Without --full each is looked at in one way."""
+async def test_public_pages_have_no_accessibility_violations(tmp_path, full):
+    """Without --full, each page is checked in only one of the viewports."""
     async with a_house() as house:
         paths = await pages_of(house)
         async with served(house) as url:
@@ -90,25 +92,24 @@ async def test_axe_finds_nothing(tmp_path, full):
                         assert await tab.run("document.documentElement.scrollWidth <= innerWidth"), path
 
 
-async def test_nothing_typed_is_lost(tmp_path):
-    """Not by copying answers, a reload, another language, or going back for another ticket in either way.
-    Two tickets about which nothing is asked fit on one screen of a phone."""
+async def test_checkout_keeps_input_across_reloads_language_changes_and_going_back(tmp_path):
+    """The test also checks that an order of two tickets without questions fits on one phone screen."""
     diet = {"key": "diet", "label": "Diet?", "scope": "seat", "required": True}
-    many = [{"key": "main", "capacity": 90}]
+    pools = [{"key": "main", "capacity": 90}]
     typed = {"name": "Ada", "s0.category": "std", "s1.category": "vip", "s1.q.diet": "vegan"}
     async with a_house() as house, served(house) as url:
-        event = await house.open_event(pools=many, form={"version": 1, "questions": [diet]})
-        simple = await house.open_event(pools=many, payment={"at_door": True})
+        event = await house.open_event(pools=pools, form={"version": 1, "questions": [diet]})
+        simple = await house.open_event(pools=pools, payment={"at_door": True})
         with browser(tmp_path) as tab:
 
-            async def one_more(ticket: str) -> None:
+            async def add_ticket(ticket: str) -> None:
                 await tab.run(f"document.querySelector('[data-key={ticket}] [data-step=\"1\"]').click()")
 
             await tab.look(width=390, dark=False, language="en")
             await tab.open(f"{url}/e/{event}")
-            await one_more("vip")
+            await add_ticket("vip")
             assert await tab.run(TOTAL) == "€99.00", "nothing was preselected"
-            await one_more("std")
+            await add_ticket("std")
             await tab.leave("location.reload()")
             assert await tab.run(TOTAL) == "€124.00"
             await tab.follow("Continue")
@@ -121,7 +122,7 @@ async def test_nothing_typed_is_lost(tmp_path):
             await tab.follow("Same as ticket 1")
             assert (await tab.run(SENT)).items() >= typed.items()
             await tab.follow("Tickets")
-            await one_more("vip")
+            await add_ticket("vip")
             await tab.follow("Continue")
             await tab.click("English")
             await tab.follow("Deutsch")
@@ -136,15 +137,15 @@ async def test_nothing_typed_is_lost(tmp_path):
 
 
 async def test_nothing_typed_is_lost_for_several_dates_or_an_offered_ticket(tmp_path):
-    """Not by a reload, another language, or going back in either way. The total follows a chosen price."""
+    """Input survives a reload, a language change and going back. The total follows a buyer-chosen price."""
     chosen_price = {"categories": [PRICED["categories"][0] | {"minimum_minor": 500}]}
     typed = {"name": "Ada", "email": "ada@example.org"}
     async with a_house() as house, served(house) as url:
         event = await house.open_event(**TIMES, **PRICED | chosen_price)
         series = await a_series(house, event=event)
-        made = (await house.register(await house.open_event(passing_on=True))).json()
-        seat = {"seat": made["registration"]["seats"][0]["number"]}
-        offer = (await house.public.post(f"/v1/registrations/{made['link']}/offers", json=seat)).json()[
+        registered = (await house.register(await house.open_event(passing_on=True))).json()
+        seat = {"seat": registered["registration"]["seats"][0]["number"]}
+        offer = (await house.public.post(f"/v1/registrations/{registered['link']}/offers", json=seat)).json()[
             "offer"
         ]
         with browser(tmp_path) as tab:
@@ -188,33 +189,32 @@ async def test_nothing_typed_is_lost_for_several_dates_or_an_offered_ticket(tmp_
 
 
 def lengthened(value: Any, name: str = "") -> Any:
-    """An event whose texts are as long as they may be, without a place to break them."""
+    """Return the event data with its texts replaced by unbreakable ones of maximum length."""
     if isinstance(value, dict):
-        kept = {"choices": dict.fromkeys(value.get("choices", ()), "W" * limits.TEXT_MAX_CHARS)}
-        return {key: lengthened(each, key) for key, each in value.items()} | (
-            kept if "choices" in value else {}
+        long_choices = {"choices": dict.fromkeys(value.get("choices", ()), "W" * limits.TEXT_MAX_CHARS)}
+        return {key: lengthened(item, key) for key, item in value.items()} | (
+            long_choices if "choices" in value else {}
         )
     if isinstance(value, list):
-        return [lengthened(each) for each in value]
+        return [lengthened(item) for item in value]
     longest = {"account_holder": 70} | dict.fromkeys(("title", "summary", "label"), limits.TEXT_MAX_CHARS)
     return "W" * longest[name] if name in longest else value
 
 
-async def test_nothing_lies_off_the_screen(tmp_path):
-    """From 320 px on, with the longest texts that the limits allow, and in parts that open later."""
+async def test_pages_with_the_longest_texts_fit_320_px(tmp_path):
     long = "W" * limits.NAME_MAX_CHARS
     email = f"{'w' * 64}@{'.'.join(['w' * 60] * 3)}.org"
     friend = {"category": "conf", "attendee": {"name": long, "email": f"b{email[1:]}"}}
     event = lengthened(OFFERED) | {"title": long, "venue": long}
     async with a_house() as house:
-        made = await house.open_event(**event)
+        event_id = await house.open_event(**event)
         body = person() | {"seats": [{"category": "conf", "addons": ["rust"]}, friend]}
         body["contact"] = {"name": long, "email": email}
-        sent = await house.register(made, body)
-        assert sent.status_code == 201, sent.text
-        link, seat = sent.json()["link"], sent.json()["registration"]["seats"][0]["number"]
+        response = await house.register(event_id, body)
+        assert response.status_code == 201, response.text
+        link, seat = response.json()["link"], response.json()["registration"]["seats"][0]["number"]
         body |= {"payment": "at_door", "contact": {"name": long, "email": f"c{email[1:]}"}}
-        valid = (await house.register(made, body)).json()
+        valid = (await house.register(event_id, body)).json()
         payer = house.signer.payer(valid["registration"]["id"], 1)
         offer = (await house.public.post(f"/v1/registrations/{link}/offers", json={"seat": seat})).json()[
             "offer"
@@ -223,18 +223,18 @@ async def test_nothing_lies_off_the_screen(tmp_path):
             with browser(tmp_path) as tab:
                 await tab.look(width=320, dark=False)
                 for path in (
-                    f"/e/{made}?n.conf=3&n.eat=1&step=details", f"/e/{made}", f"/embed/{made}",
+                    f"/e/{event_id}?n.conf=3&n.eat=1&step=details", f"/e/{event_id}", f"/embed/{event_id}",
                     "/e/acme", f"/r/{link}", f"/r/{link}/change",
-                    f"/r/{link}/mail", f"/r/{link}/address", f"/o/{offer}", f"/tickets/{made}", "/tickets",
-                    f"/r/{valid['link']}", f"/r/{valid['link']}/tickets", f"/pay/{payer}",
+                    f"/r/{link}/mail", f"/r/{link}/address", f"/o/{offer}", f"/tickets/{event_id}",
+                    "/tickets", f"/r/{valid['link']}", f"/r/{valid['link']}/tickets", f"/pay/{payer}",
                 ):  # fmt: skip
                     await tab.open(url + path)
                     assert await tab.off_screen() == [], path
                     assert (await tab.run("location.pathname")) == path.partition("?")[0]
 
 
-async def test_the_total_is_the_server_s_in_every_currency(tmp_path):
-    """Browsers know other numbers of decimals for some."""
+async def test_script_formats_the_total_like_the_server_in_every_currency(tmp_path):
+    """Browsers use a different number of decimals for some currencies."""
     async with a_house() as house, served(house) as url:
         with browser(tmp_path) as tab:
             for currency in ("HUF", "RSD", "JPY", "KWD"):
@@ -245,8 +245,9 @@ async def test_the_total_is_the_server_s_in_every_currency(tmp_path):
 
 
 async def test_the_script_sends_what_the_form_sends(tmp_path):
-    """Both are the same request: sent by the script and then by the form, it registers once. An extra that is
-    ticked brings its question and its total."""
+    """Sending the order by script and then as a plain form must register once, so the requests are
+    identical.
+    """
     async with a_house() as house:
         event = await house.open_event(**OFFERED)
         async with served(house) as url:
@@ -267,11 +268,11 @@ async def test_the_script_sends_what_the_form_sends(tmp_path):
                 await tab.follow("Buy now")
                 path, language = await tab.run("[location.pathname, navigator.languages.join()]")
                 assert tab.errors == []
-        again = await house.public.post(
+        resubmitted = await house.public.post(
             f"/e/{event}?lang=en", data=fields, headers={"accept-language": language}
         )
-        assert again.status_code == 303, again.text
-        assert again.headers["location"].startswith(path)
+        assert resubmitted.status_code == 303, resubmitted.text
+        assert resubmitted.headers["location"].startswith(path)
         (row,) = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         assert [seat["category"] for seat in row["seats"]] == ["conf", "conf", "eat", "go"]
         assert row["seats"][0]["answers"] == {"diet": ["b"]}
@@ -306,7 +307,6 @@ async def test_the_script_spreads_a_party_across_price_steps(tmp_path):
 
 
 async def test_only_an_invoice_over_a_large_sum_needs_the_address(tmp_path):
-    """The form comes back with the missing fields marked."""
     vip = TAXED["categories"][0] | {"key": "vip", "price": {"amount_minor": 25001, "currency": "EUR"}}
     async with a_business(categories=[vip]) as (house, event), served(house) as url:
         other = await house.open_event(**(TAXED | {"slug": "other"}))
@@ -407,8 +407,7 @@ async def test_going_back_from_the_payment_changes_the_order(tmp_path):
         assert sorted(order["status"] for order in orders) == ["cancelled", "held"]
 
 
-async def test_an_operation_of_the_api_can_be_tried(tmp_path):
-    """In its dialog, which shows the answer."""
+async def test_api_reference_dialog_sends_a_request_and_shows_the_response(tmp_path):
     async with a_house() as house, served(house) as url:
         event = await house.open_event()
         with browser(tmp_path) as tab:

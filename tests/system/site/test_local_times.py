@@ -21,9 +21,9 @@ async def test_each_day_is_converted_with_its_own_offset(tmp_path):
             await tab.look(width=320, dark=False, language="en")
             await tab.live_in("America/New_York")
             times = ["9:00", "10:00", "10:00", "11:00", "9:00", "10:00"]
-            for path, shown in ((f"/e/{event}", [times, ["10:30"]]), (f"/r/{link}", [times])):
+            for path, expected in ((f"/e/{event}", [times, ["10:30"]]), (f"/r/{link}", [times])):
                 await tab.open(url + path)
-                assert await tab.run(SHOWN) == shown
+                assert await tab.run(SHOWN) == expected
                 await look(tab)
             await tab.live_in("Europe/Paris")
             await tab.open(f"{url}/e/{event}")

@@ -1,4 +1,4 @@
-"""Pasted values in a browser: at the door, and as a chosen price."""
+"""Browser tests of parsing loosely formatted input: pasted ticket codes and buyer-chosen prices."""
 
 import json
 from pathlib import Path
@@ -15,8 +15,7 @@ SOURCE = Path(veltrix.__file__).parent
 TOTAL = "document.getElementById('total').textContent"
 
 
-async def test_scripts_read_what_the_server_reads(tmp_path):
-    """Decorated ticket codes."""
+async def test_check_in_script_extracts_ticket_codes_from_pasted_text(tmp_path):
     random = Random(1)
     tickets = json.dumps([decorated(random, grouped(random, TICKET), ("Code: ",)) for _ in range(100)])
     door_script = (SOURCE / "console/door/assets/door_list.js").read_text()
@@ -26,11 +25,10 @@ async def test_scripts_read_what_the_server_reads(tmp_path):
     assert set(scans) == {TICKET}
 
 
-async def test_a_chosen_price_keeps_its_comma(tmp_path):
-    """The total shows it and the order has it. An ambiguous one is explained, and nothing is booked."""
-    chosen = {"key": "std", "title": "Evening", "price": {"amount_minor": 2000}, "minimum_minor": 500}
+async def test_price_with_a_decimal_comma_is_accepted_and_an_ambiguous_one_refused(tmp_path):
+    ticket_type = {"key": "std", "title": "Evening", "price": {"amount_minor": 2000}, "minimum_minor": 500}
     async with a_house() as house, served(house) as url:
-        event = await house.open_event(categories=[chosen], payment={"at_door": True})
+        event = await house.open_event(categories=[ticket_type], payment={"at_door": True})
         with browser(tmp_path) as tab:
             await tab.open(f"{url}/e/{event}?lang=en&step=details")
             await tab.fill({"Name": "Ada", "E-mail": "ada@example.org", "Your price": "12.500"})
@@ -40,5 +38,5 @@ async def test_a_chosen_price_keeps_its_comma(tmp_path):
             await tab.type("12,50 €")
             await tab.until(f"{TOTAL} === '€12.50'")
             await tab.follow("Buy now")
-        (made,) = await registrations(house, event)
-        assert made["seats"][0]["price"]["amount_minor"] == 1250
+        (order,) = await registrations(house, event)
+        assert order["seats"][0]["price"]["amount_minor"] == 1250

@@ -1,4 +1,4 @@
-"""The pages' own scripts, in a real browser, where streams are refused."""
+"""Browser tests of how the public pages' scripts recover from refused streams and from the back button."""
 
 from __future__ import annotations
 
@@ -35,27 +35,29 @@ new MutationObserver(tell).observe(document.body, { childList: true, subtree: tr
 
 
 class Site:
-    """A house behind a proxy that refuses streams, `refusals` of each, and counts what is asked."""
+    """An ASGI wrapper that counts requests and appends `script` to the pages' scripts.
+
+    It responds with 502 to the first `refusals` requests for each live update path.
+    """
 
     def __init__(self, house, refusals, script=b""):
         self.house = house
         self.refusals = refusals
         self.script = script
         self.asked: Counter[str] = Counter()
-        self._news = asyncio.Condition()
+        self._request_arrived = asyncio.Condition()
 
     async def __call__(self, scope, receive, send):
-        """Answer one request."""
         path = scope["path"]
-        what = f"{scope['method']} {path}"
+        request_line = f"{scope['method']} {path}"
         if path == "/told":
-            what += f" {scope['query_string'].decode()}"
-        self.asked[what] += 1
-        async with self._news:
-            self._news.notify_all()
+            request_line += f" {scope['query_string'].decode()}"
+        self.asked[request_line] += 1
+        async with self._request_arrived:
+            self._request_arrived.notify_all()
         is_live = path.endswith("/stream") or path.startswith("/seats/")
         refusals = self.refusals if is_live else int(path.startswith("/v1/decisions/"))
-        if self.asked[what] <= refusals:
+        if self.asked[request_line] <= refusals:
             await send({"type": "http.response.start", "status": 502, "headers": []})
             await send({"type": "http.response.body", "body": b"Bad gateway"})
         elif (
@@ -69,30 +71,30 @@ class Site:
             await self.house.service.app(scope, receive, send)
 
     def _with_script(self, send):
-        async def changed(message):
+        async def send_patched(message):
             if message["type"] == "http.response.start":
-                kept = [each for each in message["headers"] if each[0] != b"content-length"]
-                await send(message | {"headers": kept})
+                headers = [header for header in message["headers"] if header[0] != b"content-length"]
+                await send(message | {"headers": headers})
             else:
                 await send(message | {"body": SOONER + message["body"] + self.script})
 
-        return changed
+        return send_patched
 
     async def sees(self, start, end="", times=1):
-        """Until requests whose line begins and ends so were made."""
+        """Wait for `times` requests whose "METHOD path" begins with `start` and ends with `end`."""
 
-        def seen():
+        def count_matches():
             return sum(
                 count for line, count in self.asked.items() if line.startswith(start) and line.endswith(end)
             )
 
-        async with asyncio.timeout(30), self._news:
-            await self._news.wait_for(lambda: seen() >= times)
+        async with asyncio.timeout(30), self._request_arrived:
+            await self._request_arrived.wait_for(lambda: count_matches() >= times)
 
 
 @asynccontextmanager
 async def visited(site, path, directory):
-    """The site with a browser that looks at one of its pages."""
+    """Serve the site, and keep `path` open in Chromium while the block runs."""
     port = free_port()
     config = uvicorn.Config(
         site,
@@ -120,8 +122,7 @@ async def visited(site, path, directory):
             await serving
 
 
-async def test_a_decision_is_shown_without_a_stream(tmp_path):
-    """Who stands in line is led to the registration though no stream is to be had, and registers once."""
+async def test_queued_order_polls_for_its_decision_when_streams_are_refused(tmp_path):
     async with a_house() as house:
         event = await house.open_event()
         await house.pause()
@@ -138,7 +139,6 @@ async def test_a_decision_is_shown_without_a_stream(tmp_path):
 
 
 async def test_a_form_sent_again_after_going_back_counts_once(tmp_path):
-    """The back button brings back the form that was sent; sent again, it leads to the same registration."""
     async with a_house() as house:
         event = await house.open_event()
         site = Site(house, refusals=0, script=GOES_BACK)
@@ -150,8 +150,7 @@ async def test_a_form_sent_again_after_going_back_counts_once(tmp_path):
         assert len(rows) == 1
 
 
-async def test_seats_left_are_watched_after_a_refusal(tmp_path):
-    """A page whose look at the free seats was refused shows what is left all the same, some seconds later."""
+async def test_seats_left_update_after_a_failed_poll(tmp_path):
     async with a_house() as house:
         event = await house.open_event()
         site = Site(house, refusals=1, script=TELLS)
@@ -161,13 +160,12 @@ async def test_seats_left_are_watched_after_a_refusal(tmp_path):
             await site.sees("GET /told 2%20left")
 
 
-async def test_a_registration_is_watched_after_a_refusal(tmp_path):
-    """A waitlisted order's page whose stream was refused is shown anew all the same when it changes."""
+async def test_waitlist_page_reloads_on_a_change_after_its_stream_was_refused_once(tmp_path):
     async with a_house() as house:
         event = await house.open_event(pools=[{"key": "main", "capacity": 1}], waitlist={"size": 5})
-        _, made = [(await house.register(event, person(name))).json() for name in ("Eve", "Ada")]
+        _, order = [(await house.register(event, person(name))).json() for name in ("Eve", "Ada")]
         site = Site(house, refusals=1)
-        async with visited(site, f"/r/{made['link']}?lang=en", tmp_path):
+        async with visited(site, f"/r/{order['link']}?lang=en", tmp_path):
             await site.sees("GET /v1/registrations/", "/stream")
-            await house.public.post(f"/v1/registrations/{made['link']}/cancel")
+            await house.public.post(f"/v1/registrations/{order['link']}/cancel")
             await site.sees("GET /r/", times=2)

@@ -11,7 +11,6 @@ CHOSEN = "[...document.querySelectorAll('[data-spot]')].map((list) => list.value
 
 @pytest.fixture
 def tab(tmp_path):
-    """A browser."""
     with browser(tmp_path) as started:
         yield started
 
@@ -59,8 +58,8 @@ async def test_seats_are_chosen_and_changed_on_a_phone(tab):
         assert "Row C, seats 7, 8" in await tab.run("document.body.innerText")
 
 
-async def test_a_family_follows_its_wheelchair(tab):
-    """The companion seat is drawn as theirs, and the buttons move the other seats."""
+async def test_party_is_seated_next_to_its_wheelchair_space(tab):
+    """The companion seat is highlighted too, and the arrow buttons move only the ordinary seats."""
     async with a_site() as (house, url, _):
         categories = [{"key": "std", "pools": ["main"]}, {"key": "space", "pools": ["wheelchair"]}]
         hall = "[main]\nA: 1w 2c 3-8\nB: 1-8\nC: 1-6 7c 8w"

@@ -1,4 +1,4 @@
-"""Booking a date with a pass, in a real browser."""
+"""Browser test of booking a date with a pass, a ticket for several visits."""
 
 import pytest
 
@@ -17,7 +17,7 @@ TIMED = {name: MUSEUM[name] for name in ("categories", "programme")}
     ("changes", "field", "choice"), [(TIMED, "slot", "entry/2"), (THEATRE, "s0.spot", "Stalls/C/1")]
 )
 async def test_a_pass_holder_chooses_time_or_seat_on_a_phone(tmp_path, changes, field, choice):
-    """The choice follows that of the date."""
+    """The time or seat is chosen in a second step, after the date."""
     with browser(tmp_path) as tab:
         async with a_site() as (house, url, _):
             series, events = await priced_series(house, **changes)

@@ -1,4 +1,4 @@
-"""Chromium continues by itself after an outage of the database."""
+"""Pages in a browser continue automatically after a database outage or a lost payment webhook."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ HEADING = "document.querySelector('h1')?.textContent"
 
 
 async def test_an_order_a_dialog_and_a_form_continue_after_outages(tmp_path, monkeypatch):
-    """The server holds no form here, so the scripts do the waiting."""
+    """Server-side waiting for forms is turned off, so the scripts must retry."""
     monkeypatch.setattr(limits, "FORM_HELD_MAX_S", 0)
     database, outcomes, meters = FailingDatabase(monkeypatch), [], NoMeters()
     meters.page_sent = outcomes.append

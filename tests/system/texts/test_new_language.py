@@ -1,4 +1,6 @@
-"""A real process with catalogues that a translator's tools have written."""
+"""Adding a language by adding one translation catalogue, tested on a real server run from a copy of the
+source.
+"""
 
 import email
 import email.policy
@@ -45,7 +47,7 @@ LEFT_EDGES = """(() => {
 
 
 def english_in(text):
-    """The words in Latin letters, except addresses and codes."""
+    """Return the words in Latin letters, except addresses and codes."""
     return re.findall(r"[A-Za-z][a-z]+", re.sub(r"\S+@\S+|https?://\S+", "", text))
 
 
@@ -64,19 +66,19 @@ async def mails_to(platform, address, count=1):
 
 
 async def mail_in(platform, event, locale, number):
-    """The mail to a new attendee."""
+    """Register a new attendee with this locale, and return the resulting mail."""
     address = f"guest{number}@example.org"
     body = {"contact": {"name": "Ada", "email": address, "locale": locale}, "seats": [{"category": "std"}]}
     async with platform.public() as client:
-        made = await client.post(
+        response = await client.post(
             f"/v1/events/{event}/registrations", json=body, headers={"idempotency-key": key_of(number)}
         )
-    assert made.status_code == 201, made.text
+    assert response.status_code == 201, response.text
     return (await mails_to(platform, address))[0]
 
 
 async def order(tab, url):
-    """With a mistake on the way. Returns the path of the order."""
+    """Order a ticket, correcting an invalid address on the way, and return the order's path."""
     await tab.look(width=320, dark=False, language="ar")
     await tab.open(url)
     await check(tab)
@@ -126,7 +128,9 @@ async def test_a_ticket_is_bought_in_a_long_right_to_left_language(tmp_path):
 
 
 async def test_a_new_language_changes_nothing_until_an_organizer_offers_it(tmp_path):
-    """And then the organizer's template still comes first, with the formats that it had."""
+    """Once the language is offered, a custom English template still takes precedence and keeps its date
+    format.
+    """
     translate(copy_of_veltrix(tmp_path) / "attendees", "pl", lambda *_: None)
     polish = {"accept-language": "pl, de;q=0.5"}
     template = {"subject": "Ours", "text": "{{ when }} {{ link }}"}
@@ -158,18 +162,18 @@ async def test_a_new_language_changes_nothing_until_an_organizer_offers_it(tmp_p
 
 @pytest.mark.slow
 async def test_pages_and_mails_are_the_same_after_a_round_trip(tmp_path):
-    """Through translate-toolkit. A fast test compares every text."""
+    """The catalogues are rewritten by translate-toolkit. A fast test compares every single text."""
 
     async def pages_and_mails(platform, first_number):
-        shown = []
+        rendered = []
         async with platform.public() as client:
             for number, language in enumerate(STANDARD_LANGUAGES, first_number):
                 for path in (f"/e/{shown_event}", f"/e/{shown_event}?step=details", "/console/sign-in"):
                     page = (await client.get(path, headers={"accept-language": language})).raise_for_status()
-                    shown.append(re.sub("<[^>]*>", "", page.text))
+                    rendered.append(re.sub("<[^>]*>", "", page.text))
                 mail = await mail_in(platform, booked_event, language, number)
-                shown += mail["subject"], mail.get_body(("plain",)).get_content()
-        return [re.sub(r"http://\S+|T1[A-Z0-9 -]+", "", text) for text in shown]
+                rendered += mail["subject"], mail.get_body(("plain",)).get_content()
+        return [re.sub(r"http://\S+|T1[A-Z0-9 -]+", "", text) for text in rendered]
 
     folder = copy_of_veltrix(tmp_path)
     async with running_copy(tmp_path) as platform:

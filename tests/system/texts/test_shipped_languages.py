@@ -1,4 +1,4 @@
-"""A ticket is bought on a phone in each language that only attendees have."""
+"""Buys a ticket at phone width in each language that is shipped for attendees but not for the console."""
 
 import email
 import email.policy

@@ -1,4 +1,4 @@
-"""Tickets for Apple Wallet and Google Wallet, with certificates made here; openssl checks the signatures."""
+"""Apple Wallet and Google Wallet tickets, signed with test certificates and verified with openssl."""
 
 from __future__ import annotations
 
@@ -18,21 +18,20 @@ from veltrix.wallets.google import SAVE_URL
 
 @pytest.fixture(scope="module")
 def files(tmp_path_factory):
-    """The files that an operator has, and their settings."""
+    """A directory with the certificates and keys that an operator would configure."""
     return wallet_files(tmp_path_factory.mktemp("wallet"))
 
 
 def openssl(*command):
-    """Run openssl; what it says."""
-    done = subprocess.run(["openssl", *map(str, command)], capture_output=True, text=True, check=False)
-    assert done.returncode == 0, done.stderr
-    return done.stdout
+    """Run openssl and return its output."""
+    result = subprocess.run(["openssl", *map(str, command)], capture_output=True, text=True, check=False)
+    assert result.returncode == 0, result.stderr
+    return result.stdout
 
 
 async def test_passes_are_signed_and_show_the_ticket(files, tmp_path):
-    """The page offers both. Only the holder of the ticket gets them."""
-    made = configured(files)
-    settings = quick(apple_passes=made.apple_passes, google_passes=made.google_passes)
+    wallets = configured(files)
+    settings = quick(apple_passes=wallets.apple_passes, google_passes=wallets.google_passes)
     async with a_house(settings) as house:
         event = await house.open_event(venue="Town hall", hall="= Empore Süd\n[main]\nA: 1")
         registered = (await house.register(event, person("Ada"))).json()
@@ -55,10 +54,13 @@ async def test_passes_are_signed_and_show_the_ticket(files, tmp_path):
     signed = ("-in", tmp_path / "signature", "-content", tmp_path / "manifest.json")
     trusted = ("-CAfile", files / "authority.pem", "-purpose", "any")
     openssl("cms", "-verify", "-binary", "-inform", "DER", *signed, *trusted, "-out", tmp_path / "out")
-    shown = json.loads((tmp_path / "pass.json").read_bytes())
-    assert (shown["passTypeIdentifier"], shown["teamIdentifier"]) == ("pass.org.example", "TEAM123456")
-    assert shown["barcodes"][0]["message"].endswith(ticket)
-    assert "Empore Süd · Row A, seat 1" in str(shown["eventTicket"])
+    apple_pass = json.loads((tmp_path / "pass.json").read_bytes())
+    assert (apple_pass["passTypeIdentifier"], apple_pass["teamIdentifier"]) == (
+        "pass.org.example",
+        "TEAM123456",
+    )
+    assert apple_pass["barcodes"][0]["message"].endswith(ticket)
+    assert "Empore Süd · Row A, seat 1" in str(apple_pass["eventTicket"])
 
     location = google.headers["location"]
     assert location.startswith(SAVE_URL)
@@ -68,7 +70,7 @@ async def test_passes_are_signed_and_show_the_ticket(files, tmp_path):
     openssl("dgst", "-sha256", "-verify", files / "public.pem", "-signature", tmp_path / "token.sig",
             tmp_path / "token")  # fmt: skip
     claims = json.loads(base64.urlsafe_b64decode(token.partition(".")[2] + "=="))
-    (kept,) = claims["payload"]["eventTicketObjects"]
-    assert "Empore Süd · Row A, seat 1" in str(kept)
-    assert kept["ticketHolderName"] == "Ada"
-    assert kept["barcode"]["alternateText"] == ticket
+    (google_pass,) = claims["payload"]["eventTicketObjects"]
+    assert "Empore Süd · Row A, seat 1" in str(google_pass)
+    assert google_pass["ticketHolderName"] == "Ada"
+    assert google_pass["barcode"]["alternateText"] == ticket

@@ -1,4 +1,7 @@
-"""Ownership through etcd while its members and the owners are killed, paused or unreachable."""
+"""Resource ownership through etcd while etcd members or owners are killed, paused or unreachable.
+
+A grant is the ownership of one resource. Its term is a fencing token that rises with each new owner.
+"""
 
 from __future__ import annotations
 
@@ -38,7 +41,7 @@ LONG_LEASE_S = 600.0
 
 @pytest.fixture(scope="module")
 def trio(engine_tools: Tools) -> Iterator[EtcdCluster]:
-    """Three members; each test leaves them as it found them."""
+    """A three-member etcd cluster. Each test must leave it healthy."""
     try:
         with etcd_cluster(engine_tools) as cluster:
             yield cluster
@@ -48,13 +51,13 @@ def trio(engine_tools: Tools) -> Iterator[EtcdCluster]:
 
 @pytest.fixture
 def settings(trio: EtcdCluster, tmp_path: Path) -> EtcdSettings:
-    """All three endpoints, and keys of the test's own."""
-    one = settings_in(tmp_path, trio.endpoints[0])
-    return EtcdSettings(trio.endpoints, prefix=one.prefix)
+    """Settings with all three endpoints and a key prefix unique to the test."""
+    isolated = settings_in(tmp_path, trio.endpoints[0])
+    return EtcdSettings(trio.endpoints, prefix=isolated.prefix)
 
 
 class Owner:
-    """What a service does with a coordinator: own, give back what is lost, and want it again."""
+    """A stand-in for a service: it acquires resources, releases lost grants and acquires them again."""
 
     def __init__(self, coordinator: EtcdCoordinator, client: EtcdClient, resources: list[str]) -> None:
         self.coordinator = coordinator
@@ -81,22 +84,20 @@ class Owner:
         self._changed.set()
 
     async def until(self, condition: Callable[[], bool]) -> None:
-        """Return once it holds; it is looked at after each change."""
+        """Wait until `condition` holds, checking after each change of ownership."""
         async with asyncio.timeout(PATIENCE_S):
             while not condition():
                 self._changed.clear()
                 await self._changed.wait()
 
     def sure(self) -> bool:
-        """Whether the lease certainly stands."""
         return not self.coordinator.unsure
 
     async def owns(self, number: int) -> None:
-        """Return once it owns so many."""
+        """Wait until exactly `number` resources are owned."""
         await self.until(lambda: len(self.grants) == number)
 
     async def stop(self) -> None:
-        """End in order."""
         for task in self._tasks:
             task.cancel()
         await asyncio.gather(*self._tasks, return_exceptions=True)
@@ -106,75 +107,72 @@ class Owner:
 
 @asynccontextmanager
 async def owner(settings: EtcdSettings, resources: list[str]) -> AsyncIterator[Owner]:
-    """An owner of its own client."""
+    """Run an owner that has its own etcd client."""
     client = await EtcdClient.open(settings)
-    it = Owner(await EtcdCoordinator.open(client, group="processing"), client, resources)
+    member = Owner(await EtcdCoordinator.open(client, group="processing"), client, resources)
     try:
-        yield it
+        yield member
     finally:
-        await it.stop()
+        await member.stop()
 
 
-async def test_a_leader_that_is_killed_costs_no_grant(trio: EtcdCluster, settings: EtcdSettings):
-    """The leader dies: the two others elect one, the lease lives on, and nothing is lost or handed over."""
-    async with owner(settings, PARTITIONS) as it:
-        await it.owns(4)
-        grants = list(it.grants.values())
+async def test_grants_survive_the_death_of_the_etcd_leader(trio: EtcdCluster, settings: EtcdSettings):
+    async with owner(settings, PARTITIONS) as member:
+        await member.owns(4)
+        grants = list(member.grants.values())
         leader = trio.leader()
         trio.kill(leader)
         try:
-            fresh = await asyncio.wait_for(it.coordinator.acquire("ticker"), PATIENCE_S)
-            await asyncio.sleep(4.0)  # two leases' time: long enough to lose one
-            assert not any(grant.lost.is_set() for grant in [*grants, fresh])
-            assert it.sure()
+            new_grant = await asyncio.wait_for(member.coordinator.acquire("ticker"), PATIENCE_S)
+            await asyncio.sleep(4.0)  # twice the lease's TTL, so an unrenewed lease would expire
+            assert not any(grant.lost.is_set() for grant in [*grants, new_grant])
+            assert member.sure()
         finally:
             trio.start(leader)
             trio.wait()
-    assert [grant for _, grant in it.seen] == grants
+    assert [grant for _, grant in member.seen] == grants
 
 
-async def test_a_silent_etcd_takes_nothing_away(trio: EtcdCluster, settings: EtcdSettings):
-    """All members are paused for longer than the lease: what is owned stays owned, and is said to be unsure.
-    Once they are back each resource has one owner again, under the same term or a greater one."""
-    async with owner(settings, PARTITIONS) as it:
-        await it.owns(4)
-        before = dict(it.grants)
+async def test_grants_are_kept_but_uncertain_while_etcd_is_paused_past_the_lease(
+    trio: EtcdCluster, settings: EtcdSettings
+):
+    async with owner(settings, PARTITIONS) as member:
+        await member.owns(4)
+        before = dict(member.grants)
         trio.signal(signal.SIGSTOP)
         try:
             await asyncio.sleep(5.0)
-            assert it.grants == before
+            assert member.grants == before
             assert not any(grant.lost.is_set() for grant in before.values())
-            assert not it.sure()
+            assert not member.sure()
         finally:
             trio.signal(signal.SIGCONT)
-        fresh = await asyncio.wait_for(it.coordinator.acquire("ticker"), PATIENCE_S)
-        await it.owns(4)
-        assert it.sure()
-        for resource, grant in it.grants.items():
+        new_grant = await asyncio.wait_for(member.coordinator.acquire("ticker"), PATIENCE_S)
+        await member.owns(4)
+        assert member.sure()
+        for resource, grant in member.grants.items():
             assert grant is before[resource] or grant.term > before[resource].term
-        assert fresh.term > max(grant.term for grant in before.values())
+        assert new_grant.term > max(grant.term for grant in before.values())
 
 
-async def test_a_whole_restart_of_etcd_is_survived(trio: EtcdCluster, settings: EtcdSettings):
-    """All members are killed and started again on their data: nothing is lost while they are gone, and
-    afterwards everything is owned."""
-    async with owner(settings, PARTITIONS) as it:
-        await it.owns(4)
-        before = dict(it.grants)
+async def test_grants_survive_a_restart_of_all_etcd_members(trio: EtcdCluster, settings: EtcdSettings):
+    async with owner(settings, PARTITIONS) as member:
+        await member.owns(4)
+        before = dict(member.grants)
         trio.kill()
         await asyncio.sleep(3.0)
-        assert it.grants == before
+        assert member.grants == before
         assert not any(grant.lost.is_set() for grant in before.values())
         trio.start()
         trio.wait()
-        fresh = await asyncio.wait_for(it.coordinator.acquire("ticker"), PATIENCE_S)
-        await it.owns(4)
-        assert all(grant.term >= before[name].term for name, grant in it.grants.items())
-        assert fresh.term > max(grant.term for grant in before.values())
+        new_grant = await asyncio.wait_for(member.coordinator.acquire("ticker"), PATIENCE_S)
+        await member.owns(4)
+        assert all(grant.term >= before[name].term for name, grant in member.grants.items())
+        assert new_grant.term > max(grant.term for grant in before.values())
 
 
-async def test_from_outside_is_seen_what_has_an_owner(settings: EtcdSettings):
-    """What is granted has one, and what was given back has none: so the doctor misses a service."""
+async def test_owned_resources_lists_only_current_grants(settings: EtcdSettings):
+    """`veltrix doctor` uses this list to detect a missing service."""
     client = await EtcdClient.open(settings)
     coordinator = await EtcdCoordinator.open(client, group="ticker")
     try:
@@ -189,38 +187,36 @@ async def test_from_outside_is_seen_what_has_an_owner(settings: EtcdSettings):
         await client.close()
 
 
-async def test_a_member_that_joins_gets_its_share(settings: EtcdSettings):
-    """A new member gets its half without waiting for a lease, and nothing is owned twice."""
+async def test_joining_member_gets_its_share_without_waiting_for_a_lease(settings: EtcdSettings):
     settings = replace(settings, lease_ttl_s=LONG_LEASE_S)
-    async with owner(settings, PARTITIONS) as one:
-        await one.owns(4)
-        async with owner(settings, PARTITIONS) as two:
-            await two.owns(2)
-            await one.owns(2)
-            assert not set(one.grants) & set(two.grants)
-            async with owner(settings, PARTITIONS) as three:
-                await three.owns(1)
+    async with owner(settings, PARTITIONS) as first:
+        await first.owns(4)
+        async with owner(settings, PARTITIONS) as second:
+            await second.owns(2)
+            await first.owns(2)
+            assert not set(first.grants) & set(second.grants)
+            async with owner(settings, PARTITIONS) as third:
+                await third.owns(1)
                 await asyncio.sleep(0.3)  # nothing else moves
-                assert sorted(len(each.grants) for each in (one, two, three)) == [1, 1, 2]
-                kept = {**one.grants, **two.grants, **three.grants}
+                assert sorted(len(member.grants) for member in (first, second, third)) == [1, 1, 2]
+                kept = {**first.grants, **second.grants, **third.grants}
                 assert sorted(kept) == PARTITIONS
 
 
-async def test_a_member_that_stops_hands_everything_over(settings: EtcdSettings):
-    """A member that stops revokes its lease: the others own everything before it ends, in greater terms."""
+async def test_stopping_member_hands_over_its_resources_without_waiting_for_its_lease(settings: EtcdSettings):
     settings = replace(settings, lease_ttl_s=LONG_LEASE_S)
-    async with owner(settings, PARTITIONS) as one:
-        await one.owns(4)
-        async with owner(settings, PARTITIONS) as two:
-            await two.owns(2)
-            terms = {resource: grant.term for resource, grant in two.grants.items()}
-            await one.owns(2)
-        await one.owns(4)
-        assert all(one.grants[resource].term > term for resource, term in terms.items())
+    async with owner(settings, PARTITIONS) as first:
+        await first.owns(4)
+        async with owner(settings, PARTITIONS) as second:
+            await second.owns(2)
+            terms = {resource: grant.term for resource, grant in second.grants.items()}
+            await first.owns(2)
+        await first.owns(4)
+        assert all(first.grants[resource].term > term for resource, term in terms.items())
 
 
 class Process:
-    """A member in a process of its own."""
+    """An owner in a subprocess, which prints each change of ownership as a JSON line."""
 
     def __init__(self, settings: EtcdSettings, resources: list[str]) -> None:
         arguments = [settings.prefix, "processing", ",".join(settings.endpoints), *resources]
@@ -228,21 +224,21 @@ class Process:
             [sys.executable, etcd_member.__file__, *arguments], stdout=subprocess.PIPE, text=True
         )
 
-    async def until(self, what: str, count: int) -> list[tuple[str, str]]:
-        """Resource and term of the next `count` lines of a kind."""
+    async def until(self, wanted_kind: str, count: int) -> list[tuple[str, str]]:
+        """Return the resource and term of the next `count` output lines of one kind."""
         assert self.process.stdout is not None
-        found: list[tuple[str, str]] = []
+        changes: list[tuple[str, str]] = []
         async with asyncio.timeout(PATIENCE_S):
-            while len(found) < count:
+            while len(changes) < count:
                 line = await asyncio.to_thread(self.process.stdout.readline)
-                assert line, "it ended"
+                assert line, "the member process exited"
                 kind, resource, term = json.loads(line)
-                if kind == what:
-                    found.append((resource, term))
-        return found
+                if kind == wanted_kind:
+                    changes.append((resource, term))
+        return changes
 
     def end(self) -> None:
-        """Kill it, paused or not."""
+        """Kill the process, even if it is paused."""
         self.process.kill()
         self.process.wait()
         assert self.process.stdout is not None
@@ -252,31 +248,31 @@ class Process:
 @pytest.fixture
 def process(settings: EtcdSettings) -> Iterator[Process]:
     """A process that owns partitions."""
-    it = Process(settings, PARTITIONS)
-    yield it
-    it.end()
+    member = Process(settings, PARTITIONS)
+    yield member
+    member.end()
 
 
 def term_of(text: str) -> Term:
-    """A term as a process says it; as text 1.10 would come before 1.9."""
+    """Parse a printed term. Compared as text, 1.10 would sort before 1.9."""
     return Term(*map(int, text.split(".")))
 
 
-async def test_who_is_paused_past_its_lease_learns_that_it_lost(process: Process, settings: EtcdSettings):
-    """A paused owner is succeeded after its lease, under greater terms; when it goes on it learns that its
-    grants are lost, and gets its share anew, under terms of its own."""
+async def test_owner_paused_past_its_lease_loses_its_grants_and_rejoins(
+    process: Process, settings: EtcdSettings
+):
     old = dict(await process.until("owns", 4))
     process.process.send_signal(signal.SIGSTOP)
-    async with owner(settings, PARTITIONS) as it:
-        await it.owns(4)
-        assert all(grant.term > term_of(old[name]) for name, grant in it.grants.items())
+    async with owner(settings, PARTITIONS) as member:
+        await member.owns(4)
+        assert all(grant.term > term_of(old[name]) for name, grant in member.grants.items())
         process.process.send_signal(signal.SIGCONT)
         lost = dict(await process.until("lost", 4))
         assert lost == old
-        anew = dict(await process.until("owns", 2))
-        await it.owns(2)
-        assert not set(anew) & set(it.grants)
-        assert not set(anew.values()) & set(old.values())
+        regained = dict(await process.until("owns", 2))
+        await member.owns(2)
+        assert not set(regained) & set(member.grants)
+        assert not set(regained.values()) & set(old.values())
 
 
 async def test_slow_member_hands_over_and_takes_back_when_alone(process: Process, settings: EtcdSettings):
@@ -289,7 +285,7 @@ async def test_slow_member_hands_over_and_takes_back_when_alone(process: Process
 
 
 async def test_hung_event_loop_hands_over_while_it_hangs(process: Process, settings: EtcdSettings):
-    """The lease's thread keeps renewing, but the partitions move."""
+    """A separate thread keeps renewing the lease, but the partitions must move anyway."""
     await process.until("owns", 4)
     async with owner(replace(settings, lease_ttl_s=LONG_LEASE_S), PARTITIONS) as hung:
         await hung.owns(2)
@@ -304,26 +300,25 @@ async def test_hung_event_loop_hands_over_while_it_hangs(process: Process, setti
 async def test_nothing_moves_when_all_members_hang(settings: EtcdSettings):
     """A hand-over needs a healthy member."""
     settings = replace(settings, lease_ttl_s=LONG_LEASE_S)
-    async with owner(settings, PARTITIONS) as one:
-        await one.owns(4)
-        async with owner(settings, PARTITIONS) as two:
-            await two.owns(2)
-            grants = [*one.grants.values(), *two.grants.values()]
+    async with owner(settings, PARTITIONS) as first:
+        await first.owns(4)
+        async with owner(settings, PARTITIONS) as second:
+            await second.owns(2)
+            grants = [*first.grants.values(), *second.grants.values()]
             time.sleep(5.0)  # noqa: ASYNC251 - both members share this event loop
             await asyncio.sleep(0.5)
             assert not any(grant.lost.is_set() for grant in grants)
 
 
-async def test_who_dies_is_succeeded_after_its_lease(
+async def test_killed_owner_is_replaced_after_its_two_second_lease(
     trio: EtcdCluster, process: Process, settings: EtcdSettings
 ):
-    """kill -9: the next owner has everything once the lease has ended, which etcd granted for 2 seconds."""
-    async with owner(settings, PARTITIONS) as it:
+    async with owner(settings, PARTITIONS) as member:
         await process.until("owns", 2)
-        await it.owns(2)
+        await member.owns(2)
         assert await asyncio.to_thread(granted_ttls_s, trio, settings) == {2}
         process.process.kill()
-        await it.owns(4)
+        await member.owns(4)
 
 
 def granted_ttls_s(cluster: EtcdCluster, settings: EtcdSettings) -> set[int]:
@@ -336,23 +331,22 @@ def granted_ttls_s(cluster: EtcdCluster, settings: EtcdSettings) -> set[int]:
     }
 
 
-async def test_a_watch_that_broke_has_missed_nothing(trio: EtcdCluster, settings: EtcdSettings):
-    """What happened while the watch was broken is seen, also when it was compacted away just there: a
-    resource came free, and is owned."""
-    async with relay(trio.endpoints[0]) as way, owner(settings, ["slot/1"]) as one:
-        await one.owns(1)
-        async with owner(replace(settings, endpoints=(way.address,)), ["slot/1"]) as other:
-            way.cut()
-            await one.stop()
+async def test_release_during_a_broken_watch_is_noticed_despite_compaction(
+    trio: EtcdCluster, settings: EtcdSettings
+):
+    async with relay(trio.endpoints[0]) as proxy, owner(settings, ["slot/1"]) as first:
+        await first.owns(1)
+        async with owner(replace(settings, endpoints=(proxy.address,)), ["slot/1"]) as other:
+            proxy.cut()
+            await first.stop()
             trio.ctl("compact", str((await latest(settings)).revision))
-            way.heal()
+            proxy.heal()
             await other.owns(1)
         async with owner(settings, ["slot/1"]) as last:
             await last.owns(1)
 
 
 async def latest(settings: EtcdSettings) -> Listing:
-    """How far etcd has come."""
     client = await EtcdClient.open(settings)
     try:
         return await client.run(client.revision)
@@ -360,27 +354,28 @@ async def latest(settings: EtcdSettings) -> Listing:
         await client.close()
 
 
-async def test_a_way_that_swallows_everything_is_left(trio: EtcdCluster, settings: EtcdSettings):
-    """A connection goes dead without being closed: the lease is renewed and the watch goes on elsewhere, in
-    time for nothing to be lost."""
-    async with relay(trio.endpoints[0]) as way:
-        mixed = replace(settings, endpoints=(way.address, trio.endpoints[1]))
-        async with owner(settings, ["ticker"]) as rival, owner(mixed, [*PARTITIONS, "ticker"]) as it:
+async def test_client_fails_over_from_a_silent_connection_without_losing_grants(
+    trio: EtcdCluster, settings: EtcdSettings
+):
+    async with relay(trio.endpoints[0]) as proxy:
+        mixed = replace(settings, endpoints=(proxy.address, trio.endpoints[1]))
+        async with owner(settings, ["ticker"]) as rival, owner(mixed, [*PARTITIONS, "ticker"]) as member:
             await rival.owns(1)
-            await it.owns(4)
-            way.mute()
+            await member.owns(4)
+            proxy.mute()
             await rival.stop()
-            await it.owns(5)
-            assert not any(grant.lost.is_set() for grant in it.grants.values())
-            assert [name for name, grant in it.seen if grant is None] == []
+            await member.owns(5)
+            assert not any(grant.lost.is_set() for grant in member.grants.values())
+            assert [name for name, grant in member.seen if grant is None] == []
 
 
-async def test_endpoints_that_are_down_are_passed_over(trio: EtcdCluster, settings: EtcdSettings):
-    """The first endpoints refuse or swallow everything: the client finds the one that answers."""
+async def test_client_skips_endpoints_that_refuse_or_do_not_respond(
+    trio: EtcdCluster, settings: EtcdSettings
+):
     async with relay(trio.endpoints[0]) as silent:
         silent.mute()
         mixed = replace(settings, endpoints=("127.0.0.1:1", silent.address, *trio.endpoints))
-        async with asyncio.timeout(PATIENCE_S), owner(mixed, ["partition/0"]) as it:
-            await it.owns(1)
+        async with asyncio.timeout(PATIENCE_S), owner(mixed, ["partition/0"]) as member:
+            await member.owns(1)
     with pytest.raises(Unavailable, match=r"etcd\.endpoints"):
         await EtcdClient.open(EtcdSettings(("127.0.0.1:1",)))

@@ -1,4 +1,4 @@
-"""etcd behind TLS, with users."""
+"""The etcd client with mutual TLS and user authentication."""
 
 from __future__ import annotations
 
@@ -22,17 +22,16 @@ PATIENCE_S = 20.0
 
 @pytest.fixture(scope="module")
 def certificates(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """Where the certificates are."""
     return tmp_path_factory.mktemp("certificates")
 
 
 @contextmanager
-def behind_tls(engine_tools: Tools, certificates: Path, *more: str) -> Iterator[EtcdCluster]:
-    """A member that wants certificates from its clients, with `more` flags."""
+def behind_tls(engine_tools: Tools, certificates: Path, *flags: str) -> Iterator[EtcdCluster]:
+    """Run a single etcd member that requires client certificates."""
     authority = Authority(certificates)
     certificate, key = authority.issue("etcd")
-    own = ["--client-cert-auth", f"--trusted-ca-file={authority.file}"]
-    extra = [*own, f"--cert-file={certificate}", f"--key-file={key}", *more]
+    client_auth = ["--client-cert-auth", f"--trusted-ca-file={authority.file}"]
+    extra = [*client_auth, f"--cert-file={certificate}", f"--key-file={key}", *flags]
     try:
         with etcd_cluster(engine_tools, 1, extra) as cluster:
             client, client_key = authority.issue("client")
@@ -54,12 +53,10 @@ def secured(engine_tools: Tools, certificates: Path) -> Iterator[EtcdCluster]:
 
 @pytest.fixture
 def settings(secured: EtcdCluster, certificates: Path) -> EtcdSettings:
-    """How a client gets in."""
     return settings_for(secured, certificates)
 
 
 def settings_for(cluster: EtcdCluster, certificates: Path) -> EtcdSettings:
-    """The client's settings for this cluster."""
     return EtcdSettings(
         cluster.endpoints,
         ca_file=certificates / "authority.pem",
@@ -68,19 +65,19 @@ def settings_for(cluster: EtcdCluster, certificates: Path) -> EtcdSettings:
     )
 
 
-async def test_both_sides_are_asked_for_certificates(settings: EtcdSettings, tmp_path: Path):
-    """With the right ones everything works; without TLS, without a certificate of its own, or under another
-    authority nothing is said, and the error names what to look at."""
+async def test_etcd_connects_only_with_valid_certificates_on_both_sides(
+    settings: EtcdSettings, tmp_path: Path
+):
     client = await EtcdClient.open(settings)
     coordinator = await EtcdCoordinator.open(client, group="processing")
     assert (await coordinator.acquire("partition/0")).owner == coordinator.member
     await coordinator.close()
     await client.close()
-    stranger = Authority(tmp_path, "stranger").file
+    unknown_ca = Authority(tmp_path, "stranger").file
     for wrong in (
         EtcdSettings(settings.endpoints),
         replace(settings, certificate_file=None, key_file=None),
-        replace(settings, ca_file=stranger),
+        replace(settings, ca_file=unknown_ca),
     ):
         with pytest.raises(Unavailable, match=r"etcd\.endpoints"):
             await EtcdClient.open(wrong)
@@ -106,19 +103,19 @@ def enable_users(cluster: EtcdCluster) -> None:
     cluster.ctl_extra = [*cluster.ctl_extra, "--user=root:r00t"]
 
 
-async def test_users_log_in_and_stay_in(secured: EtcdCluster, settings: EtcdSettings):
-    """A user of the role for our keys owns and is told; a wrong password, no user, or a user without the role
-    are refused with the remedy; a login that etcd forgets (its restart) is made anew without a loss."""
+async def test_login_requires_the_role_and_is_renewed_after_an_etcd_restart(
+    secured: EtcdCluster, settings: EtcdSettings
+):
     await asyncio.to_thread(enable_users, secured)
-    known = replace(settings, username="veltrix", password="secret")
-    assert "secret" not in repr(known)
+    with_login = replace(settings, username="veltrix", password="secret")
+    assert "secret" not in repr(with_login)
     with pytest.raises(Mismatch, match=r"etcd\.username and etcd\.password"):
-        await EtcdClient.open(replace(known, password="wrong"))
+        await EtcdClient.open(replace(with_login, password="wrong"))
     with pytest.raises(Mismatch, match="role for the keys below"):
-        await EtcdClient.open(replace(known, username="nobody"))
+        await EtcdClient.open(replace(with_login, username="nobody"))
     with pytest.raises(PortError):
         await EtcdClient.open(settings)
-    client = await EtcdClient.open(known)
+    client = await EtcdClient.open(with_login)
     coordinator = await EtcdCoordinator.open(client, group="processing")
     grant = await coordinator.acquire("partition/0")
     secured.kill(0)
@@ -142,8 +139,8 @@ async def test_a_change_of_users_does_not_lock_out_clients_with_jwt(engine_tools
     tokens = f"--auth-token=jwt,priv-key={signing_key},sign-method=HS256,ttl=5m"
     with behind_tls(engine_tools, tmp_path, tokens) as cluster:
         await asyncio.to_thread(enable_users, cluster)
-        known = replace(settings_for(cluster, tmp_path), username="veltrix", password="secret")
-        client = await EtcdClient.open(known)
+        with_login = replace(settings_for(cluster, tmp_path), username="veltrix", password="secret")
+        client = await EtcdClient.open(with_login)
         try:
             for name in ("first", "second"):
                 await asyncio.to_thread(cluster.ctl, "user", "add", f"{name}:secret")

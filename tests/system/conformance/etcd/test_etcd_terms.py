@@ -1,4 +1,4 @@
-"""Terms from etcd when answers are lost, the event loop is busy, or etcd is restored."""
+"""Ownership terms (fencing tokens) when responses are lost, the event loop is busy, or etcd is replaced."""
 
 from __future__ import annotations
 
@@ -31,29 +31,27 @@ PATIENCE_S = 20.0
 
 @pytest.fixture
 async def client(etcd_server: str, tmp_path: Path) -> AsyncIterator[EtcdClient]:
-    """A client below keys of the test's own."""
-    it = await EtcdClient.open(settings_in(tmp_path, etcd_server))
-    yield it
-    await it.close()
+    """A client with a key prefix unique to the test."""
+    etcd = await EtcdClient.open(settings_in(tmp_path, etcd_server))
+    yield etcd
+    await etcd.close()
 
 
 @pytest.fixture
 async def coordinator(client: EtcdClient) -> AsyncIterator[EtcdCoordinator]:
-    """A member of a group."""
-    it = await EtcdCoordinator.open(client, group="processing")
-    yield it
-    await it.close()
+    member = await EtcdCoordinator.open(client, group="processing")
+    yield member
+    await member.close()
 
 
 def owners(client: EtcdClient) -> dict[str, int]:
-    """Who is owned by anybody, and the revision at which the key was created."""
+    """Return the creation revision of each owned resource's key."""
     prefix = f"{client.prefix}/coordination/owners/"
     return {entry.key.removeprefix(prefix): entry.create_revision for entry in client.list(prefix).entries}
 
 
-async def test_a_busy_event_loop_costs_nothing(coordinator: EtcdCoordinator):
-    """The event loop is blocked, and the interpreter kept busy, for twice the lease's time: it is renewed all
-    the same."""
+async def test_lease_is_renewed_while_the_event_loop_is_blocked(coordinator: EtcdCoordinator):
+    """The loop is blocked for 4.5 s, more than twice the lease's TTL."""
     grant = await coordinator.acquire("partition/0")
     until_s = time.monotonic() + 4.5
     while time.monotonic() < until_s:
@@ -65,36 +63,33 @@ async def test_a_busy_event_loop_costs_nothing(coordinator: EtcdCoordinator):
 
 
 @pytest.mark.parametrize("arrived", [True, False])
-async def test_a_lost_answer_is_read_back_and_never_taken_for_granted(
+async def test_lost_response_to_acquire_or_release_leaves_exactly_one_owner_key(
     client: EtcdClient, coordinator: EtcdCoordinator, monkeypatch: pytest.MonkeyPatch, arrived: bool
 ):
-    """The answers to a campaign and to a release are lost, whether or not they arrived: in the end there is
-    one key for one grant, under a term that no earlier one had."""
-    lost = {"owners/partition/0": 1}
-    honest = Client.txn
+    losses_left = {"owners/partition/0": 1}
+    real_txn = Client.txn
 
     def txn(self: EtcdClient, conditions: Any, then: Any, otherwise: Any = ()) -> Any:
         key = conditions[0].key.decode().partition("coordination/")[2] if conditions else ""
-        if lost.get(key):
-            lost[key] -= 1
+        if losses_left.get(key):
+            losses_left[key] -= 1
             if arrived:
-                honest(self, conditions, then, otherwise)
+                real_txn(self, conditions, then, otherwise)
             raise OutcomeUnknown("the answer was lost")
-        return honest(self, conditions, then, otherwise)
+        return real_txn(self, conditions, then, otherwise)
 
     monkeypatch.setattr(Client, "txn", txn)
     grant = await asyncio.wait_for(coordinator.acquire("partition/0"), PATIENCE_S)
     assert owners(client) == {"partition/0": grant.term.revision}
     assert not grant.lost.is_set()
-    lost["owners/partition/0"] = 1
+    losses_left["owners/partition/0"] = 1
     await coordinator.release(grant)
-    again = await asyncio.wait_for(coordinator.acquire("partition/0"), PATIENCE_S)
-    assert again.term > grant.term
-    assert owners(client) == {"partition/0": again.term.revision}
+    new_grant = await asyncio.wait_for(coordinator.acquire("partition/0"), PATIENCE_S)
+    assert new_grant.term > grant.term
+    assert owners(client) == {"partition/0": new_grant.term.revision}
 
 
-async def test_a_key_that_somebody_deletes_is_lost(client: EtcdClient, coordinator: EtcdCoordinator):
-    """An operator who deletes an owner's key takes the grant away; what is wanted still is won anew."""
+async def test_deleting_the_owner_key_revokes_the_grant(client: EtcdClient, coordinator: EtcdCoordinator):
     grant = await coordinator.acquire("partition/0")
     client.txn([], [delete(f"{client.prefix}/coordination/owners/partition/0")])
     await asyncio.wait_for(grant.lost.wait(), PATIENCE_S)
@@ -102,22 +97,24 @@ async def test_a_key_that_somebody_deletes_is_lost(client: EtcdClient, coordinat
     assert (await coordinator.acquire("partition/0")).term > grant.term
 
 
-async def test_who_hangs_in_a_hand_over_is_passed_over(client: EtcdClient, monkeypatch: pytest.MonkeyPatch):
-    """An owner that is asked to hand over and does not is waited for only so long."""
+async def test_handover_is_forced_when_the_owner_does_not_release_in_time(
+    client: EtcdClient, monkeypatch: pytest.MonkeyPatch
+):
     monkeypatch.setattr(reconciler, "_HAND_OVER_MAX_S", 0.2)
-    one = await EtcdCoordinator.open(client, group="processing")
-    stuck = [await one.acquire(f"partition/{number}") for number in range(2)]
-    two = await EtcdCoordinator.open(client, group="processing")
-    grant = await asyncio.wait_for(two.acquire("partition/1"), PATIENCE_S)
+    owner = await EtcdCoordinator.open(client, group="processing")
+    stuck = [await owner.acquire(f"partition/{number}") for number in range(2)]
+    successor = await EtcdCoordinator.open(client, group="processing")
+    grant = await asyncio.wait_for(successor.acquire("partition/1"), PATIENCE_S)
     assert stuck[1].lost.is_set()
     assert not stuck[0].lost.is_set()
     assert grant.term > stuck[1].term
-    await two.close()
-    await one.close()
+    await successor.close()
+    await owner.close()
 
 
-async def test_the_epoch_comes_first_in_a_term(client: EtcdClient, coordinator: EtcdCoordinator):
-    """A raised epoch is in every term granted from then on; it is written once and never lowered."""
+async def test_raised_epoch_applies_to_new_terms_and_cannot_be_lowered(
+    client: EtcdClient, coordinator: EtcdCoordinator
+):
     assert prepare_epoch(client)
     assert not prepare_epoch(client)
     before = await coordinator.acquire("partition/0")
@@ -129,15 +126,13 @@ async def test_the_epoch_comes_first_in_a_term(client: EtcdClient, coordinator: 
     after = await coordinator.acquire("partition/1")
     assert after.term.epoch == 5
     assert after.term > before.term
-    assert not before.lost.is_set(), "an owner of before goes on: its ledger knows nothing newer"
+    assert not before.lost.is_set(), "raising the epoch must not revoke existing grants"
     await coordinator.verify(after.term)
     with pytest.raises(TermsBehind, match="veltrix cluster epoch raise --to 7"):
         await coordinator.verify(Term(6, 1))
 
 
-async def test_an_etcd_that_was_replaced_is_noticed(engine_tools: Tools):
-    """etcd comes back empty: what was owned is lost, what is won is under a smaller term, and the coordinator
-    says so, with the remedy; under a raised epoch terms are greater than all before."""
+async def test_emptied_etcd_is_detected_and_repaired_by_raising_the_epoch(engine_tools: Tools):
     with etcd_cluster(engine_tools, 1) as cluster:
         client = await EtcdClient.open(EtcdSettings(cluster.endpoints))
         coordinator = await EtcdCoordinator.open(client, group="processing")
@@ -150,12 +145,12 @@ async def test_an_etcd_that_was_replaced_is_noticed(engine_tools: Tools):
         cluster.start(0)
         await asyncio.wait_for(grant.lost.wait(), PATIENCE_S)
         await coordinator.release(grant)
-        again = await asyncio.wait_for(coordinator.acquire("partition/0"), PATIENCE_S)
-        assert again.term < grant.term
+        new_grant = await asyncio.wait_for(coordinator.acquire("partition/0"), PATIENCE_S)
+        assert new_grant.term < grant.term
         with pytest.raises(TermsBehind, match="veltrix cluster epoch raise --to 2"):
             await coordinator.verify(grant.term)
         await client.run(raise_epoch, client, 2)
-        await coordinator.release(again)
+        await coordinator.release(new_grant)
         assert (await coordinator.acquire("partition/0")).term > grant.term
         await coordinator.close()
         await client.close()

@@ -22,9 +22,9 @@ uvloop.run(main())
 
 
 def test_starting_a_process_during_a_call_logs_nothing():
-    """Registration does that for every PDF and upload."""
+    """The registration service starts subprocesses for PDFs and uploads."""
     environment = {name: value for name, value in os.environ.items() if not name.startswith("GRPC_")}
-    done = subprocess.run(
+    result = subprocess.run(
         [sys.executable, "-c", SCRIPT],
         capture_output=True,
         text=True,
@@ -32,4 +32,4 @@ def test_starting_a_process_during_a_call_logs_nothing():
         check=True,
         timeout=60,
     )
-    assert done.stderr == ""
+    assert result.stderr == ""

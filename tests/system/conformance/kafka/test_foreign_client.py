@@ -1,4 +1,4 @@
-"""Other clients of the Kafka topic cannot stop a partition of a PostgreSQL ledger, whatever they write."""
+"""Arbitrary records that other Kafka clients write to our topics must not block a partition's processing."""
 
 from __future__ import annotations
 
@@ -32,19 +32,17 @@ PATIENCE_S = 60.0
 
 
 class Decided(NullMetrics):
-    """Signals each committed batch."""
+    """Metrics that set an event whenever a batch is committed or facts are published."""
 
     def __init__(self) -> None:
         super().__init__()
-        self.told = asyncio.Event()
+        self.progressed = asyncio.Event()
 
     def batch(self, partition: int, size: int, load_s: float, decide_s: float, commit_s: float) -> None:
-        """A batch was committed."""
-        self.told.set()
+        self.progressed.set()
 
     def published(self, facts: int, seconds: float) -> None:
-        """Facts were published."""
-        self.told.set()
+        self.progressed.set()
 
 
 class Site:
@@ -62,28 +60,27 @@ class Site:
         self.commands = CommandGateway(ledger, now_ms=SystemClock().now_ms())
 
     def write(self, *values: bytes | None, headers: Any = None, topic: str = "", **settings: Any) -> Producer:
-        """Write records as any client may."""
+        """Write raw records with a plain Kafka producer, and return the producer."""
         servers = ",".join(self.settings.bootstrap_servers)
         producer = Producer({"bootstrap.servers": servers, "message.max.bytes": 5_000_000, **settings})
         if "transactional.id" in settings:
             producer.init_transactions(30)
             producer.begin_transaction()
         for value in values:
-            to, told = (topic, None) if topic else (self.settings.commands, self.delivered)
-            producer.produce(to, value, partition=0, headers=headers, on_delivery=told)
+            target, callback = (topic, None) if topic else (self.settings.commands, self.delivered)
+            producer.produce(target, value, partition=0, headers=headers, on_delivery=callback)
         assert producer.flush(30) == 0
         return producer
 
     def delivered(self, error: object, message: Message) -> None:
-        """A record is on the topic."""
         assert error is None
         self.end = max(self.end, (message.offset() or 0) + 1)
 
     async def decided(self) -> Head:
-        """Once everything that was written is decided, and its facts are published."""
+        """Wait until all written records are decided and their facts are published."""
         async with asyncio.timeout(PATIENCE_S):
             while True:
-                self.metrics.told.clear()
+                self.metrics.progressed.clear()
                 head = await self.ledger.head(0)
                 if (
                     head is not None
@@ -91,19 +88,19 @@ class Site:
                     and head.relayed_seq == head.next_seq - 1
                 ):
                     return head
-                await asyncio.wait([asyncio.ensure_future(self.metrics.told.wait())], timeout=0.5)
+                await asyncio.wait([asyncio.ensure_future(self.metrics.progressed.wait())], timeout=0.5)
 
     async def opened(self, slug: str, *before: Envelope) -> str:
-        """A new open event; its id follows from Kafka's time."""
+        """Create and open an event. Its id depends on Kafka's timestamp, so it is read from the ledger."""
         created = self.commands.ask(CreateEvent(event_spec(slug=slug), "key_hash"))
         self.write(*map(encode_command, (*before, created)))
         await self.decided()
-        found = await self.ledger.decision(created.id)
-        self.write(encode_command(self.commands.ask(OpenEvent(), found[0].event)))
-        return str(found[0].event)
+        decision = await self.ledger.decision(created.id)
+        self.write(encode_command(self.commands.ask(OpenEvent(), decision[0].event)))
+        return str(decision[0].event)
 
     async def goes_on(self) -> None:
-        """Somebody registers for a new event, and a replay of the topic makes the same ledger."""
+        """Assert that a new registration is accepted and that a replay reproduces the ledger."""
         registered = self.commands.register(await self.opened("afterwards"))
         self.write(encode_command(registered))
         await self.decided()
@@ -112,13 +109,13 @@ class Site:
         await self.replay()
 
     async def refusal_of(self, command: str) -> tuple[Outcome, Refusal | None]:
-        """How a command was decided."""
-        found = await self.ledger.decision(command)
-        assert found is not None
-        return found[0].outcome, found[0].refusal
+        """Return a command's outcome and refusal reason."""
+        decision = await self.ledger.decision(command)
+        assert decision is not None
+        return decision[0].outcome, decision[0].refusal
 
     async def replay(self) -> None:
-        """A replay of the topic, by another reader, makes the same ledger."""
+        """Assert that replaying the topic with a new reader reproduces the ledger."""
         replay, log = (
             Replay(await self.ledger.quarantined(0)),
             await KafkaLog.open(self.settings, write=False),
@@ -153,13 +150,15 @@ async def site(tmp_path: Path, kafka_broker: str, postgres_server: Any) -> Async
     await service.start()
     yield Site(settings, log, ledger, service)
     await service.stop()
-    for each in (replies, feed, ledger, log):
-        await each.close()
+    for resource in (replies, feed, ledger, log):
+        await resource.close()
 
 
 @pytest.mark.parametrize("rules", [1, NEWEST_RULES])
-async def test_an_identifier_of_6000_letters_stops_nobody(site: Site, rules: int):
-    """PostgreSQL refuses to index it, which once stopped the partition for good."""
+async def test_identifier_of_6000_letters_is_refused_without_blocking(site: Site, rules: int):
+    """Regression test: PostgreSQL cannot index such a value, which used to block the partition
+    permanently.
+    """
     event = await site.opened("conf", site.commands.ask(AdoptRules(rules), actor=Actor.SYSTEM))
     foreign = site.commands.register(event, letters(6_000))
     site.write(encode_command(foreign))
@@ -169,8 +168,7 @@ async def test_an_identifier_of_6000_letters_stops_nobody(site: Site, rules: int
     await site.goes_on()
 
 
-async def test_other_messages_stop_nobody(site: Site):
-    """Neither empty ones, nor headers of any size and content."""
+async def test_empty_records_and_invalid_headers_do_not_block_the_partition(site: Site):
     event = await site.opened("conf")
     site.write(None, b"", b"\xff" * 200_000)
     for headers in (
@@ -181,20 +179,22 @@ async def test_other_messages_stop_nobody(site: Site):
     await site.goes_on()
 
 
-async def test_a_transaction_stops_nobody(site: Site):
-    """Kafka marks its end by a record that no consumer gets, so an offset is missing."""
-    own = {"transactional.id": site.settings.topic_prefix}
-    site.write(b"committed", **own).commit_transaction(30)
+async def test_kafka_transaction_does_not_block_the_partition(site: Site):
+    """A transaction ends with a control record that consumers never receive, which leaves a gap in the
+    offsets.
+    """
+    transactional = {"transactional.id": site.settings.topic_prefix}
+    site.write(b"committed", **transactional).commit_transaction(30)
     await site.decided()
-    site.write(b"aborted", **own).abort_transaction(30)
+    site.write(b"aborted", **transactional).abort_transaction(30)
     await site.goes_on()
     assert (await site.ledger.head(0)).next_offset == 7
 
 
-async def test_a_transaction_among_the_facts_stops_no_takeover(site: Site):
-    """A new owner asks which fact was published last, and the end of that topic has no message."""
+async def test_last_published_fact_is_found_behind_a_foreign_transaction(site: Site):
+    """A new owner looks for the last published fact, but the topic's last offset is a control record."""
     await site.opened("conf")
-    own = {"transactional.id": site.settings.topic_prefix}
-    site.write(b"foreign", topic=site.settings.facts, **own).commit_transaction(30)
+    transactional = {"transactional.id": site.settings.topic_prefix}
+    site.write(b"foreign", topic=site.settings.facts, **transactional).commit_transaction(30)
     head = await site.decided()
     assert await site.service.feed.last_seq(0) == head.next_seq - 1

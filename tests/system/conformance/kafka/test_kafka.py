@@ -1,4 +1,4 @@
-"""Behaviour of Kafka only: shapes of topics, limits of buffers, and replaced topics."""
+"""Kafka-specific adapter behaviour: topic configuration, buffer limits, and replaced topics and clients."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ from veltrix.ports.log import Record
 
 @pytest.fixture
 async def settings(kafka_broker: str, tmp_path: Path) -> KafkaSettings:
-    """Settings with topics of the test's own."""
+    """Settings with prepared topics that are unique to the test."""
     return await prepared(tmp_path, kafka_broker)
 
 
@@ -51,22 +51,20 @@ async def log(settings: KafkaSettings) -> AsyncIterator[KafkaLog]:
 
 @pytest.fixture
 def admin(kafka_broker: str) -> AdminClient:
-    """An operator's client."""
     return AdminClient({"bootstrap.servers": kafka_broker})
 
 
-async def test_topics_are_made_once_and_in_shape(kafka_broker: str, tmp_path: Path):
-    """The first call makes the topics as the promises need them, the second finds nothing to do."""
+async def test_prepare_creates_topics_with_safe_settings_and_is_idempotent(kafka_broker: str, tmp_path: Path):
     settings = settings_for(tmp_path, kafka_broker)
     shape = {"partitions": 3, "replication": 1, "min_insync": 1, "reply_partitions": 4}
     assert len(await prepare_topics(settings, **shape)) == 3
     assert await prepare_topics(settings, **shape) == []
-    found = await inspect_topics(settings)
-    assert found.cluster_id and [broker.id for broker in found.brokers] == [1]
-    assert [(each.exists, each.partitions, each.replicas) for each in (found.commands, found.facts)] == [
-        (True, 3, 1)
-    ] * 2
-    assert found.replies.partitions == 4
+    topics = await inspect_topics(settings)
+    assert topics.cluster_id and [broker.id for broker in topics.brokers] == [1]
+    assert [
+        (topic.exists, topic.partitions, topic.replicas) for topic in (topics.commands, topics.facts)
+    ] == [(True, 3, 1)] * 2
+    assert topics.replies.partitions == 4
     for name, value in {
         "message.timestamp.type": "LogAppendTime",
         "retention.ms": "-1",
@@ -76,17 +74,16 @@ async def test_topics_are_made_once_and_in_shape(kafka_broker: str, tmp_path: Pa
         "max.message.bytes": str(MESSAGE_MAX_BYTES),
         "cleanup.policy": "delete",
     }.items():
-        assert found.commands.settings[name] == value
-    assert int(found.facts.settings["retention.ms"]) > int(found.replies.settings["retention.ms"]) > 0
+        assert topics.commands.settings[name] == value
+    assert int(topics.facts.settings["retention.ms"]) > int(topics.replies.settings["retention.ms"]) > 0
 
 
-async def test_topics_grow_and_settings_are_put_right(settings: KafkaSettings, admin: AdminClient):
-    """Partitions are added and foreign settings set back; it says what it did, then has nothing to do."""
+async def test_prepare_adds_partitions_to_existing_topics(settings: KafkaSettings, admin: AdminClient):
     await prepare_topics(settings, partitions=2, replication=1, min_insync=1, reply_partitions=2)
-    wrong = await inspect_topics(settings)
-    assert wrong.commands.partitions == 2
-    did = await prepare_topics(settings, partitions=3, replication=1, min_insync=1, reply_partitions=2)
-    assert len(did) == 2 and all("from 2 to 3 partitions" in line for line in did)
+    before = await inspect_topics(settings)
+    assert before.commands.partitions == 2
+    steps = await prepare_topics(settings, partitions=3, replication=1, min_insync=1, reply_partitions=2)
+    assert len(steps) == 2 and all("from 2 to 3 partitions" in line for line in steps)
     log = await KafkaLog.open(settings, partitions=3)
     try:
         assert (await log.append(2, Record(b"new"))).offset == 0
@@ -94,8 +91,7 @@ async def test_topics_grow_and_settings_are_put_right(settings: KafkaSettings, a
         await log.close()
 
 
-async def test_another_shape_is_refused_with_the_remedy(settings: KafkaSettings):
-    """Fewer partitions, another replication, more replicas than brokers: each says what to do instead."""
+async def test_incompatible_partitions_or_replication_are_refused_with_a_remedy(settings: KafkaSettings):
     shape = {"partitions": 2, "replication": 1, "min_insync": 1, "reply_partitions": 2}
     with pytest.raises(Mismatch, match="set at least 2"):
         await prepare_topics(settings, **(shape | {"partitions": 1}))
@@ -114,10 +110,9 @@ async def test_another_shape_is_refused_with_the_remedy(settings: KafkaSettings)
         await KafkaReplies.open(settings, slot=2)
 
 
-async def test_a_topic_made_anew_is_another_log(
+async def test_log_refuses_reads_and_appends_after_its_topic_is_recreated(
     settings: KafkaSettings, log: KafkaLog, admin: AdminClient, monkeypatch: pytest.MonkeyPatch
 ):
-    """Deleted and made again under the same name: reading says so for good, nothing is taken any more."""
     monkeypatch.setattr("veltrix.adapters.kafka.log._CHECK_S", 0.05)
     identity = log.identity
     await asyncio.gather(*(log.append(0, record) for record in records(5)))
@@ -134,26 +129,27 @@ async def test_a_topic_made_anew_is_another_log(
                 except Unavailable:  # while there is no topic
                     await asyncio.sleep(0)
     async with asyncio.timeout(30):
-        await log._watching  # reading may see it before the watch does, which ends then
+        await log._watching  # this task ends once it has also noticed the new topic
     with pytest.raises(Mismatch, match="Stop, restore"):
         await log.read(0, 0, 10, 0)
     with pytest.raises(Unavailable, match="Stop, restore"):
         await log.append(0, Record(b"for the old one"))
     with pytest.raises(Mismatch, match=re.escape(identity.topic_id)):
         await KafkaLog.open(settings, topic_id=identity.topic_id)
-    again = await KafkaLog.open(settings)
-    assert again.identity != identity
-    await again.close()
+    new_log = await KafkaLog.open(settings)
+    assert new_log.identity != identity
+    await new_log.close()
 
 
-async def test_brokers_of_another_cluster_hold_another_log(log: KafkaLog, monkeypatch: pytest.MonkeyPatch):
-    """An address that leads to other brokers all of a sudden: nothing is read or taken there."""
+async def test_log_refuses_reads_and_appends_when_the_cluster_id_changes(
+    log: KafkaLog, monkeypatch: pytest.MonkeyPatch
+):
     await log.append(0, Record(b"here"))
 
-    async def elsewhere() -> tuple[str, tuple[()]]:
+    async def other_cluster() -> tuple[str, tuple[()]]:
         return "another", ()
 
-    monkeypatch.setattr(log._admin, "cluster", elsewhere)
+    monkeypatch.setattr(log._admin, "cluster", other_cluster)
     log._suspected.set()
     async with asyncio.timeout(30):
         await log._watching
@@ -163,10 +159,9 @@ async def test_brokers_of_another_cluster_hold_another_log(log: KafkaLog, monkey
         await log.append(0, Record(b"there"))
 
 
-async def test_records_that_were_deleted_are_missed(
+async def test_reading_a_deleted_offset_reports_the_available_range(
     log: KafkaLog, settings: KafkaSettings, admin: AdminClient
 ):
-    """Below the first offset that is left there is nothing to read, and it says why."""
     await asyncio.gather(*(log.append(0, record) for record in records(5)))
     await asyncio.wrap_future(
         next(iter(admin.delete_records([TopicPartition(settings.commands, 0, 3)]).values()))
@@ -178,59 +173,59 @@ async def test_records_that_were_deleted_are_missed(
 
 
 def consumers() -> int:
-    """How many threads fetch."""
     return sum(thread.name == "kafka-consumer" for thread in threading.enumerate())
 
 
-async def test_reading_on_needs_no_broker_and_few_threads(log: KafkaLog):
-    """Reads in sequence are served from what was fetched; all partitions share one thread."""
-    await asyncio.gather(*(log.append(at % 2, record) for at, record in enumerate(records(400))))
+async def test_sequential_reads_use_prefetched_records_and_one_thread(log: KafkaLog):
+    await asyncio.gather(*(log.append(index % 2, record) for index, record in enumerate(records(400))))
     before = consumers()
     reader = log._reading(0)
     assigned: list[int] = []
     assign = reader._assign
 
-    async def counting(partition: int, offset: int, gaps: int = 0) -> None:
+    async def recording_assign(partition: int, offset: int, gaps: int = 0) -> None:
         assigned.append(partition)
         await assign(partition, offset, gaps)
 
-    reader._assign = counting  # type: ignore[method-assign] # counted, and done as before
+    reader._assign = recording_assign  # type: ignore[method-assign] # a spy
     for partition in (0, 1):
         for offset in range(0, 200, 10):
-            found = await log.read(partition, offset, 10, 0)
-            assert [record.offset for record in found] == list(range(offset, offset + 10))
+            fetched = await log.read(partition, offset, 10, 0)
+            assert [record.offset for record in fetched] == list(range(offset, offset + 10))
         assert [record.offset for record in await log.read(partition, 190, 5, 0)] == list(range(190, 195))
     assert assigned == [0, 1]
     assert consumers() <= before + 1
 
 
-async def test_fetching_pauses_while_nobody_reads(log: KafkaLog, monkeypatch: pytest.MonkeyPatch):
-    """What is fetched ahead is bounded; a slow reader gets everything, in order, and fetching goes on."""
+async def test_prefetching_pauses_for_a_slow_reader_without_losing_records(
+    log: KafkaLog, monkeypatch: pytest.MonkeyPatch
+):
     monkeypatch.setattr(read_window, "AHEAD_MAX_RECORDS", 50)
     paused: list[bool] = []
     reader = log._reading(0)
     pause = reader._pause
 
-    def noting(which: Window, *, paused: bool) -> None:
-        paused_each.append(paused)
-        pause(which, paused=paused)
+    def recording_pause(window: Window, *, paused: bool) -> None:
+        pause_calls.append(paused)
+        pause(window, paused=paused)
 
-    paused_each = paused
-    monkeypatch.setattr(reader, "_pause", noting)
+    pause_calls = paused
+    monkeypatch.setattr(reader, "_pause", recording_pause)
     expected = [record.value for record in records(2_000)]
-    got: list[bytes] = []
+    received: list[bytes] = []
     for start in range(0, 2_000, 500):
         await asyncio.gather(*(log.append(0, record) for record in records(500, start)))
-        while len(got) < start + 250:
-            got += [record.value for record in await log.read(0, len(got), 7, 1)]
-    while len(got) < 2_000:
-        got += [record.value for record in await log.read(0, len(got), 7, 1)]
-    assert got == expected
+        while len(received) < start + 250:
+            received += [record.value for record in await log.read(0, len(received), 7, 1)]
+    while len(received) < 2_000:
+        received += [record.value for record in await log.read(0, len(received), 7, 1)]
+    assert received == expected
     assert True in paused and False in paused
 
 
-async def test_a_full_queue_is_unavailable(log: KafkaLog, monkeypatch: pytest.MonkeyPatch):
-    """Past the bound appends are refused at once, surely not appended; those before it go through."""
+async def test_appends_beyond_the_queue_limit_are_refused_and_not_written(
+    log: KafkaLog, monkeypatch: pytest.MonkeyPatch
+):
     monkeypatch.setattr(appender, "QUEUE_MAX_RECORDS", 10)
     results = await asyncio.gather(*(log.append(0, record) for record in records(15)), return_exceptions=True)
     assert [isinstance(result, Unavailable) for result in results] == [False] * 10 + [True] * 5
@@ -238,8 +233,7 @@ async def test_a_full_queue_is_unavailable(log: KafkaLog, monkeypatch: pytest.Mo
     await log.append(0, Record(b"later"))
 
 
-async def test_a_fatal_error_makes_a_new_producer(log: KafkaLog):
-    """librdkafka's producer ends for good: what was under way is unknown, the next append goes through."""
+async def test_producer_is_replaced_after_a_fatal_error(log: KafkaLog):
     await log.append(0, Record(b"before"))
     appender = log._appender
     assert appender is not None
@@ -255,32 +249,32 @@ async def test_a_fatal_error_makes_a_new_producer(log: KafkaLog):
     )
     await log.append(0, Record(b"after"))
     assert appender._client is not first
-    found = await values(log)
-    assert (found[0], found[-1]) == (b"before", b"after")
+    fetched = await values(log)
+    assert (fetched[0], fetched[-1]) == (b"before", b"after")
 
 
-async def test_a_producer_that_lost_its_way_is_replaced(
+async def test_producer_is_replaced_after_a_delivery_timeout_unless_it_is_new(
     settings: KafkaSettings, log: KafkaLog, monkeypatch: pytest.MonkeyPatch
 ):
-    """A message that found no leader in time may find none ever: one that had the time to look makes way."""
+    """A producer that had enough time to find the leader and failed may never find it."""
     feed, replies = await KafkaFeed.open(settings), await KafkaReplies.open(settings, slot=1)
     try:
         await feed.publish(0, [fact(1)], 1)
         assert log._appender is not None
         owners = (log._appender, feed, replies)
-        late = KafkaError(KafkaError._MSG_TIMED_OUT)
-        first = [owner._client for owner in owners]
-        for client in first:
+        timeout_error = KafkaError(KafkaError._MSG_TIMED_OUT)
+        original_clients = [owner._client for owner in owners]
+        for client in original_clients:
             assert client is not None
-            client.failed(late)
+            client.failed(timeout_error)
         await asyncio.sleep(0)
-        assert [owner._client for owner in owners] == first, "too young"
+        assert [owner._client for owner in owners] == original_clients, "new producers must be kept"
         monkeypatch.setattr(threads, "_OLD_S", 0.0)
-        for client in first:
+        for client in original_clients:
             assert client is not None
-            client.failed(late)
+            client.failed(timeout_error)
         await asyncio.sleep(0)
-        assert not {*first} & {owner._client for owner in owners}
+        assert not {*original_clients} & {owner._client for owner in owners}
         await log.append(0, Record(b"after"))
         await feed.publish(0, [fact(2)], 2)
         listener = Listener()
@@ -292,23 +286,21 @@ async def test_a_producer_that_lost_its_way_is_replaced(
         await replies.close()
 
 
-async def test_another_process_sees_and_wakes(settings: KafkaSettings, log: KafkaLog):
-    """Who waits in another process is woken by an append, and the bounds are the same for both."""
-    other = await KafkaLog.open(settings, write=False)
+async def test_append_wakes_a_waiting_reader_on_another_client(settings: KafkaSettings, log: KafkaLog):
+    reader = await KafkaLog.open(settings, write=False)
     try:
-        assert await other.read(0, 0, 10, 0) == []
-        waiting = asyncio.create_task(other.read(0, 0, 10, 60))
+        assert await reader.read(0, 0, 10, 0) == []
+        waiting = asyncio.create_task(reader.read(0, 0, 10, 60))
         appended = await log.append(0, Record(b"now"))
         assert [record.append_ms for record in await waiting] == [appended.append_ms]
-        assert await other.bounds(0) == await log.bounds(0) == (0, 1)
+        assert await reader.bounds(0) == await log.bounds(0) == (0, 1)
         with pytest.raises(Unavailable, match="for reading only"):
-            await other.append(0, Record(b"mine"))
+            await reader.append(0, Record(b"mine"))
     finally:
-        await other.close()
+        await reader.close()
 
 
-async def test_facts_reach_other_processes(settings: KafkaSettings):
-    """What one process publishes, another one's subscribers get as whole batches, as it was."""
+async def test_published_facts_reach_another_clients_subscribers_in_whole_batches(settings: KafkaSettings):
     publisher = await KafkaFeed.open(settings, listen=False)
     listener = await KafkaFeed.open(settings)
     try:
@@ -332,8 +324,7 @@ async def test_facts_reach_other_processes(settings: KafkaSettings):
         await publisher.close()
 
 
-async def test_replies_to_an_earlier_incarnation_are_ignored(kafka_broker: str, tmp_path: Path):
-    """Who takes a slot over does not get what was meant for whoever had it before."""
+async def test_replies_to_the_previous_holder_of_a_slot_are_ignored(kafka_broker: str, tmp_path: Path):
     earlier = await kafka_replies(tmp_path, engine=kafka_broker)
     address = earlier.address
     await earlier.close()
@@ -354,24 +345,23 @@ async def test_replies_to_an_earlier_incarnation_are_ignored(kafka_broker: str, 
     later.send(address, [reply(4)])
 
 
-async def test_a_deaf_client_is_replaced_and_goes_on_where_it_was(
+async def test_disconnected_consumer_is_replaced_and_resumes_at_its_offset(
     settings: KafkaSettings, log: KafkaLog, monkeypatch: pytest.MonkeyPatch
 ):
-    """Who says twice that it has no connection may never look for one: log, facts and replies go on by
-    another client, with nothing lost and nothing twice."""
-    look, renew = threads.PolledConsumer._look, threads.PolledConsumer._renew
+    """A consumer that twice reports no connection may never reconnect by itself."""
+    real_look, renew = threads.PolledConsumer._look, threads.PolledConsumer._renew
     renewed: set[int] = set()
-    deaf = False
+    disconnected = False
 
-    def looked(client: threads.PolledConsumer[Any], figures: ClientFigures) -> None:
-        look(client, figures._replace(brokers={}) if deaf else figures)
+    def look_without_brokers(client: threads.PolledConsumer[Any], figures: ClientFigures) -> None:
+        real_look(client, figures._replace(brokers={}) if disconnected else figures)
 
-    def noted(client: threads.PolledConsumer[Any], old: Consumer) -> Consumer:
+    def recording_renew(client: threads.PolledConsumer[Any], old: Consumer) -> Consumer:
         renewed.add(id(client))
         return renew(client, old)
 
-    monkeypatch.setattr(threads.PolledConsumer, "_look", looked)
-    monkeypatch.setattr(threads.PolledConsumer, "_renew", noted)
+    monkeypatch.setattr(threads.PolledConsumer, "_look", look_without_brokers)
+    monkeypatch.setattr(threads.PolledConsumer, "_renew", recording_renew)
     monkeypatch.setattr(threads, "INTERVAL_MS", 200)
     feed, replies = await KafkaFeed.open(settings), await KafkaReplies.open(settings, slot=1)
     try:
@@ -381,15 +371,15 @@ async def test_a_deaf_client_is_replaced_and_goes_on_where_it_was(
             await log.append(0, Record(b"%d" % turn))
             await feed.publish(0, [fact(turn)], turn)
             replies.send(replies.address, [reply(turn)])
-            found = await log.read(0, turn - 1, 10, 10)
-            assert [record.value for record in found] == [b"%d" % turn]
-            assert [each.seq for each in (await take(facts, 1))[0].facts] == [turn]
-            assert await listener.has(turn) == [reply(each) for each in range(1, turn + 1)]
+            fetched = await log.read(0, turn - 1, 10, 10)
+            assert [record.value for record in fetched] == [b"%d" % turn]
+            assert [published.seq for published in (await take(facts, 1))[0].facts] == [turn]
+            assert await listener.has(turn) == [reply(number) for number in range(1, turn + 1)]
             renewed.clear()
-            deaf = True
-            while len(renewed) < 3:  # noqa: ASYNC110 - noted in their threads
+            disconnected = True
+            while len(renewed) < 3:  # noqa: ASYNC110 - filled by the consumer threads
                 await asyncio.sleep(0.05)
-            deaf = False
+            disconnected = False
     finally:
         await feed.close()
         await replies.close()

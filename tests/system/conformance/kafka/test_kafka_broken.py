@@ -1,4 +1,4 @@
-"""Kafka with a broker that is killed or paused, and with TLS and SASL."""
+"""The Kafka log with a broker that is killed or paused, and with TLS and SASL."""
 
 from __future__ import annotations
 
@@ -39,11 +39,11 @@ from veltrix.ports.client_statistics import ClientFigures
 from veltrix.ports.errors import OutcomeUnknown, PortError, Unavailable
 from veltrix.ports.log import Appended, Record
 
-pytestmark = pytest.mark.timeout(300)  # a broker starts in 4 s, or in 30 where much else goes on
+pytestmark = pytest.mark.timeout(300)  # a broker starts in 4 s, or in 30 on a busy machine
 
 
 def _issue(directory: Path, name: str, issuer: tuple[x509.Certificate, ec.EllipticCurvePrivateKey] | None):
-    """A key and a certificate, signed by the issuer or by itself, as NAME.key and NAME.pem."""
+    """Write NAME.key and NAME.pem, signed by `issuer` or self-signed."""
     key = ec.generate_private_key(ec.SECP256R1())
     subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, name)])
     now = datetime.datetime.now(datetime.UTC)
@@ -73,7 +73,7 @@ def _issue(directory: Path, name: str, issuer: tuple[x509.Certificate, ec.Ellipt
 
 @dataclass
 class Broker:
-    """A broker that tests may kill and start again; it listens in clear, with TLS and with SASL."""
+    """A broker that tests may kill and restart, with plaintext, TLS and SASL listeners."""
 
     start: list[str]
     log: Path
@@ -83,29 +83,29 @@ class Broker:
     _running: Running | None = None
 
     def address(self, listener: str = "CLIENT") -> str:
-        """Where a listener is."""
         return f"127.0.0.1:{self.ports[listener]}"
 
     def launch(self) -> Running:
-        """Start it unless it runs. Not from a thread: its leash would end with that thread."""
+        """Start the broker unless it is running.
+
+        Do not call from a worker thread: the broker would die with it.
+        """
         if self._running is None:
             self._running = self._stack.enter_context(running(self.start, self.log))
         return self._running
 
     def begin(self) -> None:
-        """Start it unless it runs, and return once it answers."""
         self.launch().wait_until(self.answers, "Kafka")
 
     def kill(self) -> None:
-        """As a power cut would."""
         self._stack.close()
         self._running = None
 
-    def signal(self, which: signal.Signals) -> None:
-        """Pause it, or let it go on."""
+    def signal(self, signum: signal.Signals) -> None:
+        """Send a signal to the broker. After SIGSTOP, wait until it has stopped."""
         assert self._running is not None
-        os.kill(self._running.process.pid, which)
-        if which is signal.SIGSTOP:  # on a busy machine, its threads answer for a moment longer
+        os.kill(self._running.process.pid, signum)
+        if signum is signal.SIGSTOP:  # on a busy machine, its threads answer for a moment longer
             os.waitid(os.P_PID, self._running.process.pid, os.WSTOPPED | os.WEXITED | os.WNOWAIT)
 
     def answers(self) -> bool:
@@ -122,7 +122,7 @@ _JAAS = "org.apache.kafka.common.security"
 
 
 def _secured(properties: dict[str, str], directory: Path, ports: dict[str, int]) -> dict[str, str]:
-    """The same broker with a TLS listener that wants certificates, and a TLS listener that wants SASL."""
+    """Return `properties` with two more TLS listeners: one for client certificates and one for SASL."""
     authority = _issue(directory, "authority", None)
     for name in ("broker", "client"):
         _issue(directory, name, authority)
@@ -148,7 +148,7 @@ def _secured(properties: dict[str, str], directory: Path, ports: dict[str, int])
 
 @pytest.fixture(scope="module")
 def module_broker(engine_tools: Tools) -> Iterator[Broker]:
-    """One broker for this module, which they may leave dead."""
+    """The broker that this module's tests share. A test may leave it dead."""
     with directory_for("kafka") as directory:
         ports = {name: free_port() for name in ("CLIENT", "TLS", "SASL", "CONTROLLER")}
         node = KafkaNode(1, "127.0.0.1", ports["CLIENT"], ports["CONTROLLER"], directory)
@@ -156,12 +156,12 @@ def module_broker(engine_tools: Tools) -> Iterator[Broker]:
         properties = _secured(kafka_properties(node, [node]), directory, ports)
         path.write_text("\n".join(f"{name}={value}" for name, value in properties.items()) + "\n")
         try:
-            made = kafka.format_command(engine_tools, path, "VeltrixBrokenTestsAAAA")
+            format_command = kafka.format_command(engine_tools, path, "VeltrixBrokenTestsAAAA")
             start = kafka.start_command(engine_tools, path, heap_mib=256)
         except EngineMissing as missing:
             unavailable(missing)
         start[1:1] = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]
-        subprocess.run(made, check=True, capture_output=True)
+        subprocess.run(format_command, check=True, capture_output=True)
         broker = Broker(start, directory / "log", directory, ports)
         yield broker
         broker.kill()
@@ -169,25 +169,24 @@ def module_broker(engine_tools: Tools) -> Iterator[Broker]:
 
 @pytest.fixture
 def own_broker(module_broker: Broker) -> Broker:
-    """It, running."""
+    """The shared broker, restarted if necessary."""
     module_broker.begin()
     return module_broker
 
 
 async def _all(log: KafkaLog, count: int) -> list[bytes]:
-    """So many values from the start; tries again while it cannot be read."""
-    found: list[bytes] = []
-    while len(found) < count:
+    """Return at least `count` values from offset 0, retrying while the log is unavailable."""
+    fetched: list[bytes] = []
+    while len(fetched) < count:
         try:
-            found += [record.value for record in await log.read(0, len(found), 500, 1)]
+            fetched += [record.value for record in await log.read(0, len(fetched), 500, 1)]
         except Unavailable:
             await asyncio.sleep(0)
-    return found
+    return fetched
 
 
 async def test_a_killed_broker_loses_nothing_acknowledged(own_broker: Broker, tmp_path: Path):
-    """Killed and started again under appends: each acknowledged record stands at its offset, each caller's
-    in order, offsets without a gap, and a reader goes on where it was."""
+    """Acknowledged records keep their offsets and order, without gaps, and a reader resumes where it was."""
     settings = await prepared(tmp_path, own_broker.address(), delivery_timeout_s=120.0)
     log = await KafkaLog.open(settings)
     reader = await KafkaLog.open(settings, write=False)
@@ -206,18 +205,18 @@ async def test_a_killed_broker_loses_nothing_acknowledged(own_broker: Broker, tm
         return offsets
 
     seen: list[bytes] = []
-    more = asyncio.Event()
+    progressed = asyncio.Event()
 
     async def follow() -> None:
         while True:
             try:
-                found = await reader.read(0, len(seen), 200, 0.1)
+                fetched = await reader.read(0, len(seen), 200, 0.1)
             except Unavailable:
                 await asyncio.sleep(0)
                 continue
-            assert [record.offset for record in found] == list(range(len(seen), len(seen) + len(found)))
-            seen.extend(record.value for record in found)
-            more.set()
+            assert [record.offset for record in fetched] == list(range(len(seen), len(seen) + len(fetched)))
+            seen.extend(record.value for record in fetched)
+            progressed.set()
 
     following = asyncio.create_task(follow())
     callers = [asyncio.create_task(caller(name)) for name in range(20)]
@@ -233,11 +232,11 @@ async def test_a_killed_broker_loses_nothing_acknowledged(own_broker: Broker, tm
         _, end = await log.bounds(0)
         values = await _all(log, end)
         assert {offset: values[offset] for offset in acknowledged} == acknowledged
-        assert len(values) == end == len(set(values)), "nothing came twice"
+        assert len(values) == end == len(set(values)), "records must not be duplicated"
         async with asyncio.timeout(120):
             while len(seen) < end:
-                more.clear()
-                await more.wait()
+                progressed.clear()
+                await progressed.wait()
         assert seen == values
     finally:
         following.cancel()
@@ -249,36 +248,35 @@ async def test_a_killed_broker_loses_nothing_acknowledged(own_broker: Broker, tm
 
 
 class Told(Metrics):
-    """Metrics that wake who waits for new figures."""
+    """Metrics that let a test wait for new Kafka client statistics."""
 
     def __init__(self) -> None:
         super().__init__()
         self.more = asyncio.Event()
 
     def kafka_client(self, client: str, figures: ClientFigures) -> None:
-        """Keep them."""
         super().kafka_client(client, figures)
         self.more.set()
 
     async def until_up_is(self, wanted: str) -> None:
-        """Wait until all clients say so of the broker."""
-        found: set[str] = set()
-        while found != {wanted}:
+        """Wait until `veltrix_kafka_broker_up` has the wanted value for all clients."""
+        values: set[str] = set()
+        while values != {wanted}:
             self.more.clear()
             await self.more.wait()
             page = self.page()[0].decode()
-            found = set(re.findall(r"^veltrix_kafka_broker_up{.*} (.*)$", page, re.MULTILINE))
+            values = set(re.findall(r"^veltrix_kafka_broker_up{.*} (.*)$", page, re.MULTILINE))
 
 
 @pytest.mark.slow
-async def test_a_dead_broker_is_told_of(own_broker: Broker, tmp_path: Path):
-    """Whoever reads the log all the time notices as well that nobody answers; the metrics say that the broker
-    is down, and that it is back."""
+async def test_dead_broker_is_reported_by_check_and_metrics_during_constant_reads(
+    own_broker: Broker, tmp_path: Path
+):
     metrics = Told()
     settings = replace(await prepared(tmp_path, own_broker.address()), meters=metrics)
     log = await KafkaLog.open(settings)
 
-    async def read_on() -> None:
+    async def read_forever() -> None:
         while True:
             with suppress(Unavailable):
                 await log.read(0, 1, 10, 0.1)
@@ -286,7 +284,7 @@ async def test_a_dead_broker_is_told_of(own_broker: Broker, tmp_path: Path):
 
     await until_taken(log, b"first")
     await log.read(0, 0, 10, 1)
-    reading = asyncio.create_task(read_on())
+    reading = asyncio.create_task(read_forever())
     try:
         async with asyncio.timeout(240):
             await metrics.until_up_is("1.0")
@@ -305,7 +303,7 @@ async def test_a_dead_broker_is_told_of(own_broker: Broker, tmp_path: Path):
 
 
 async def until_taken(log: KafkaLog, value: bytes) -> Appended:
-    """Append it, again where its time was not enough: a producer's first record may need more."""
+    """Append a value, retrying because a producer's first record may time out."""
     while True:
         try:
             return await log.append(0, Record(value))
@@ -313,9 +311,11 @@ async def until_taken(log: KafkaLog, value: bytes) -> Appended:
             await asyncio.sleep(0)
 
 
-async def test_a_silent_broker_ends_appends_in_time(own_broker: Broker, tmp_path: Path):
-    """Past the delivery time-out: unknown for what was handed over, unavailable for what never left, and
-    that is surely not in the log. Reading and asking say unavailable too, and all goes on afterwards."""
+async def test_appends_to_a_paused_broker_fail_after_the_delivery_timeout(own_broker: Broker, tmp_path: Path):
+    """A record that was handed to the producer has an unknown outcome.
+
+    Records that were still queued raise `Unavailable` and never reach the log.
+    """
     settings = await prepared(tmp_path, own_broker.address(), delivery_timeout_s=1.0)
     log = await KafkaLog.open(settings)
     try:
@@ -346,18 +346,18 @@ async def test_a_silent_broker_ends_appends_in_time(own_broker: Broker, tmp_path
 
 @pytest.fixture
 async def trusted(own_broker: Broker, tmp_path: Path) -> AsyncIterator[KafkaSettings]:
-    """Topics that were made in clear, and a user for SCRAM."""
+    """Settings for topics created over plaintext, on a broker that has a SCRAM user."""
     admin = AdminClient({"bootstrap.servers": own_broker.address()})
     user = UserScramCredentialUpsertion(
         "veltrix", ScramCredentialInfo(ScramMechanism.SCRAM_SHA_512, 4096), b"in secret"
     )
-    for made in admin.alter_user_scram_credentials([user]).values():
-        await asyncio.wrap_future(made)
+    for future in admin.alter_user_scram_credentials([user]).values():
+        await asyncio.wrap_future(future)
     yield await prepared(tmp_path, own_broker.address())
 
 
 async def opened(settings: KafkaSettings) -> KafkaLog:
-    """The log, opened again where a busy machine needed too long to agree on keys."""
+    """Open the log, retrying because the TLS handshake may time out on a busy machine."""
     while True:
         try:
             return await KafkaLog.open(settings)
@@ -366,19 +366,20 @@ async def opened(settings: KafkaSettings) -> KafkaLog:
 
 
 async def carries(settings: KafkaSettings) -> bool:
-    """Whether a record goes there and back."""
+    """Return whether a record can be appended and read back."""
     async with asyncio.timeout(120):
         log = await opened(settings)
     try:
         appended = await log.append(0, Record(b"secret"))
-        found = await log.read(0, appended.offset, 1, 5)
-        return [record.value for record in found] == [b"secret"]
+        fetched = await log.read(0, appended.offset, 1, 5)
+        return [record.value for record in fetched] == [b"secret"]
     finally:
         await log.close()
 
 
-async def test_tls_and_sasl_protect_the_way(own_broker: Broker, trusted: KafkaSettings):
-    """A client certificate, SCRAM over TLS and PLAIN over TLS each carry records."""
+async def test_log_works_with_client_certificate_scram_and_plain_over_tls(
+    own_broker: Broker, trusted: KafkaSettings
+):
     files = own_broker.directory
     common: dict[str, Any] = {"topic_prefix": trusted.topic_prefix, "ca_file": files / "authority.pem"}
     certificate: dict[str, Any] = {"certificate_file": files / "client.pem", "key_file": files / "client.key"}
@@ -389,29 +390,30 @@ async def test_tls_and_sasl_protect_the_way(own_broker: Broker, trusted: KafkaSe
     assert await carries(KafkaSettings(sasl, "sasl+tls", "PLAIN", "veltrix", "in plain", **common))
 
 
-async def test_who_is_not_trusted_is_not_served(own_broker: Broker, trusted: KafkaSettings):
-    """A wrong password, no certificate, and an authority that is not ours: unavailable, in bounded time, and
-    it says which."""
+async def test_missing_certificate_wrong_password_and_unknown_ca_are_reported(
+    own_broker: Broker, trusted: KafkaSettings
+):
     files = own_broker.directory
     _issue(files, "stranger", None)
-    ours: dict[str, Any] = {"topic_prefix": trusted.topic_prefix, "ca_file": files / "authority.pem"}
-    strange = ours | {"ca_file": files / "stranger.pem"}
+    known_ca: dict[str, Any] = {"topic_prefix": trusted.topic_prefix, "ca_file": files / "authority.pem"}
+    unknown_ca = known_ca | {"ca_file": files / "stranger.pem"}
     tls, sasl = (own_broker.address("TLS"),), (own_broker.address("SASL"),)
     wrong = [
-        KafkaSettings(tls, "tls", **ours),
-        KafkaSettings(sasl, "sasl+tls", "SCRAM-SHA-512", "veltrix", "guessed", **ours),
-        KafkaSettings(sasl, "sasl+tls", "PLAIN", "veltrix", "in plain", **strange),
+        KafkaSettings(tls, "tls", **known_ca),
+        KafkaSettings(sasl, "sasl+tls", "SCRAM-SHA-512", "veltrix", "guessed", **known_ca),
+        KafkaSettings(sasl, "sasl+tls", "PLAIN", "veltrix", "in plain", **unknown_ca),
     ]
     reasons = ("certificate", "invalid credentials", "certificate verify")
     async with asyncio.timeout(120):
-        await asyncio.gather(*(refused(each, why) for each, why in zip(wrong, reasons, strict=True)))
+        await asyncio.gather(
+            *(refused(settings, reason) for settings, reason in zip(wrong, reasons, strict=True))
+        )
 
 
-async def refused(settings: KafkaSettings, why: str) -> None:
-    """Return once the log cannot be opened for this reason. A busy machine may first need too long to learn
-    it."""
-    said = ""
-    while why not in said:
+async def refused(settings: KafkaSettings, reason: str) -> None:
+    """Retry opening the log until it fails with `reason`. A busy machine may report a timeout first."""
+    message = ""
+    while reason not in message:
         with pytest.raises(Unavailable) as unavailable:
             await KafkaLog.open(settings)
-        said = str(unavailable.value)
+        message = str(unavailable.value)

@@ -1,4 +1,4 @@
-"""Behaviour of PostgreSQL only: stuck owners, COMMITs without an answer, and the search for the primary."""
+"""PostgreSQL-specific behaviour: stuck partition owners, unacknowledged COMMITs, the pool, and failover."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ from veltrix.ports.errors import Fenced, OutcomeUnknown, Unavailable
 from veltrix.ports.ledger import Changes, Term
 
 LATER = Term(1, 2)
-# A busy machine takes its time; where a test waits for the end of it, it is short.
+# Long timeouts tolerate a busy machine. Short ones are for tests that wait for a timeout.
 PATIENT: dict[str, Any] = {"statement_timeout_s": 4.0, "lock_timeout_s": 2.0, "connect_timeout_s": 20.0}
 QUICK: dict[str, Any] = {"statement_timeout_s": 1.0, "lock_timeout_s": 0.5}
 
@@ -58,7 +58,7 @@ async def server(postgres_server: PostgresServer, tmp_path: Path) -> PostgresSer
 
 @pytest.fixture
 async def ledger(server: PostgresServer) -> AsyncIterator[OwnLedger]:
-    """A ledger as processing has it."""
+    """A ledger opened with the processing role."""
     opened = await owner_of(server)
     yield opened
     await opened.close()
@@ -66,39 +66,39 @@ async def ledger(server: PostgresServer) -> AsyncIterator[OwnLedger]:
 
 @pytest.fixture
 async def successor(server: PostgresServer) -> AsyncIterator[OwnLedger]:
-    """Another process' ledger."""
+    """A second ledger that stands for another processing process."""
     opened = await owner_of(server)
     yield opened
     await opened.close()
 
 
 async def owner_of(server: PostgresServer, **changes: Any) -> OwnLedger:
-    """A ledger of a process of its own."""
+    """Open a ledger with its own connection pool, as a separate process would."""
     settings = replace(settings_of(server, PROCESSING), **PATIENT)
     return OwnLedger(await Postgres.open(replace(settings, **changes)))
 
 
-async def batch(at: CommandGateway, size: int = 3) -> tuple[str, Changes]:
-    """An event, and a batch of registrations that is decided and not committed."""
-    event = await at.create()
-    return event, await at.prepare(*(at.register(event) for _ in range(size)))
+async def batch(commands: CommandGateway, size: int = 3) -> tuple[str, Changes]:
+    """Create an event, and return it with a decided but uncommitted batch of registrations."""
+    event = await commands.create()
+    return event, await commands.prepare(*(commands.register(event) for _ in range(size)))
 
 
 def connections_of(ledger: PostgresLedger) -> Postgres:
-    """What a ledger asks the server through."""
+    """Return the ledger's connection pool."""
     return ledger._postgres
 
 
-async def end_sessions(other: Any, ledger: PostgresLedger) -> None:
+async def end_sessions(admin: Any, ledger: PostgresLedger) -> None:
     """End all of a process' connections, from the server's side."""
     session = connections_of(ledger).session
-    await other.execute(
+    await admin.execute(
         "SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE application_name = $1", session
     )
 
 
 class Stuck:
-    """An owner's server process that holds the partition's row, as one whose COMMIT waits for a standby."""
+    """An owner's transaction that keeps the partition's row locked, like a COMMIT waiting for a standby."""
 
     def __init__(self, ledger: PostgresLedger) -> None:
         self._held = asyncio.Event()
@@ -111,24 +111,23 @@ class Stuck:
         await connection.execute("SELECT pg_sleep(60)")
 
     async def held(self) -> None:
-        """Until it holds the row."""
         await self._held.wait()
 
     @property
     def over(self) -> bool:
-        """Whether it has ended."""
         return self._task.done()
 
     async def ended(self) -> BaseException | None:
-        """Until it is over; what it was told."""
+        """Wait for the transaction to end, and return its exception, if any."""
         (result,) = await asyncio.gather(self._task, return_exceptions=True)
         return result if isinstance(result, BaseException) else None
 
 
-async def test_a_successor_ends_an_owner_that_is_stuck(ledger: OwnLedger, successor: OwnLedger):
-    """It waits for the row a moment, then ends the recorded owner's server process, whose work is undone."""
-    at = await gateway(ledger)
-    _, late = await batch(at)
+async def test_takeover_terminates_a_stuck_owner_and_rolls_back_its_work(
+    ledger: OwnLedger, successor: OwnLedger
+):
+    commands = await gateway(ledger)
+    _, late = await batch(commands)
     stuck = Stuck(ledger)
     await stuck.held()
     head = await successor.take_over(0, LATER, "you", LOG)
@@ -150,42 +149,43 @@ async def test_a_successor_behind_a_pooler_ends_a_stuck_owner(server, ledger: Ow
         await successor.close()
 
 
-async def test_a_stale_owner_ends_nobody(server: PostgresServer, ledger: OwnLedger, successor: OwnLedger):
-    """Who comes with an older term runs into the lock time-out; the owner in charge is not touched."""
+async def test_takeover_with_an_older_term_times_out_and_spares_the_owner(
+    server: PostgresServer, ledger: OwnLedger, successor: OwnLedger
+):
     await gateway(successor, term=LATER, owner="you")
     stuck = Stuck(successor)
     await stuck.held()
     with pytest.raises(Unavailable):
         await ledger.take_over(0, TERM, "me", LOG)
     assert not stuck.over
-    async with superuser(server) as other:
-        await end_sessions(other, successor)
+    async with superuser(server) as admin:
+        await end_sessions(admin, successor)
     await stuck.ended()
 
 
-async def test_whoever_is_no_owner_is_waited_for(server: PostgresServer, ledger: OwnLedger):
-    """A session that the row does not name is not ended: the take-over runs into its lock time-out."""
+async def test_takeover_does_not_terminate_a_session_that_is_not_the_owner(
+    server: PostgresServer, ledger: OwnLedger
+):
     await gateway(ledger)
-    async with superuser(server) as other:
-        await other.execute("BEGIN; SELECT FROM ledger.partitions FOR UPDATE")
+    async with superuser(server) as admin:
+        await admin.execute("BEGIN; SELECT FROM ledger.partitions FOR UPDATE")
         with pytest.raises(Unavailable):
             await ledger.take_over(0, LATER, "me", LOG)
-        await other.execute("ROLLBACK")
+        await admin.execute("ROLLBACK")
     await ledger.take_over(0, LATER, "me", LOG)
 
 
-async def test_a_lost_answer_is_resolved_by_taking_over(server: PostgresServer):
-    """When the connection dies between COMMIT and its answer: unknown; the head then says it happened."""
+async def test_takeover_shows_that_a_commit_with_a_lost_response_succeeded(server: PostgresServer):
     async with Proxy(server) as proxy:
         ledger = await owner_of(server, hosts=(f"127.0.0.1:{proxy.port}",))
-        at = await gateway(ledger)
-        _, changes = await batch(at)
+        commands = await gateway(ledger)
+        _, changes = await batch(commands)
         proxy.lose_answers = True
         with pytest.raises(OutcomeUnknown):
             await ledger.commit(changes)
         assert proxy.lost.is_set()
         proxy.lose_answers = False
-        head = await at.take_over()
+        head = await commands.take_over()
         assert (head.next_offset, head.last_hash) == (changes.new_offset, changes.last_hash)
         with pytest.raises(Fenced):
             await ledger.commit(changes)
@@ -193,76 +193,72 @@ async def test_a_lost_answer_is_resolved_by_taking_over(server: PostgresServer):
         await ledger.close()
 
 
-async def test_a_lost_question_is_resolved_by_taking_over(server: PostgresServer):
-    """When the connection dies before the server read it: unknown too; the head says it did not happen."""
+async def test_takeover_shows_that_a_commit_with_a_lost_request_did_not_happen(server: PostgresServer):
     async with Proxy(server) as proxy:
         ledger = await owner_of(server, hosts=(f"127.0.0.1:{proxy.port}",))
-        at = await gateway(ledger)
-        event, changes = await batch(at)
+        commands = await gateway(ledger)
+        event, changes = await batch(commands)
         proxy.lose_questions = True
         with pytest.raises(OutcomeUnknown):
             await ledger.commit(changes)
         proxy.lose_questions = False
-        assert (await at.take_over()).next_offset == changes.old_offset
+        assert (await commands.take_over()).next_offset == changes.old_offset
         await ledger.commit(changes)
         view = await ledger.event(event)
         assert view is not None and view.pools[0].taken == 3
         await ledger.close()
 
 
-async def test_no_cancellation_reaches_a_commit(server: PostgresServer):
-    """A commit that waits for its standby is cancelled again and again: it stays hidden, then is there."""
+async def test_task_cancellation_does_not_interrupt_a_commit_waiting_for_its_standby(server: PostgresServer):
     ledger = await owner_of(server, statement_timeout_s=30.0)
-    at = await gateway(ledger)
-    _, changes = await batch(at)
-    async with without_standby(server) as other:
+    commands = await gateway(ledger)
+    _, changes = await batch(commands)
+    async with without_standby(server) as admin:
         committing = asyncio.create_task(ledger.commit(changes))
-        await until(lambda: waiting_commits(other))
+        await until(lambda: waiting_commits(admin))
         for _ in range(5):
             committing.cancel()
             await asyncio.sleep(0.02)
             assert not committing.done()
-        assert len(await waiting_commits(other)) == 1
+        assert len(await waiting_commits(admin)) == 1
         head = await ledger.head(0)
         assert head is not None and head.next_offset == changes.old_offset
-        await with_standby(other)
+        await with_standby(admin)
         with pytest.raises(asyncio.CancelledError):
             await committing
-    assert (await at.take_over()).next_offset == changes.new_offset
+    assert (await commands.take_over()).next_offset == changes.new_offset
     await ledger.close()
 
 
-async def test_a_commit_that_takes_too_long_is_left_alone(server: PostgresServer):
-    """Past its time the socket is dropped and nothing cancelled: it goes on waiting, and nobody sees it."""
+async def test_timed_out_commit_keeps_waiting_on_the_server_and_stays_invisible(server: PostgresServer):
     ledger = await owner_of(server, **QUICK)
-    at = await gateway(ledger)
-    _, changes = await batch(at)
-    async with without_standby(server) as other:
+    commands = await gateway(ledger)
+    _, changes = await batch(commands)
+    async with without_standby(server) as admin:
         with pytest.raises(OutcomeUnknown):
             await ledger.commit(changes)
-        assert len(await waiting_commits(other)) == 1
+        assert len(await waiting_commits(admin)) == 1
         head = await ledger.head(0)
         assert head is not None and head.next_offset == changes.old_offset
-    assert (await at.take_over()).next_offset == changes.new_offset
+    assert (await commands.take_over()).next_offset == changes.new_offset
     await ledger.close()
 
 
-async def test_a_commit_on_the_primary_alone_is_unknown(server: PostgresServer):
-    """Whoever cuts the wait for the standby short: the answer comes with a warning, and counts as unknown."""
+async def test_commit_that_reached_only_the_primary_has_an_unknown_outcome(server: PostgresServer):
+    """If the wait for the standby is cancelled, PostgreSQL reports success with a warning."""
     ledger = await owner_of(server, statement_timeout_s=30.0)
-    at = await gateway(ledger)
-    _, changes = await batch(at)
-    async with without_standby(server) as other:
+    commands = await gateway(ledger)
+    _, changes = await batch(commands)
+    async with without_standby(server) as admin:
         committing = asyncio.create_task(ledger.commit(changes))
-        (waiting,) = await until(lambda: waiting_commits(other))
-        await other.execute("SELECT pg_cancel_backend($1)", waiting)
+        (waiting,) = await until(lambda: waiting_commits(admin))
+        await admin.execute("SELECT pg_cancel_backend($1)", waiting)
         with pytest.raises(OutcomeUnknown, match="only on the primary"):
             await committing
     await ledger.close()
 
 
-async def test_a_primary_without_its_standbys_passes_no_barrier(server: PostgresServer):
-    """A primary that is cut off may still answer reads; a barrier it does not give."""
+async def test_primary_without_its_standbys_serves_reads_but_fails_the_barrier(server: PostgresServer):
     ledger = await owner_of(server, **QUICK)
     async with without_standby(server):
         assert await ledger.head(0) is None
@@ -273,15 +269,15 @@ async def test_a_primary_without_its_standbys_passes_no_barrier(server: Postgres
 
 
 async def test_a_cancelled_statement_sends_no_cancel_request(server: PostgresServer):
-    """Not even a task of asyncpg's own that is cancelled: the connection is dropped, the server goes on."""
+    """The connection is dropped instead, and the statement keeps running on the server."""
     link = await connect(settings_of(server, PROCESSING), "quiet", ("127.0.0.1", server.port), ANY_AGE)
     pid = link.connection.get_server_pid()
     sleeping = asyncio.create_task(link.connection.execute("SELECT pg_sleep(60)"))
-    async with superuser(server) as other:
+    async with superuser(server) as admin:
 
         async def states() -> list[Any]:
             return list(
-                await other.fetch("SELECT 1 FROM pg_stat_activity WHERE pid = $1 AND state = 'active'", pid)
+                await admin.fetch("SELECT 1 FROM pg_stat_activity WHERE pid = $1 AND state = 'active'", pid)
             )
 
         await until(states)
@@ -291,11 +287,10 @@ async def test_a_cancelled_statement_sends_no_cancel_request(server: PostgresSer
         assert link.connection.is_closed()
         await asyncio.sleep(0.1)
         assert await states()
-        await other.execute("SELECT pg_terminate_backend($1)", pid)
+        await admin.execute("SELECT pg_terminate_backend($1)", pid)
 
 
-async def test_a_hung_host_holds_nobody_up(server: PostgresServer):
-    """The primary is found at once beside hosts that hang or refuse, wherever it stands in the list."""
+async def test_primary_is_found_quickly_among_hanging_and_refusing_hosts(server: PostgresServer):
     async with hung_host() as hung:
         primary = f"{server.host}:{server.port}"
         for hosts in ((hung, closed_port(), primary), (primary, hung), (hung, hung, primary)):
@@ -308,7 +303,7 @@ async def test_a_hung_host_holds_nobody_up(server: PostgresServer):
 
 
 class Meters:
-    """What was told about connections."""
+    """A fake that records the pool's connection and call metrics."""
 
     def __init__(self) -> None:
         self.connected_s: list[float] = []
@@ -317,24 +312,19 @@ class Meters:
         self.calls_failed: list[bool] = []
 
     def connected(self, seconds: float) -> None:
-        """One was made."""
         self.connected_s.append(seconds)
 
     def connection_failed(self, timed_out: bool) -> None:
-        """None was made."""
         self.failed.append(timed_out)
 
     def called(self, writing: bool, waited_s: float, seconds: float) -> None:
-        """A call ended."""
         self.calls.append((writing, waited_s, seconds))
 
     def call_failed(self, unknown: bool) -> None:
-        """A call failed."""
         self.calls_failed.append(unknown)
 
 
-async def test_without_a_primary_it_is_unavailable(server: PostgresServer):
-    """When no host is the primary: unavailable within the connect time-out, naming each; it is counted."""
+async def test_missing_primary_raises_unavailable_naming_each_host(server: PostgresServer):
     meters = Meters()
     async with hung_host() as hung:
         closed = closed_port()
@@ -349,8 +339,7 @@ async def test_without_a_primary_it_is_unavailable(server: PostgresServer):
     await postgres.close()
 
 
-async def test_connections_are_bounded_and_timed(server: PostgresServer):
-    """Many calls at once share as many connections as are allowed; each was timed when it was made."""
+async def test_pool_limits_its_connections_and_reports_timings(server: PostgresServer):
     meters = Meters()
     postgres = await Postgres.open(
         replace(settings_of(server, PROCESSING), pool_max=3, **PATIENT), meters=meters
@@ -363,13 +352,12 @@ async def test_connections_are_bounded_and_timed(server: PostgresServer):
     assert all(0 < seconds < 20 for seconds in meters.connected_s)
     assert [writing for writing, *_ in meters.calls] == [False] * 12
     assert all(seconds >= 0.05 for *_, seconds in meters.calls)
-    assert max(waited_s for _, waited_s, _ in meters.calls) > 0.05, "who came fourth waited for a place"
+    assert max(waited_s for _, waited_s, _ in meters.calls) > 0.05, "the fourth call should have waited"
     assert postgres.figures == (0, 3, 0, 0)
     await postgres.close()
 
 
-async def test_a_full_pool_says_so(server: PostgresServer):
-    """Who finds no connection free within the time of a call gets `Unavailable`, and nothing was done."""
+async def test_exhausted_pool_raises_unavailable(server: PostgresServer):
     settings = replace(settings_of(server, PROCESSING), pool_max=1, **PATIENT | {"statement_timeout_s": 0.1})
     postgres = await Postgres.open(settings)
     async with postgres.snapshot():
@@ -379,25 +367,24 @@ async def test_a_full_pool_says_so(server: PostgresServer):
     await postgres.close()
 
 
-async def test_ended_connections_are_replaced(server: PostgresServer, ledger: OwnLedger):
-    """After the server ended all connections of a process, it asks through new ones."""
-    at = await gateway(ledger)
-    async with superuser(server) as other:
-        await end_sessions(other, ledger)
+async def test_connections_terminated_by_the_server_are_replaced(server: PostgresServer, ledger: OwnLedger):
+    commands = await gateway(ledger)
+    async with superuser(server) as admin:
+        await end_sessions(admin, ledger)
 
-    async def asked() -> bool:
+    async def can_read() -> bool:
         try:
             return await ledger.head(0) is not None
         except Unavailable:
             return False
 
-    await until(asked)
-    await batch(at)
+    await until(can_read)
+    await batch(commands)
 
 
 @pytest.fixture
 async def standby(server: PostgresServer, engine_tools: Tools) -> AsyncIterator[PostgresServer]:
-    """A copy of the server that follows it."""
+    """A streaming replica of the server."""
     with directory_for("standby") as directory:
         account = unprivileged()
         account.own(directory)
@@ -427,34 +414,35 @@ async def _answers(server: PostgresServer) -> bool:
         return False
 
 
-async def test_a_standby_is_no_primary_until_it_is_promoted(server: PostgresServer, standby: PostgresServer):
-    """A standby is passed over, and alone it is not enough; once it is promoted, the old primary is past."""
-    old, new = (f"{each.host}:{each.port}" for each in (server, standby))
+async def test_standby_is_used_only_after_promotion_and_the_old_primary_never_again(
+    server: PostgresServer, standby: PostgresServer
+):
+    old, new = (f"{node.host}:{node.port}" for node in (server, standby))
     async with AsyncExitStack() as cleanup:
-        alone = await owner_of(standby)
-        cleanup.push_async_callback(alone.close)
+        standby_ledger = await owner_of(standby)
+        cleanup.push_async_callback(standby_ledger.close)
         with pytest.raises(Unavailable, match="not the primary"):
-            await alone.head(0)
+            await standby_ledger.head(0)
         ledger = await owner_of(server, hosts=(new, old))
         cleanup.push_async_callback(ledger.close)
         await gateway(ledger)
         assert connections_of(ledger).primary == old
-        async with superuser(standby) as other:
-            assert await other.fetchval("SELECT pg_promote()")
+        async with superuser(standby) as admin:
+            assert await admin.fetchval("SELECT pg_promote()")
 
-            async def led() -> bool:
-                return bool(await other.fetchval("SELECT NOT pg_is_in_recovery()"))
+            async def is_promoted() -> bool:
+                return bool(await admin.fetchval("SELECT NOT pg_is_in_recovery()"))
 
-            await until(led)
-        await alone.head(0)
-        assert connections_of(alone).primary == new
-        # Both are primaries now, as behind a cut: whoever has seen the newer one never goes back.
-        both = connections_of(alone)
-        found = await find_primary(both.settings, "probe", both.settings.addresses())
-        found.drop()
-        assert found.age.timeline == 2
+            await until(is_promoted)
+        await standby_ledger.head(0)
+        assert connections_of(standby_ledger).primary == new
+        # Split brain: a client that has seen the newer timeline must never return to the older one.
+        pool = connections_of(standby_ledger)
+        primary = await find_primary(pool.settings, "probe", pool.settings.addresses())
+        primary.drop()
+        assert primary.age.timeline == 2
         with pytest.raises(Unavailable, match="not the primary"):
-            await find_primary(both.settings, "probe", [(server.host, server.port)], found.age)
+            await find_primary(pool.settings, "probe", [(server.host, server.port)], primary.age)
 
 
 @asynccontextmanager
@@ -522,16 +510,17 @@ async def _reads(ledger: OwnLedger) -> bool:
         return False
 
 
-async def test_the_system_identifier_may_be_secret(server: PostgresServer, ledger: OwnLedger):
-    """Services work where an administrator takes the right to read it from everybody, also while they run."""
+async def test_ledger_works_without_permission_to_read_the_system_identifier(
+    server: PostgresServer, ledger: OwnLedger
+):
     assert await _reads(ledger)
-    async with superuser(server) as other:
-        await other.execute("REVOKE EXECUTE ON FUNCTION pg_control_system() FROM PUBLIC")
+    async with superuser(server) as admin:
+        await admin.execute("REVOKE EXECUTE ON FUNCTION pg_control_system() FROM PUBLIC")
         try:
             later = await owner_of(server)
             assert await later.head(0) is None
             await later.close()
-            await end_sessions(other, ledger)
+            await end_sessions(admin, ledger)
             await until(lambda: _reads(ledger))
         finally:
-            await other.execute("GRANT EXECUTE ON FUNCTION pg_control_system() TO PUBLIC")
+            await admin.execute("GRANT EXECUTE ON FUNCTION pg_control_system() TO PUBLIC")

@@ -1,4 +1,4 @@
-"""A running process after PostgreSQL's own upgrade."""
+"""A running process reconnects after PostgreSQL is upgraded with `pg_upgrade`."""
 
 from __future__ import annotations
 
@@ -18,7 +18,6 @@ from veltrix.ports.errors import Unavailable
 
 
 async def run(account: Account, directory: Path, command: list[str]) -> None:
-    """Run a command to its end."""
     process = await asyncio.create_subprocess_exec(
         *account.run(command), cwd=directory, stdout=asyncio.subprocess.PIPE, stderr=asyncio.subprocess.STDOUT
     )
@@ -33,7 +32,7 @@ async def test_a_running_process_finds_the_upgraded_server(engine_tools: Tools):
     port = free_port()
     pool = None
 
-    async def answers() -> bool:
+    async def is_reachable() -> bool:
         assert pool is not None
         try:
             await pool.check()
@@ -55,7 +54,7 @@ async def test_a_running_process_finds_the_upgraded_server(engine_tools: Tools):
             with running(start_old, directory / "old.log", signal.SIGINT):
                 connection = await until(lambda: connected(port))
                 assert await connection.fetchval("SELECT pg_promote()")
-                await until(answers)
+                await until(is_reachable)
                 connection.terminate()
             programs = str(engine_tools.postgres_programs())
             await run(
@@ -66,7 +65,7 @@ async def test_a_running_process_finds_the_upgraded_server(engine_tools: Tools):
                  f"--username={SUPERUSER}", f"--socketdir={directory}"],
             )  # fmt: skip
             with running(start_new, directory / "new.log", signal.SIGINT):
-                await until(answers)
+                await until(is_reachable)
             with running(start_old, directory / "again.log", signal.SIGINT):
                 (await until(lambda: connected(port))).terminate()
                 try:
@@ -80,7 +79,7 @@ async def test_a_running_process_finds_the_upgraded_server(engine_tools: Tools):
 
 
 async def connected(port: int) -> asyncpg.Connection | None:
-    """A connection, once the server answers."""
+    """Return a connection, or None if the server is not ready."""
     try:
         return await asyncpg.connect(host="127.0.0.1", port=port, user=SUPERUSER, database="postgres")
     except (OSError, asyncpg.PostgresError):

@@ -1,4 +1,4 @@
-"""Dumps that are put back with PostgreSQL's own tools."""
+"""Restoring the databases with `pg_dump` and `pg_restore`."""
 
 from __future__ import annotations
 
@@ -32,23 +32,35 @@ async def server(engine_tools: Tools) -> AsyncIterator[PostgresServer]:
 
 
 async def prepared(settings: PostgresSettings) -> list[str]:
-    """What `veltrix cluster prepare` does to PostgreSQL."""
-    done = await create_roles(settings)
+    """Create roles and migrate, like `veltrix cluster prepare`, and return the steps taken."""
+    steps = await create_roles(settings)
     for database, vault in DATABASES.items():
-        done += await migrate(replace(settings, user=OWNER, database=database), vault=vault)
-    return done
+        steps += await migrate(replace(settings, user=OWNER, database=database), vault=vault)
+    return steps
 
 
-async def test_a_restored_dump_is_prepared(server: PostgresServer, engine_tools: Tools, tmp_path: Path):
-    """`createdb`, `pg_restore` and `veltrix cluster prepare` lead to the databases that were dumped, with the
-    same owners and privileges: where the roles exist, on a new server without them, and for a dump without
-    privileges."""
+async def test_prepare_restores_owners_and_privileges_after_pg_restore(
+    server: PostgresServer, engine_tools: Tools, tmp_path: Path
+):
+    """The three cases are existing roles, a new server without the roles, and a restore without
+    privileges.
+    """
     settings = PostgresSettings((f"{server.host}:{server.port}",), user=SUPERUSER, connect_timeout_s=10.0)
 
-    async def tool(program: str, *arguments: str, fails: bool = False) -> None:
-        where = ["--host", server.host, "--port", str(server.port), "--username", server.superuser]
+    async def run_tool(program: str, *arguments: str, fails: bool = False) -> None:
+        connection_options = [
+            "--host",
+            server.host,
+            "--port",
+            str(server.port),
+            "--username",
+            server.superuser,
+        ]
         process = await asyncio.create_subprocess_exec(
-            str(engine_tools.postgres(program)), *where, *arguments, stderr=asyncio.subprocess.PIPE
+            str(engine_tools.postgres(program)),
+            *connection_options,
+            *arguments,
+            stderr=asyncio.subprocess.PIPE,
         )
         _, errors = await process.communicate()
         assert (process.returncode != 0) == fails, errors.decode()
@@ -67,21 +79,21 @@ async def test_a_restored_dump_is_prepared(server: PostgresServer, engine_tools:
     await take_over(TERM)
     before = await catalogues()
     for database in DATABASES:
-        await tool("pg_dump", "--format=custom", f"--file={tmp_path / database}", database)
+        await run_tool("pg_dump", "--format=custom", f"--file={tmp_path / database}", database)
     for number, (options, new_server) in enumerate([([], False), ([], True), (["--no-privileges"], False)]):
         for database in DATABASES:
-            await tool("dropdb", database)
+            await run_tool("dropdb", database)
         if new_server:
             for role in ROLES:
                 await execute(server, "postgres", f"DROP ROLE {role}")
         for database in DATABASES:
-            await tool("createdb", database)
-            await tool(
+            await run_tool("createdb", database)
+            await run_tool(
                 "pg_restore", *options, f"--dbname={database}", str(tmp_path / database), fails=new_server
             )
         assert await prepared(settings) != []
         assert await catalogues() == before, (options, new_server)
         assert await prepared(settings) == []
         await take_over(Term(1, TERM.revision + number + 1))
-        found = await examine_schema(replace(settings, user=PROCESSING), vault=False)
-        assert (found.steps, found.constraints) == ((), ())
+        schema = await examine_schema(replace(settings, user=PROCESSING), vault=False)
+        assert (schema.steps, schema.constraints) == ((), ())

@@ -1,4 +1,4 @@
-"""The databases: migrations, constraints, rights of roles, and remains of destroyed keys."""
+"""The PostgreSQL schema: migrations, constraints, role privileges, and scrubbing of destroyed vault keys."""
 
 from __future__ import annotations
 
@@ -71,40 +71,39 @@ async def server(postgres_server: PostgresServer, tmp_path: Path) -> PostgresSer
 
 @pytest.fixture
 async def fresh(postgres_server: PostgresServer) -> AsyncIterator[PostgresSettings]:
-    """An empty database, as its owner reaches it."""
+    """The owner's connection settings for an empty database."""
     await prepare(postgres_server)
     await execute(postgres_server, "postgres", f"CREATE DATABASE fresh OWNER {OWNER}")
     yield settings_of(postgres_server, OWNER, "fresh")
     await execute(postgres_server, "postgres", "DROP DATABASE fresh WITH (FORCE)")
 
 
-async def test_processes_may_migrate_at_the_same_time(fresh: PostgresSettings):
-    """Of processes that start at once one makes the schema; the others wait, and find nothing to do."""
+async def test_concurrent_migrations_create_the_schema_once(fresh: PostgresSettings):
     command = [sys.executable, "-c", MIGRATE, fresh.hosts[0], fresh.database, fresh.user]
     processes = [
         await asyncio.create_subprocess_exec(*command, stdout=asyncio.subprocess.PIPE) for _ in range(3)
     ]
-    said = [(await process.communicate())[0].decode().split() for process in processes]
-    assert sorted(said) == [[], [], ["schema", sql_files(vault=False).newest]]
+    outputs = [(await process.communicate())[0].decode().split() for process in processes]
+    assert sorted(outputs) == [[], [], ["schema", sql_files(vault=False).newest]]
     assert [process.returncode for process in processes] == [0, 0, 0]
     assert await asyncio.gather(*(migrate(fresh, vault=False) for _ in range(3))) == [[], [], []]
 
 
-async def test_a_newer_database_is_refused(server: PostgresServer):
-    """A step that this version does not know is named, with what to do; nothing is changed."""
+async def test_database_with_an_unknown_migration_is_refused(server: PostgresServer):
     database = settings_of(server, OWNER, VAULT)
-    async with superuser(server, VAULT) as other:
-        before = await other.fetchval(
+    async with superuser(server, VAULT) as admin:
+        before = await admin.fetchval(
             "UPDATE migrations.versions SET version_num = 'v9999' RETURNING 'v0001'"
         )
         with pytest.raises(Mismatch, match="v9999"):
             await migrate(database, vault=True)
-        await other.execute("UPDATE migrations.versions SET version_num = $1", before)
+        await admin.execute("UPDATE migrations.versions SET version_num = $1", before)
     assert await migrate(database, vault=True) == []
 
 
-async def test_a_release_runs_on_a_schema_that_only_has_additions(fresh: PostgresSettings, monkeypatch):
-    """It leaves that schema as it is. After a removal it is refused."""
+async def test_release_accepts_a_newer_schema_with_additions_but_not_removals(
+    fresh: PostgresSettings, monkeypatch
+):
     files = sql_files(vault=False)
     addition = SqlFile("p9998_add", "CREATE TABLE ledger.later (id integer)")
     removal = SqlFile("p9999_remove", "DROP TABLE ledger.guests")
@@ -118,35 +117,33 @@ async def test_a_release_runs_on_a_schema_that_only_has_additions(fresh: Postgre
     await migrate(fresh, vault=False)
     await migrate_later(addition, oldest=files.oldest_compatible)
     assert await migrate(fresh, vault=False) == []
-    found = await examine_schema(fresh, vault=False)
-    assert (found.step, found.steps) == ("p9998", ())
+    schema = await examine_schema(fresh, vault=False)
+    assert (schema.step, schema.steps) == ("p9998", ())
     await migrate_later(addition, removal, oldest="p9998")
     with pytest.raises(Mismatch, match="p9999"):
         await migrate(fresh, vault=False)
 
 
-async def test_an_unprepared_database_says_what_to_do(fresh: PostgresSettings):
-    """Without tables there is a mismatch that names the command."""
+async def test_unprepared_database_error_suggests_cluster_prepare(fresh: PostgresSettings):
     postgres = await Postgres.open(fresh)
     with pytest.raises(Mismatch, match="veltrix cluster prepare"):
         await PostgresLedger(postgres).head(0)
     await postgres.close()
 
 
-async def test_roles_are_made_once(server: PostgresServer):
-    """Again there is nothing to do; a password is set when one is given, and only its verifier is kept."""
+async def test_create_roles_is_idempotent_and_stores_only_password_verifiers(server: PostgresServer):
     admin = settings_of(server, server.superuser)
     assert await create_roles(admin) == []
     assert await create_roles(admin, passwords={AUDIT: "secret"}) == [f"password of {AUDIT}"]
-    async with superuser(server) as other:
-        stored = await other.fetchval("SELECT rolpassword FROM pg_authid WHERE rolname = $1", AUDIT)
+    async with superuser(server) as connection:
+        stored = await connection.fetchval("SELECT rolpassword FROM pg_authid WHERE rolname = $1", AUDIT)
         assert stored.startswith("SCRAM-SHA-256$4096:")
-        powers = await other.fetch(
+        unprivileged_roles = await connection.fetch(
             "SELECT rolname FROM pg_roles WHERE rolname = ANY ($1::text[]) AND NOT rolsuper "
             "AND NOT rolcreatedb AND NOT rolcreaterole AND NOT rolreplication AND rolcanlogin",
             list(ROLES),
         )
-    assert len(powers) == len(ROLES)
+    assert len(unprivileged_roles) == len(ROLES)
     with pytest.raises(Rejected, match="nobody"):
         await create_roles(admin, passwords={"nobody": "x"})
 
@@ -197,10 +194,10 @@ REFUSED = [
 
 
 @pytest.mark.parametrize(("role", "database", "statement"), REFUSED)
-async def test_a_role_is_refused_what_is_not_its_business(
+async def test_role_is_denied_statements_that_its_service_does_not_need(
     server: PostgresServer, role: str, database: str, statement: str
 ):
-    """Each service's role may do its own work alone; where it has none it may not even enter."""
+    """The empty statement stands for a database to which the role may not even connect."""
     settings = settings_of(server, role, database)
     with pytest.raises(asyncpg.InsufficientPrivilegeError):
         connection = await asyncpg.connect(
@@ -212,9 +209,8 @@ async def test_a_role_is_refused_what_is_not_its_business(
             await connection.close()
 
 
-async def test_each_role_can_do_its_work(server: PostgresServer, tmp_path: Path):
-    """All that a service does, under its own role: a decision is read, told of, audited and forgotten."""
-    opened = {
+async def test_each_role_has_the_privileges_that_its_service_needs(server: PostgresServer, tmp_path: Path):
+    pools = {
         (role, database): await opened_server(tmp_path, server, role, database)
         for role, database in (
             *((role, PLATFORM) for role in (REGISTRATION, PROCESSING, NOTIFICATION, AUDIT)),
@@ -222,28 +218,28 @@ async def test_each_role_can_do_its_work(server: PostgresServer, tmp_path: Path)
         )
     }
     try:
-        at = await gateway(OwnLedger(opened[PROCESSING, PLATFORM]))
-        registered = await at.registered(await at.create())
+        commands = await gateway(OwnLedger(pools[PROCESSING, PLATFORM]))
+        registered = await commands.registered(await commands.create())
         for role in (REGISTRATION, NOTIFICATION, AUDIT):
-            ledger = PostgresLedger(opened[role, PLATFORM])
+            ledger = PostgresLedger(pools[role, PLATFORM])
             assert await ledger.registration(registered.id) == registered
             await ledger.barrier()
-            assert await rows(OwnLedger(opened[role, PLATFORM])) == await rows(at.ledger)
-        access = SqlAccess(PostgresTables(opened[REGISTRATION, PLATFORM]))
+            assert await rows(OwnLedger(pools[role, PLATFORM])) == await rows(commands.ledger)
+        access = SqlAccess(PostgresTables(pools[REGISTRATION, PLATFORM]))
         await access.add(ApiKey("a", "o", frozenset(), "h", 1))
-        assert (await PostgresNotices(opened[NOTIFICATION, PLATFORM]).position(0)) == 0
-        brandings = SqlDocuments(PostgresTables(opened[NOTIFICATION, PLATFORM]))
+        assert (await PostgresNotices(pools[NOTIFICATION, PLATFORM]).position(0)) == 0
+        brandings = SqlDocuments(PostgresTables(pools[NOTIFICATION, PLATFORM]))
         assert await brandings.document("acme", "branding", "organizer") is None
-        (key_id, key), *_ = await PostgresVault(opened[REGISTRATION, VAULT]).reserve(2)
-        read = PostgresVault(opened[NOTIFICATION, VAULT])
-        assert await read.keys([key_id]) == {key_id: key}
-        forgets = PostgresVault(opened[PROCESSING, VAULT])
-        assert await forgets.existing([key_id]) == {key_id}
-        await forgets.destroy([key_id])
-        assert await read.keys([key_id]) == {}
+        (key_id, key), *_ = await PostgresVault(pools[REGISTRATION, VAULT]).reserve(2)
+        notification_vault = PostgresVault(pools[NOTIFICATION, VAULT])
+        assert await notification_vault.keys([key_id]) == {key_id: key}
+        processing_vault = PostgresVault(pools[PROCESSING, VAULT])
+        assert await processing_vault.existing([key_id]) == {key_id}
+        await processing_vault.destroy([key_id])
+        assert await notification_vault.keys([key_id]) == {}
     finally:
-        for each in opened.values():
-            await each.close()
+        for pool in pools.values():
+            await pool.close()
 
 
 DEFECTS = {
@@ -264,21 +260,23 @@ DEFECTS = {
 
 
 @pytest.mark.parametrize("constraint", DEFECTS)
-async def test_the_database_itself_refuses_a_defect(server: PostgresServer, tmp_path: Path, constraint: str):
-    """Whatever code writes, under whatever role: nothing is oversold and nothing is there twice."""
+async def test_constraints_reject_overselling_and_duplicates_even_from_a_superuser(
+    server: PostgresServer, tmp_path: Path, constraint: str
+):
     ledger = OwnLedger(await opened_server(tmp_path, server, PROCESSING))
-    at = await gateway(ledger)
-    await at.registered(await at.create())
+    commands = await gateway(ledger)
+    await commands.registered(await commands.create())
     await ledger.close()
-    async with superuser(server) as other:
-        await other.execute("UPDATE ledger.registrations SET exclusive = 1")
+    async with superuser(server) as admin:
+        await admin.execute("UPDATE ledger.registrations SET exclusive = 1")
         with pytest.raises(asyncpg.IntegrityConstraintViolationError) as raised:
-            await other.execute(DEFECTS[constraint])
+            await admin.execute(DEFECTS[constraint])
     assert raised.value.constraint_name == constraint
 
 
-async def test_tallies_are_the_counts(server: PostgresServer, tmp_path: Path):
-    """Whatever dispatchers do at the same time, the tallied counts are those of the rows."""
+async def test_status_counters_match_the_rows_after_concurrent_dispatch(
+    server: PostgresServer, tmp_path: Path
+):
     stores = [PostgresNotices(await opened_server(tmp_path, server, NOTIFICATION)) for _ in range(3)]
     statuses = list(NoticeStatus)
 
@@ -286,8 +284,8 @@ async def test_tallies_are_the_counts(server: PostgresServer, tmp_path: Path):
         for step in range(12):
             claimed = await store.claim(1_000 + step * LEASE_MS, 5, LEASE_MS)
             done = [
-                result(each, statuses[(index + step) % 7], 10**9 if index else None)
-                for index, each in enumerate(claimed[: 2 + number])
+                result(claim, statuses[(index + step) % 7], 10**9 if index else None)
+                for index, claim in enumerate(claimed[: 2 + number])
             ]
             await store.finish(done)
 
@@ -295,9 +293,9 @@ async def test_tallies_are_the_counts(server: PostgresServer, tmp_path: Path):
         await stores[0].record(0, seq - 1, seq, Planned([notice(seq, f"p{n}") for n in range(20)]))
     await asyncio.gather(*(dispatch(number, store) for number, store in enumerate(stores)))
     await stores[0].record(0, 4, 5, Planned([notice(5, "p1")], erased=[("evt", f"p{n}") for n in range(5)]))
-    async with superuser(server) as other:
-        found = await other.fetch("SELECT status, count(*) FROM notification.notices GROUP BY status")
-    counted = {NoticeStatus(status): count for status, count in found}
+    async with superuser(server) as admin:
+        status_rows = await admin.fetch("SELECT status, count(*) FROM notification.notices GROUP BY status")
+    counted = {NoticeStatus(status): count for status, count in status_rows}
     assert await stores[0].counts() == dict.fromkeys(NoticeStatus, 0) | counted
     assert sum(counted.values()) == 81
     for store in stores:
@@ -309,16 +307,15 @@ SELECT id FROM notification.claim(100, 4, 1000, '', '', '', '{}', '{}', '{}', '{
 """
 
 
-async def test_a_claim_waits_for_no_other_dispatcher(server: PostgresServer, tmp_path: Path):
-    """What another process is just claiming is passed over, and the rest is claimed at once."""
+async def test_claim_skips_notices_locked_by_another_dispatcher(server: PostgresServer, tmp_path: Path):
     postgres = await opened_server(tmp_path, server, NOTIFICATION)
     store = PostgresNotices(postgres)
     await store.record(0, 0, 1, Planned([notice(1, f"person-{number}") for number in range(10)]))
-    async with superuser(server) as other, other.transaction():
-        held = await other.fetch(CLAIM_4)
+    async with superuser(server) as admin, admin.transaction():
+        held = await admin.fetch(CLAIM_4)
         claimed = await store.claim(100, 10, LEASE_MS)
         assert len(claimed) == 6
-        assert not {one.notice.id for one in claimed} & {row["id"] for row in held}
+        assert not {claim.notice.id for claim in claimed} & {row["id"] for row in held}
     await postgres.close()
 
 
@@ -326,37 +323,37 @@ async def test_scrubbing_leaves_no_byte_of_a_destroyed_key(server: PostgresServe
     """A destroyed key's bytes may stay on a page for a while; after `scrub` the table's file has none."""
     postgres = await opened_server(tmp_path, server, OWNER, VAULT)
     vault = PostgresVault(postgres)
-    made = dict(await vault.reserve(500))
-    gone = list(made)[::2]
+    keys = dict(await vault.reserve(500))
+    destroyed_ids = list(keys)[::2]
 
     async def on_disk() -> bytes:
-        async with superuser(server, VAULT) as other:
-            await other.execute("CHECKPOINT")
-            content = await other.fetchval("SELECT pg_read_binary_file(pg_relation_filepath('vault.keys'))")
+        async with superuser(server, VAULT) as admin:
+            await admin.execute("CHECKPOINT")
+            content = await admin.fetchval("SELECT pg_read_binary_file(pg_relation_filepath('vault.keys'))")
             return bytes(content)
 
     content = await on_disk()
-    assert all(key in content for key in made.values())  # the search would find them
-    await vault.destroy(gone)
+    assert all(key in content for key in keys.values())  # the search would find them
+    await vault.destroy(destroyed_ids)
     await scrub(settings_of(server, OWNER, VAULT))
     content = await on_disk()
-    assert [key_id for key_id, key in made.items() if key in content] == list(made)[1::2]
-    assert await vault.keys(list(made)) == {key_id: made[key_id] for key_id in list(made)[1::2]}
+    assert [key_id for key_id, key in keys.items() if key in content] == list(keys)[1::2]
+    assert await vault.keys(list(keys)) == {key_id: keys[key_id] for key_id in list(keys)[1::2]}
     await postgres.close()
 
 
 async def test_registration_destroys_only_keys_that_it_reserved(server: PostgresServer, tmp_path: Path):
-    """It can neither delete the keys of another process, nor rewrite the table."""
+    """The registration role can neither delete another process's keys nor rewrite the table."""
     postgres = await opened_server(tmp_path, server, REGISTRATION, VAULT)
-    own, other = PostgresVault(postgres), PostgresVault(postgres)
-    used, *unused = dict(await own.reserve(2) + await own.reserve(2))
-    (foreign,) = dict(await other.reserve(1))
-    await own.destroy(unused)
+    own_vault, other_vault = PostgresVault(postgres), PostgresVault(postgres)
+    used, *unused = dict(await own_vault.reserve(2) + await own_vault.reserve(2))
+    (foreign,) = dict(await other_vault.reserve(1))
+    await own_vault.destroy(unused)
     with pytest.raises(Mismatch, match="permission denied"):
-        await own.destroy([foreign])
+        await own_vault.destroy([foreign])
     wrong_secret = "SELECT vault.release('wrong', array_agg(id)) FROM vault.keys"
     await postgres.write(lambda connection: connection.execute(wrong_secret))
-    assert await own.existing([used, *unused, foreign]) == {used, foreign}
+    assert await own_vault.existing([used, *unused, foreign]) == {used, foreign}
     with pytest.raises(Mismatch):
         await scrub(postgres.settings)
     await postgres.close()

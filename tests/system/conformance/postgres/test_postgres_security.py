@@ -35,7 +35,7 @@ from veltrix.ports.errors import Unavailable
 from veltrix.ports.ledger import Term
 
 PASSWORDS = {OWNER: "owner's own", PROCESSING: "processing's own"}
-# Nobody is let in without TLS and a certificate of the authority's; roles of services need a password too.
+# Local clients need TLS and a certificate from the test CA. Service roles also need a password.
 RULES = """
 hostssl all postgres 127.0.0.1/32 trust clientcert=verify-ca
 hostssl all all 127.0.0.1/32 scram-sha-256 clientcert=verify-ca
@@ -46,13 +46,12 @@ host all all 192.0.2.0/24 password
 
 @pytest.fixture(scope="module")
 def certificates(tmp_path_factory: pytest.TempPathFactory) -> Path:
-    """The clients' certificates."""
     return tmp_path_factory.mktemp("certificates")
 
 
 @pytest.fixture(scope="module")
 def secured(engine_tools: Tools, certificates: Path) -> Iterator[PostgresSettings]:
-    """A server behind TLS, and how its superuser gets in."""
+    """The superuser's connection settings for a server that requires TLS."""
     authority = Authority(certificates)
     client, client_key = authority.issue("client")
     with directory_for("postgres-tls") as directory:
@@ -60,17 +59,21 @@ def secured(engine_tools: Tools, certificates: Path) -> Iterator[PostgresSetting
         try:
             account = unprivileged()
             account.own(directory)
-            make = account.run(postgres.init_command(engine_tools, node))
+            initdb = account.run(postgres.init_command(engine_tools, node))
             files = {"ssl_ca_file": authority.file}
             files["ssl_cert_file"], files["ssl_key_file"] = authority.issue("postgres")
-            inside = {name: directory / path.name for name, path in files.items()}
-            settings = {"ssl": "on", "fsync": "off", **{name: str(path) for name, path in inside.items()}}
+            server_files = {name: directory / path.name for name, path in files.items()}
+            settings = {
+                "ssl": "on",
+                "fsync": "off",
+                **{name: str(path) for name, path in server_files.items()},
+            }
             start = account.run(postgres.start_command(engine_tools, node, settings))
         except EngineMissing as missing:
             unavailable(missing)
-        subprocess.run([*make, "--no-sync"], check=True, capture_output=True, cwd=directory)
+        subprocess.run([*initdb, "--no-sync"], check=True, capture_output=True, cwd=directory)
         (node.data / "pg_hba.conf").write_text(RULES)
-        for name, path in inside.items():
+        for name, path in server_files.items():
             shutil.copy(files[name], path)
             path.chmod(0o600)
             account.own(path)
@@ -88,8 +91,7 @@ def secured(engine_tools: Tools, certificates: Path) -> Iterator[PostgresSetting
             )
 
 
-async def test_everything_goes_through_tls_and_passwords(secured: PostgresSettings):
-    """A database is prepared and a partition taken over where certificates are asked for on both sides."""
+async def test_migration_and_takeover_work_with_mutual_tls_and_passwords(secured: PostgresSettings):
     await create_roles(secured, passwords=PASSWORDS)
     await migrate(replace(secured, user=OWNER, password=PASSWORDS[OWNER]), vault=False)
     owner = await Postgres.open(replace(secured, user=PROCESSING, password=PASSWORDS[PROCESSING]))
@@ -120,8 +122,7 @@ async def test_everything_goes_through_tls_and_passwords(secured: PostgresSettin
 async def test_a_password_may_have_any_characters(
     secured: PostgresSettings, monkeypatch: pytest.MonkeyPatch, password: str
 ):
-    """A role logs in with the password that it was given, and the verifier is the one that the server itself
-    makes of this password."""
+    """The login succeeds, and our SCRAM verifier equals the one that the server computes."""
     await create_roles(secured, passwords={PROCESSING: password})
     server = await Postgres.open(replace(secured, user=PROCESSING, password=password))
     try:
@@ -134,33 +135,32 @@ async def test_a_password_may_have_any_characters(
             "SELECT format('ALTER ROLE %I PASSWORD %L', $1::text, $2::text)", PROCESSING, password
         )
         await link.connection.execute(statement)
-        theirs = await link.connection.fetchval(
+        server_verifier = await link.connection.fetchval(
             "SELECT rolpassword FROM pg_authid WHERE rolname = $1", PROCESSING
         )
     finally:
         link.drop()
-    salt = base64.b64decode(theirs.split("$")[1].partition(":")[2])
+    salt = base64.b64decode(server_verifier.split("$")[1].partition(":")[2])
     monkeypatch.setattr(os, "urandom", lambda _: salt)
-    assert scram_verifier(password) == theirs
+    assert scram_verifier(password) == server_verifier
 
 
-async def test_who_is_not_known_stays_outside(secured: PostgresSettings, tmp_path: Path):
-    """Without TLS, a certificate or the password, and under another authority, nothing is said, and the error
-    names the server and why. `require` encrypts without looking who answers."""
+async def test_failed_tls_or_login_names_the_server_and_the_reason(secured: PostgresSettings, tmp_path: Path):
+    """The TLS mode `require` encrypts without verifying the server, so it needs no CA."""
     await create_roles(secured, passwords=PASSWORDS)
-    stranger = Authority(tmp_path, "stranger").file
-    for wrong, why in (
+    unknown_ca = Authority(tmp_path, "stranger").file
+    for wrong, reason in (
         (replace(secured, tls="disable"), "no encryption"),
         (replace(secured, certificate_file=None, key_file=None), "certificate"),
         (
             replace(secured, user=PROCESSING, password="another"),
             "password authentication failed.*postgres.user",
         ),
-        (replace(secured, ca_file=stranger), "certificate verify failed"),
+        (replace(secured, ca_file=unknown_ca), "certificate verify failed"),
         (replace(secured, database="nowhere"), "does not exist.*cluster prepare"),
     ):
         server = await Postgres.open(wrong)
-        with pytest.raises(Unavailable, match=why) as raised:
+        with pytest.raises(Unavailable, match=reason) as raised:
             await server.check()
         assert secured.hosts[0] in str(raised.value)
         await server.close()
@@ -192,7 +192,7 @@ async def test_a_ca_certificate_without_key_usage_is_explained(
 
 
 async def test_only_rules_without_a_safe_password_are_weak(secured: PostgresSettings):
-    """`md5` is none of them: the server uses SCRAM where the password is stored so, as by default."""
+    """An `md5` rule is not weak: the server uses SCRAM if the password is stored as SCRAM, the default."""
     [server] = await inspect_servers(secured, 10.0)
     assert server.weak_rules is not None
     assert [rule.rpartition(" ")[2] for rule in server.weak_rules if "192.0.2.0" in rule] == ["password"]

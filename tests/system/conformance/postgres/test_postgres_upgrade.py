@@ -28,7 +28,7 @@ from veltrix.ports.queries import Filter
 RELEASED = paths.RELEASED / "0.1.0"
 EVENT = "evt_01a292e2bbc000034b4c8b79e86ba7e7"
 
-# What processes of version 0.1.0 call, with the number of parameters. They keep running while the database is
+# Functions (with parameter counts) that 0.1.0 calls. Its processes keep running while the database is
 # upgraded, so a function leaves this list only when no release calls it any more.
 CALLED = {
     ("ledger", "commit_batch", 22),
@@ -72,7 +72,7 @@ def kind(request: pytest.FixtureRequest) -> str:
 
 @pytest.fixture
 async def old(postgres_server: PostgresServer, kind: str) -> AsyncIterator[PostgresSettings]:
-    """A database of version 0.1.0, as its owner reaches it."""
+    """The owner's connection settings for a database of version 0.1.0."""
     await prepare(postgres_server)
     name = f"old_{kind}"
     await execute(postgres_server, "postgres", f"CREATE DATABASE {name} OWNER {OWNER}")
@@ -81,10 +81,9 @@ async def old(postgres_server: PostgresServer, kind: str) -> AsyncIterator[Postg
     await execute(postgres_server, "postgres", f"DROP DATABASE {name} WITH (FORCE)")
 
 
-async def test_an_upgraded_database_is_like_a_new_one(
+async def test_upgraded_database_has_the_same_schema_as_a_new_one(
     old: PostgresSettings, kind: str, postgres_server: PostgresServer
 ):
-    """The numbered files lead to the very schema that the readable files describe."""
     await execute(postgres_server, "postgres", f"CREATE DATABASE new OWNER {OWNER}")
     try:
         await migrate(old, vault=kind == "vault")
@@ -95,29 +94,27 @@ async def test_an_upgraded_database_is_like_a_new_one(
 
 
 async def test_an_upgrade_keeps_every_row(old: PostgresSettings, kind: str, postgres_server: PostgresServer):
-    """Each table has the same rows after the upgrade; none was empty before."""
-    async with superuser(postgres_server, old.database) as other:
-        tables = await other.fetch(TABLES)
+    async with superuser(postgres_server, old.database) as admin:
+        tables = await admin.fetch(TABLES)
 
         async def content() -> dict[str, list[asyncpg.Record]]:
             return {
-                name: await other.fetch(f"SELECT {columns} FROM {name} ORDER BY {columns}")
+                name: await admin.fetch(f"SELECT {columns} FROM {name} ORDER BY {columns}")
                 for name, columns in tables
             }
 
         before = await content()
         assert all(before.values())
         assert await migrate(old, vault=kind == "vault") == [
-            *(each.name for each in sql_files(vault=kind == "vault").migrations),
-            *(f"functions {each.name}" for each in sql_files(vault=kind == "vault").functions),
+            *(file.name for file in sql_files(vault=kind == "vault").migrations),
+            *(f"functions {file.name}" for file in sql_files(vault=kind == "vault").functions),
         ]
         assert await content() == before
         assert await migrate(old, vault=kind == "vault") == []
 
 
 @pytest.mark.parametrize("kind", ["platform"])
-async def test_an_upgraded_ledger_opens(old: PostgresSettings, kind: str):
-    """Its event, registrations and decisions are read as they were written."""
+async def test_upgraded_ledger_reads_its_event_registrations_and_head(old: PostgresSettings, kind: str):
     await migrate(old, vault=False)
     postgres = await Postgres.open(replace(old, user=AUDIT))
     try:
@@ -125,9 +122,9 @@ async def test_an_upgraded_ledger_opens(old: PostgresSettings, kind: str):
         row = await ledger.event(EVENT)
         assert row is not None
         assert row.event.spec.slug == "load-ebe5e2"
-        found = await ledger.registrations(Filter(EVENT), -1, 1_000)
-        assert len(found) == 150
-        assert {each.status for each in found} <= set(RegistrationStatus)
+        registrations = await ledger.registrations(Filter(EVENT), -1, 1_000)
+        assert len(registrations) == 150
+        assert {registration.status for registration in registrations} <= set(RegistrationStatus)
         head = await ledger.head(3)
         assert head is not None
         assert (head.next_offset, head.next_seq) == (179, 167)
@@ -141,30 +138,29 @@ async def test_functions_that_the_last_release_calls_stay(
 ):
     """Processes of version 0.1.0 find their functions before and after the upgrade."""
     query = "SELECT pronamespace::regnamespace::text, proname, pronargs FROM pg_proc"
-    async with superuser(postgres_server, old.database) as other:
-        assert {tuple(row) for row in await other.fetch(query)} >= CALLED
+    async with superuser(postgres_server, old.database) as admin:
+        assert {tuple(row) for row in await admin.fetch(query)} >= CALLED
         await migrate(old, vault=False)
-        assert {tuple(row) for row in await other.fetch(query)} >= CALLED
+        assert {tuple(row) for row in await admin.fetch(query)} >= CALLED
 
 
-async def test_services_see_what_a_database_lacks(old: PostgresSettings, kind: str):
-    """`veltrix doctor` looks as a service, before the upgrade and after it."""
+async def test_service_roles_can_see_pending_migrations(old: PostgresSettings, kind: str):
+    """`veltrix doctor` examines the schema with a service's role."""
     vault = kind == "vault"
     files = sql_files(vault=vault)
     service = replace(old, user=REGISTRATION if vault else AUDIT)
-    found = await examine_schema(service, vault=vault)
-    assert (found.step, found.constraints) == (files.released, ())
-    assert found.steps[: len(files.migrations)] == tuple(each.name for each in files.migrations)
+    schema = await examine_schema(service, vault=vault)
+    assert (schema.step, schema.constraints) == (files.released, ())
+    assert schema.steps[: len(files.migrations)] == tuple(file.name for file in files.migrations)
     await migrate(old, vault=vault)
-    found = await examine_schema(service, vault=vault)
-    assert (found.step, found.steps, found.constraints) == (files.newest, (), ())
+    schema = await examine_schema(service, vault=vault)
+    assert (schema.step, schema.steps, schema.constraints) == (files.newest, (), ())
 
 
 @pytest.mark.parametrize("kind", ["platform"])
 async def test_a_failed_upgrade_leaves_the_database_as_it_was(
     old: PostgresSettings, kind: str, postgres_server: PostgresServer, monkeypatch: pytest.MonkeyPatch
 ):
-    """When a file fails, those before it left nothing; the next time all are applied."""
     before = await catalogue(postgres_server, old.database)
     files = sql_files(vault=False)
     broken = replace(files, functions=(*files.functions, SqlFile("broken", "SELECT 1 / 0")))
@@ -180,7 +176,7 @@ async def test_a_failed_upgrade_leaves_the_database_as_it_was(
 async def test_only_a_changed_function_file_is_applied_again(
     old: PostgresSettings, kind: str, monkeypatch: pytest.MonkeyPatch
 ):
-    """A function is changed by editing its file, without a numbered one."""
+    """A function is changed by editing its file, without a numbered migration."""
     await migrate(old, vault=False)
     files = sql_files(vault=False)
     first, *others = files.functions
@@ -191,10 +187,9 @@ async def test_only_a_changed_function_file_is_applied_again(
 
 
 @pytest.mark.parametrize("kind", ["platform"])
-async def test_an_upgrade_gives_way_to_a_table_in_use(
+async def test_upgrade_gives_up_with_a_remedy_while_a_table_is_locked(
     old: PostgresSettings, kind: str, postgres_server: PostgresServer, monkeypatch: pytest.MonkeyPatch
 ):
-    """It waits briefly, tries again, and in the end names what to do; registrations go on meanwhile."""
     files = sql_files(vault=False)
     step = SqlFile("p9999_busy", "ALTER TABLE ledger.events ADD COLUMN more integer")
     monkeypatch.setattr(
@@ -202,8 +197,8 @@ async def test_an_upgrade_gives_way_to_a_table_in_use(
     )
     monkeypatch.setattr(migrator, "_TABLE_S", 0.05)
     monkeypatch.setattr(migrator, "_PAUSE_S", 0)
-    async with superuser(postgres_server, old.database) as other, other.transaction():
-        await other.execute("LOCK TABLE ledger.events IN ACCESS SHARE MODE")
+    async with superuser(postgres_server, old.database) as admin, admin.transaction():
+        await admin.execute("LOCK TABLE ledger.events IN ACCESS SHARE MODE")
         with pytest.raises(Unavailable, match="end long transactions"):
             await migrate(old, vault=False)
     assert "p9999_busy" in await migrate(old, vault=False)
@@ -212,7 +207,7 @@ async def test_an_upgrade_gives_way_to_a_table_in_use(
 async def test_a_database_from_before_the_release_is_refused(
     old: PostgresSettings, kind: str, postgres_server: PostgresServer
 ):
-    """Its steps are no longer there; the message names the version that has them."""
+    """Migrations from before 0.1.0 were removed, so the error names the version that has them."""
     released = sql_files(vault=kind == "vault").released
     earlier = f"{released[0]}0000"
     await execute(postgres_server, old.database, f"UPDATE migrations.versions SET version_num = '{earlier}'")

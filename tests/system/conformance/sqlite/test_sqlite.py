@@ -1,4 +1,4 @@
-"""Behaviour of SQLite only: refused files, failing and slow COMMITs, and the size of the WAL."""
+"""The lock on the SQLite data directory, across processes."""
 
 from __future__ import annotations
 
@@ -33,8 +33,9 @@ def _holder(directory: Path) -> subprocess.Popen[str]:
 @pytest.mark.parametrize(
     "end", [subprocess.Popen.kill, subprocess.Popen.terminate], ids=["kill", "terminate"]
 )
-def test_a_dead_process_holds_no_directory(tmp_path: Path, end: Callable[[subprocess.Popen[str]], None]):
-    """Another process's lock is respected while it lives, and is free once it was killed."""
+def test_directory_lock_is_released_when_its_process_dies(
+    tmp_path: Path, end: Callable[[subprocess.Popen[str]], None]
+):
     with _holder(tmp_path) as holder:
         assert holder.stdout is not None
         assert holder.stdout.readline() == "held\n"

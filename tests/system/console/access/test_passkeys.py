@@ -1,4 +1,4 @@
-"""Passkeys, with the authenticator that Chromium has for tests."""
+"""Passkey sign-in to the console, using Chromium's virtual authenticator."""
 
 from __future__ import annotations
 
@@ -19,14 +19,14 @@ CAPTURED = """new Promise((done) => {
   form.submit = () => done(form.elements.credential.value);
   form.requestSubmit();
 })"""
-"""Signs in as far as the browser's answer, which is not sent."""
+"""JavaScript that starts a passkey sign-in and returns the credential instead of submitting it."""
 
 
 async def test_a_passkey_is_added_named_used_and_removed(tmp_path):
-    """Its answer works once, and only as the browser gave it."""
+    """A credential works only once, and not with an altered signature."""
     with browser(tmp_path) as tab:
         async with a_console() as (house, sign_ins, _), served(house) as address:
-            url = address.replace("127.0.0.1", "localhost")  # browsers give no passkeys to numbers
+            url = address.replace("127.0.0.1", "localhost")  # WebAuthn rejects IP addresses
             house.service.reconfigure(quick(base_url=url))
             member = sign_ins.new_member("acme", Role.OWNER, Profile("Ada", "ada@example.org"))
             await sign_ins.members.save(member)
@@ -49,7 +49,7 @@ async def test_a_passkey_is_added_named_used_and_removed(tmp_path):
             forged = json.loads(credential)
             forged["response"]["signature"] = forged["response"]["signature"][:-4] + "AAAA"
             assert (await send(house, json.dumps(forged))).status_code == 400
-            assert (await send(house, credential)).status_code == 400, "its challenge was answered"
+            assert (await send(house, credential)).status_code == 400, "the challenge is already used"
             credential = await tab.run(CAPTURED)
             assert (await send(house, credential)).url.path == "/console"
             assert (await send(house, credential)).status_code == 400
@@ -64,6 +64,6 @@ async def test_a_passkey_is_added_named_used_and_removed(tmp_path):
 
 
 async def asked_again(tab, url):
-    """The answer of a browser that still has a passkey which was removed here."""
+    """Return the credential that the browser offers on the sign-in page."""
     await tab.open(f"{url}/console/sign-in")
     return await tab.run(CAPTURED)

@@ -1,4 +1,4 @@
-"""An evening at a theatre's box office, on a phone."""
+"""Browser tests of the box office at phone width: sales, reservations, refunds and the cash summary."""
 
 from tests.support.browser import browser
 from tests.support.console.browsing import a_console
@@ -37,8 +37,7 @@ async def add_ticket(tab):
     await tab.run("document.querySelector('[data-step=\"1\"]').click()")
 
 
-async def test_an_evening_from_the_first_sale_to_the_summary(tmp_path):
-    """The cash adds up, and the door names the sold seats, also offline."""
+async def test_box_office_cash_adds_up_and_check_in_shows_the_sold_seats(tmp_path):
     with browser(tmp_path) as tab:
         async with a_console() as (house, _, _), served(house) as url:
             await house.adopted()
@@ -58,10 +57,10 @@ async def test_an_evening_from_the_first_sale_to_the_summary(tmp_path):
             await tab.follow("Check-in")
             await seen(tab, "document.querySelector('[data-part=count]').innerText.includes('0 of 3')")
             await seen(tab, "document.querySelector('[data-door]').dataset.kept")
-            _, said = await scan(tab, codes[0])
-            assert "Stalls · Row B, seat 2" in said
+            _, message = await scan(tab, codes[0])
+            assert "Stalls · Row B, seat 2" in message
             await tab.offline(True)
-            assert "Stalls · Row B, seat 3" in (await scan(tab, codes[1], said))[1]
+            assert "Stalls · Row B, seat 3" in (await scan(tab, codes[1], message))[1]
 
 
 async def sell_three(tab):

@@ -1,4 +1,4 @@
-"""Money at the door: cash with one tap, a QR code for phones, and what a phone does without a network."""
+"""Browser tests of the check-in page on a helper's phone: cash payments, offline use, search and camera."""
 
 from __future__ import annotations
 
@@ -28,127 +28,122 @@ def tab(tmp_path_factory):
 
 async def opened(tab, house, url, event):
     """Open the check-in page as a helper."""
-    made = (await house.organizer.post(f"/v1/events/{event}/doors")).json()
+    helper_link = (await house.organizer.post(f"/v1/events/{event}/doors")).json()
     await tab.look(width=320, dark=False, language="en")
-    await tab.open(url + made["url"][made["url"].index("/door/") :])
+    await tab.open(url + helper_link["url"][helper_link["url"].index("/door/") :])
     await tab.fill({"Your name": "Tom"})
     await tab.follow("Start")
     await seen(tab, "document.querySelector('[data-door]').dataset.kept")
 
 
 async def searched(tab, name):
-    """Search for somebody."""
     await tab.run("document.querySelector('[data-part=input]').value = ''")
     await tab.run("document.querySelector('[data-part=input]').focus()")
     await tab.type(name)
     await seen(tab, f"document.querySelector('[data-part=found]').innerText.includes('{name}')")
 
 
-async def test_a_helper_takes_cash_with_one_tap(tab):
-    """Also without a network. Whoever had only reserved a ticket comes in at once."""
+async def test_cash_payment_checks_a_guest_in_online_and_offline(tab):
     async with a_console() as (house, _, _b), served(house) as url:
         event = await house.open_event(payment={"at_door": True, "transfer": ACCOUNT}, **MANY)
         (ada,) = await registered(house, event, "Ada", payment="at_door")
         held = [(await house.register(event, person(name, payment="transfer"))).json()["registration"]["id"]
                 for name in ("Eve", "Bob")]  # fmt: skip
         await opened(tab, house, url, event)
-        _, said = await scan(tab, ada)
+        _, message = await scan(tab, ada)
         await tab.click("Paid in cash: €25.00")
-        kind, said = await result_of(tab, said)
-        assert (kind, "Welcome" in said, "Paid in cash: €25.00" in said) == ("yes", True, True)
+        kind, message = await result_of(tab, message)
+        assert (kind, "Welcome" in message, "Paid in cash: €25.00" in message) == ("yes", True, True)
         await tab.click("Undo")
-        kind, said = await result_of(tab, said)
-        assert "Payment undone" in said
+        kind, message = await result_of(tab, message)
+        assert "Payment undone" in message
         await tab.click("Paid in cash: €25.00")
-        _, said = await result_of(tab, said)
-        for name, away in (("Eve", False), ("Bob", True)):
-            await tab.offline(away)
+        _, message = await result_of(tab, message)
+        for name, offline in (("Eve", False), ("Bob", True)):
+            await tab.offline(offline)
             await tab.click("Next")
             await searched(tab, name)
             await tab.click("To pay: €25.00")
-            _, said = await result_of(tab, said)
+            _, message = await result_of(tab, message)
             assert await tab.off_screen() == []
             await tab.click("Paid in cash: €25.00")
-            kind, said = await result_of(tab, said)
-            assert (kind, "Welcome" in said, name in said) == ("yes", True, True)
-            assert "Paid in cash: €25.00" in said
+            kind, message = await result_of(tab, message)
+            assert (kind, "Welcome" in message, name in message) == ("yes", True, True)
+            assert "Paid in cash: €25.00" in message
         await tab.offline(False)
         await seen(tab, "document.querySelector('[data-part=state]').textContent === 'Online'")
-        for each in held:
-            assert await payment_of(house, each) == ("confirmed", 2500, 0)
+        for registration_id in held:
+            assert await payment_of(house, registration_id) == ("confirmed", 2500, 0)
         rows = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         assert all(row["seats"][0]["checked_in_at"] for row in rows)
 
 
-async def test_a_guest_pays_for_a_whole_course_with_one_tap(tab):
-    """Also without a network; and it can be taken back."""
+async def test_cash_for_a_whole_course_works_offline_and_can_be_undone(tab):
     async with a_console() as (house, _, _b), served(house) as url:
         events = await open_dates(house, [3, 3, 3], categories=EVENT["categories"], payment={"at_door": True})
         links = {}
         for name in ("Ada", "Bob"):
-            made = (await book(house, booking(events, name, payment="at_door"))).json()["dates"]
-            links[name] = [each["link"] for each in made]
+            dates = (await book(house, booking(events, name, payment="at_door"))).json()["dates"]
+            links[name] = [date["link"] for date in dates]
         await opened(tab, house, url, events[0])
-        said = ""
-        for name, away in (("Ada", False), ("Bob", True)):
-            await tab.offline(away)
+        message = ""
+        for name, offline in (("Ada", False), ("Bob", True)):
+            await tab.offline(offline)
             await searched(tab, name)
             await tab.click("To pay: €25.00")
-            _, said = await result_of(tab, said)
+            _, message = await result_of(tab, message)
             await tab.click("Cash for all dates: €75.00")
-            _, said = await result_of(tab, said)
-            assert "Paid in cash: €75.00" in said
+            _, message = await result_of(tab, message)
+            assert "Paid in cash: €75.00" in message
             assert await tab.off_screen() == []
-            if not away:
+            if not offline:
                 await tab.click("Undo")
-                _, said = await result_of(tab, said)
+                _, message = await result_of(tab, message)
                 await tab.click("Cash for all dates: €75.00")
-                _, said = await result_of(tab, said)
+                _, message = await result_of(tab, message)
                 await tab.click("Next")
                 await searched(tab, name)
                 await tab.click("Undo cash payment of €75.00 for all dates")
-                _, said = await result_of(tab, said)
+                _, message = await result_of(tab, message)
                 await tab.click("Yes, undo it")
-                _, said = await result_of(tab, said)
+                _, message = await result_of(tab, message)
             await tab.click("Next")
         await tab.offline(False)
         await seen(tab, "document.querySelector('[data-part=state]').textContent === 'Online'")
         for name, paid in (("Ada", 0), ("Bob", 2500)):
-            for each in links[name]:
-                found = await payment_of(house, (await registration(house, each))["id"])
-                assert found == ("confirmed", paid, 2500 - paid)
+            for link in links[name]:
+                payment = await payment_of(house, (await registration(house, link))["id"])
+                assert payment == ("confirmed", paid, 2500 - paid)
 
 
-async def test_paid_does_not_look_like_welcome(tab):
-    """Somebody who is found by name and pays is not in yet. Cash is taken back later, after a question."""
+async def test_payment_from_search_does_not_check_in_and_undo_asks_for_confirmation(tab):
     async with a_console() as (house, _, _b), served(house) as url:
         event = await house.open_event(payment={"at_door": True}, **MANY)
-        made = await house.register(event, person("Ada", 2, payment="at_door"))
-        registration = made.json()["registration"]["id"]
+        response = await house.register(event, person("Ada", 2, payment="at_door"))
+        registration = response.json()["registration"]["id"]
         await opened(tab, house, url, event)
         await searched(tab, "Ada")
         await tab.click("To pay: €50.00 for 2 tickets")
-        _, said = await result_of(tab)
+        _, message = await result_of(tab)
         await tab.click("Paid in cash: €50.00")
-        kind, said = await result_of(tab, said)
-        assert (kind, "Paid, not checked in yet" in said) == ("paid", True)
+        kind, message = await result_of(tab, message)
+        assert (kind, "Paid, not checked in yet" in message) == ("paid", True)
         await tab.click("Check in all 2")
-        kind, said = await result_of(tab, said)
-        assert (kind, "Welcome" in said) == ("yes", True)
+        kind, message = await result_of(tab, message)
+        assert (kind, "Welcome" in message) == ("yes", True)
         await tab.click("Next")
         await searched(tab, "Ada")
         await tab.click("Undo cash payment of €50.00")
-        kind, said = await result_of(tab, said)
-        assert (kind, "Was this recorded by mistake?" in said) == ("look", True)
+        kind, message = await result_of(tab, message)
+        assert (kind, "Was this recorded by mistake?" in message) == ("look", True)
         assert await tab.off_screen() == []
         await tab.click("Yes, undo it")
-        kind, said = await result_of(tab, said)
-        assert "To pay: €50.00 for 2 tickets" in said and "Checked in at" in said
+        kind, message = await result_of(tab, message)
+        assert "To pay: €50.00 for 2 tickets" in message and "Checked in at" in message
         assert await payment_of(house, registration) == ("confirmed", 0, 5000)
 
 
-async def test_a_helper_undoes_what_was_tapped_by_mistake(tab):
-    """A sale, and cash that let somebody in: nobody is there, and no money was taken."""
+async def test_undoing_a_sale_or_cash_payment_also_undoes_the_check_in(tab):
     async with a_console() as (house, _, _b), served(house) as url:
         await house.adopted()
         event = await house.open_event(payment={"at_door": True, "transfer": ACCOUNT}, **MANY)
@@ -161,7 +156,7 @@ async def test_a_helper_undoes_what_was_tapped_by_mistake(tab):
         await tab.run("document.querySelector('[name=check_in]').checked = true")
         await tab.follow("Cash")
         await seen(tab, "document.body.innerText.includes('€50 in cash · Checked in')")
-        await tab.follow("Next sale")  # and notices it only then
+        await tab.follow("Next sale")  # the helper notices the mistake only now
         await tab.follow("Previous sale")
         await tab.click("Undo this sale")
         assert await tab.off_screen() == []
@@ -170,9 +165,9 @@ async def test_a_helper_undoes_what_was_tapped_by_mistake(tab):
         await seen(tab, "document.querySelector('[data-door]').dataset.ready")
         await searched(tab, "Eve")
         await tab.click("To pay: €25.00")
-        _, said = await result_of(tab)
+        _, message = await result_of(tab)
         await tab.click("Paid in cash: €25.00")
-        _, said = await result_of(tab, said)
+        _, message = await result_of(tab, message)
         await tab.click("Undo")
         await seen(tab, "document.querySelector('[data-part=title]').textContent === 'Payment undone'")
         assert (await payment_of(house, held))[1:] == (0, 2500)
@@ -181,8 +176,7 @@ async def test_a_helper_undoes_what_was_tapped_by_mistake(tab):
         assert sum(row["payment"]["paid_minor"] for row in rows) == 0
 
 
-async def test_nobody_is_sold_a_ticket_that_the_door_then_refuses(tab):
-    """The list of the day has its tickets, and those of other days are not offered."""
+async def test_box_office_offers_only_ticket_types_on_the_check_in_list(tab):
     monday = {"key": "monday", "title": "Monday", "categories": ["std"]}
     async with a_console() as (house, _, _b), served(house) as url:
         event = await house.open_event(payment={"at_door": True}, check_in_lists=[monday])
@@ -192,8 +186,8 @@ async def test_nobody_is_sold_a_ticket_that_the_door_then_refuses(tab):
         assert ("Standard" in offered, "VIP" in offered) == (True, False)
 
 
-async def test_a_ticket_of_another_event_names_nobody(tab):
-    """Its number may be that of somebody else's ticket here."""
+async def test_ticket_of_another_event_shows_no_guest_name(tab):
+    """The foreign ticket may have the same number as a ticket of this event."""
     async with a_console() as (house, _, _b), served(house) as url:
         event, other = await house.open_event(**MANY), await house.open_event(title="Elsewhere", **MANY)
         await registered(house, event, "Ada")
@@ -201,28 +195,26 @@ async def test_a_ticket_of_another_event_names_nobody(tab):
         await opened(tab, house, url, event)
         await searched(tab, "Ada")
         await tab.run("document.querySelector('[data-part=input]').value = ''")
-        _, said = await scan(tab, foreign)
-        assert ("Elsewhere" in said, "Ada" in said) == (True, False)
+        _, message = await scan(tab, foreign)
+        assert ("Elsewhere" in message, "Ada" in message) == (True, False)
 
 
-async def test_a_helper_reads_for_how_many_tickets_a_sum_is(tab):
-    """One ticket is scanned, and the money is for two."""
+async def test_amount_due_says_how_many_tickets_it_covers(tab):
     async with a_console() as (house, _, _b), served(house) as url:
         event = await house.open_event(payment={"at_door": True}, **MANY)
-        made = await house.register(event, person("Ada", 2, payment="at_door"))
+        response = await house.register(event, person("Ada", 2, payment="at_door"))
         await opened(tab, house, url, event)
-        _, said = await scan(tab, made.json()["registration"]["seats"][0]["ticket"])
-        assert "To pay: €50.00 for 2 tickets" in said
+        _, message = await scan(tab, response.json()["registration"]["seats"][0]["ticket"])
+        assert "To pay: €50.00 for 2 tickets" in message
         await tab.click("Next")
         await searched(tab, "Ada")
         await tab.click("To pay: €50.00 for 2 tickets")
-        _, said = await result_of(tab, said)
-        assert "To pay: €50.00 for 2 tickets" in said
+        _, message = await result_of(tab, message)
+        assert "To pay: €50.00 for 2 tickets" in message
         assert await tab.off_screen() == []
 
 
-async def test_the_longest_names_stay_on_the_screen(tab):
-    """Of 320 px, in every state of the page; axe finds nothing wrong with them."""
+async def test_longest_names_fit_320_px_and_pass_accessibility_checks(tab):
     long, title = "W" * limits.NAME_MAX_CHARS, "W" * limits.TEXT_MAX_CHARS
     provider = SimulatedProvider()
     async with a_console(payment_providers={"stripe": provider}) as (house, _, _b), served(house) as url:
@@ -256,8 +248,7 @@ async def test_the_longest_names_stay_on_the_screen(tab):
         await look(tab)
 
 
-async def test_practice_uses_up_no_ticket(tab):
-    """Everything answers as it would in earnest, and nothing is sent, also after the page is loaded again."""
+async def test_practice_scans_and_payments_are_not_recorded_even_after_reload(tab):
     async with a_console() as (house, _, _b), served(house) as url:
         late = [{"key": "day", "opens_at": "2031-05-01T08:00:00Z"}]
         event = await house.open_event(payment={"at_door": True}, check_in_lists=late, **MANY)
@@ -266,12 +257,12 @@ async def test_practice_uses_up_no_ticket(tab):
         await tab.click("Practise first")
         await tab.leave("location.reload()")
         await seen(tab, "document.querySelector('[data-door]').dataset.ready")
-        _, said = await scan(tab, ada)
-        assert ("Practice" in said, "Welcome, payment due" in said) == (True, True)
+        _, message = await scan(tab, ada)
+        assert ("Practice" in message, "Welcome, payment due" in message) == (True, True)
         await tab.click("Paid in cash: €25.00")
-        _, said = await result_of(tab, said)
-        _, said = await scan(tab, ada, said)
-        assert "Already used" in said
+        _, message = await result_of(tab, message)
+        _, message = await scan(tab, ada, message)
+        assert "Already used" in message
         await tab.click("Next")
         await tab.click("End practice")
         assert await tab.run("document.querySelector('[data-part=count]').textContent") == "0 of 1 are here"
@@ -279,8 +270,7 @@ async def test_practice_uses_up_no_ticket(tab):
         assert (row["seats"][0]["checked_in_at"], row["payment"]["paid_minor"]) == (None, 0)
 
 
-async def test_people_with_the_same_name_are_told_apart(tab):
-    """By parts of their addresses, which the phone does not keep."""
+async def test_guests_with_the_same_name_are_shown_with_masked_addresses(tab):
     async with a_console() as (house, _, _b), served(house) as url:
         event = await house.open_event(**MANY)
         for address in ("mia.schmidt", "mia87"):
@@ -301,8 +291,7 @@ async def test_people_with_the_same_name_are_told_apart(tab):
         await seen(tab, f"{shown}.includes('Mia Schmidt')")
 
 
-async def test_an_answer_that_breaks_off_is_none(tab):
-    """The phone then decides alone, as without a network."""
+async def test_interrupted_response_falls_back_to_offline_check_in(tab):
     async with a_console() as (house, _, _b), served(house) as url:
         event = await house.open_event(**MANY)
         (ada,) = await registered(house, event, "Ada")
@@ -316,12 +305,12 @@ async def test_an_answer_that_breaks_off_is_none(tab):
             return Promise.resolve(new Response(new ReadableStream({ start: (body) => body.error(late) })));
           };
         })()""")
-        kind, said = await scan(tab, ada)
-        assert (kind, "Ada" in said) == ("yes", True)
+        kind, message = await scan(tab, ada)
+        assert (kind, "Ada" in message) == ("yes", True)
 
 
-async def test_a_tap_allows_sound(tab):
-    """iPhones play nothing before one, and stop after a call: then the next tap allows it again."""
+async def test_tap_starts_or_resumes_the_audio_context(tab):
+    """iPhones play no sound before a tap, and suspend audio after a phone call."""
     async with a_console() as (house, _, _b), served(house) as url:
         await opened(tab, house, url, await house.open_event())
         await tab.run("""(() => {
@@ -339,8 +328,7 @@ async def test_a_tap_allows_sound(tab):
         await seen(tab, "window.heard.state === 'running'")
 
 
-async def test_the_camera_has_a_light_another_lens_and_an_end(tab):
-    """The light is offered where there is one, and the chosen camera is used again."""
+async def test_camera_can_be_switched_lit_and_stopped_and_the_choice_is_remembered(tab):
     video = "document.querySelector('video').srcObject"
     label = f"{video}?.getVideoTracks()[0].label"
     async with a_console() as (house, _, _b), served(house) as url:

@@ -1,4 +1,4 @@
-"""The check-in page of helpers in a real browser: scans, search, sales, and an hour without a network."""
+"""Browser tests of the check-in page on a helper's phone: scanning, search, sales and offline use."""
 
 from __future__ import annotations
 
@@ -27,10 +27,10 @@ from veltrix.texts import texts
 KEPT = """new Promise((resolve) => {
   indexedDB.open("door-EVENT").onsuccess = ({ target: { result } }) => {
     const counts = ["state", "queue"].map((name) => result.transaction(name).objectStore(name).count());
-    counts[1].transaction.oncomplete = () => resolve(counts.map((each) => each.result));
+    counts[1].transaction.oncomplete = () => resolve(counts.map((item) => item.result));
   };
 })"""
-"""How many entries a phone keeps: the list of tickets, and check-ins to send."""
+"""JavaScript that counts the entries in IndexedDB: the ticket list, and the unsent check-ins."""
 
 
 @pytest.fixture(scope="module")
@@ -48,97 +48,98 @@ DECIDES = """(async () => {
 })()"""
 
 
-async def search_and_sell(tab, t, said):
-    """Find the three tickets of one registration, check them in and undo it, and sell a ticket; the last
-    result."""
-    await tab.click(t["doors"]["next"])
-    everybody = t["doors"]["all"].format(count=3)
+async def search_and_sell(tab, labels, message):
+    """Check in three tickets from the search, undo that, sell a ticket, and return the last message."""
+    await tab.click(labels["doors"]["next"])
+    check_in_all = labels["doors"]["all"].format(count=3)
     for text in ("grace@exam", "gra"):  # the address is not on the phone
         await tab.run("document.querySelector('[data-part=input]').value = ''")
         await tab.type(text)
-        await seen(tab, f"document.body.innerText.includes({json.dumps(everybody)})")
+        await seen(tab, f"document.body.innerText.includes({json.dumps(check_in_all)})")
     await look(tab)
-    await tab.click(everybody)
-    kind, said = await result_of(tab, said)
-    assert (kind, "Grace" in said, "75" in said) == ("look", True, True)
-    await tab.click(t["doors"]["undo"])
-    kind, said = await result_of(tab, said)
-    assert t["doors"]["undone"] in said
-    await tab.click(t["doors"]["next"])
-    await tab.follow(t["doors"]["sell"])
+    await tab.click(check_in_all)
+    kind, message = await result_of(tab, message)
+    assert (kind, "Grace" in message, "75" in message) == ("look", True, True)
+    await tab.click(labels["doors"]["undo"])
+    kind, message = await result_of(tab, message)
+    assert labels["doors"]["undone"] in message
+    await tab.click(labels["doors"]["next"])
+    await tab.follow(labels["doors"]["sell"])
     await look(tab)
     await tab.run("document.querySelector('[data-step=\"1\"]').click()")
     await tab.run("document.querySelector('[name=check_in]').checked = true")
-    await tab.follow(t["box_office"]["pay"]["at_door"])
-    assert t["box_office"]["checked_in"] in await tab.run("document.body.innerText")
-    await tab.follow(t["door"]["title"])
+    await tab.follow(labels["box_office"]["pay"]["at_door"])
+    assert labels["box_office"]["checked_in"] in await tab.run("document.body.innerText")
+    await tab.follow(labels["door"]["title"])
     await seen(tab, "document.querySelector('[data-door]').dataset.kept")
-    return said
+    return message
 
 
 async def lock_out(tab, house, url, event, link):
-    """End the link while the phone is off: when the page is next opened, the phone forgets all names."""
+    """Revoke the helper link, and assert that the phone deletes its data when the page is next opened."""
     await tab.open("about:blank")
     await house.organizer.delete(f"/v1/events/{event}/doors/{link}")
     await tab.open(f"{url}/door/{event}")
     await seen(tab, "document.body.dataset.forgotten")
     assert await tab.run(KEPT.replace("EVENT", event)) == [0, 0]
-    tab.errors = [each for each in tab.errors if "403" not in each]
-    assert [each for each in tab.errors if "ERR_INTERNET_DISCONNECTED" not in each] == []
+    tab.errors = [error for error in tab.errors if "403" not in error]
+    assert [error for error in tab.errors if "ERR_INTERNET_DISCONNECTED" not in error] == []
     tab.errors.clear()
 
 
 @pytest.mark.parametrize(("width", "dark", "language"), [(390, False, "en"), (1280, True, "de")])
 @pytest.mark.alike
-async def test_a_helper_checks_people_in_also_without_a_network(tab, width, dark, language):
-    """A link, a name, and the phone is a door. What it decides alone arrives when the network is back."""
-    t = texts(language, "console")
+async def test_helper_checks_people_in_and_offline_scans_sync_after_reconnecting(tab, width, dark, language):
+    labels = texts(language, "console")
     async with a_console() as (house, _, _browser), served(house) as url:
         pools = [{"key": "main", "capacity": 20}]
         event = await house.open_event(pools=pools, payment={"at_door": True})
         ada, eve, bob = await registered(house, event, "Ada", "Eve", "Bob")
-        made = (await house.organizer.post(f"/v1/events/{event}/doors")).json()
+        helper_link = (await house.organizer.post(f"/v1/events/{event}/doors")).json()
         await tab.look(width=width, dark=dark, language=language)
-        await tab.open(url + made["url"][made["url"].index("/door/") :])
+        await tab.open(url + helper_link["url"][helper_link["url"].index("/door/") :])
         await look(tab)
-        await tab.fill({t["door"]["your_name"]: "Tom"})
-        await tab.follow(t["door"]["join_button"])
+        await tab.fill({labels["door"]["your_name"]: "Tom"})
+        await tab.follow(labels["door"]["join_button"])
         await seen(tab, "document.querySelector('[data-door]').dataset.kept")
         await look(tab)
         assert "Ada" not in await tab.run("document.body.innerText"), "no names before a search"
 
-        kind, said = await scan(tab, ticket_url(url, event, ada))
-        assert (kind, "Ada" in said, "25" in said) == ("look", True, True)
+        kind, message = await scan(tab, ticket_url(url, event, ada))
+        assert (kind, "Ada" in message, "25" in message) == ("look", True, True)
         await look(tab)
-        kind, said = await scan(tab, ada, said)
-        assert (kind, t["doors"]["refused"]["used"]["title"] in said, "Tom" in said) == ("no", True, True)
-        kind, said = await scan(tab, "HELLO", said)
-        assert t["doors"]["refused"]["unreadable"]["title"] in said
+        kind, message = await scan(tab, ada, message)
+        assert (kind, labels["doors"]["refused"]["used"]["title"] in message, "Tom" in message) == (
+            "no",
+            True,
+            True,
+        )
+        kind, message = await scan(tab, "HELLO", message)
+        assert labels["doors"]["refused"]["unreadable"]["title"] in message
 
         await registered(house, event, "Grace", seats=3)
-        said = await search_and_sell(tab, t, said)
+        message = await search_and_sell(tab, labels, message)
 
         await tab.offline(True)
-        kind, said = await scan(tab, eve, said)
-        assert (kind, "Eve" in said) == ("look", True)
-        kind, said = await scan(tab, eve, said)
-        assert (kind, t["doors"]["refused"]["used"]["title"] in said) == ("no", True)
-        kind, said = await scan(tab, bob, said)
+        kind, message = await scan(tab, eve, message)
+        assert (kind, "Eve" in message) == ("look", True)
+        kind, message = await scan(tab, eve, message)
+        assert (kind, labels["doors"]["refused"]["used"]["title"] in message) == ("no", True)
+        kind, message = await scan(tab, bob, message)
         await tab.open(f"{url}/door/{event}")  # the page opens without a network, too
         await seen(tab, "/2/.test(document.querySelector('[data-part=state]').textContent)")
         rows = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         assert sum(row["seats"][0]["checked_in_at"] is not None for row in rows) == 2
         await tab.offline(False)
-        online = json.dumps(t["doors"]["online"])
+        online = json.dumps(labels["doors"]["online"])
         await seen(tab, f"document.querySelector('[data-part=state]').textContent === {online}")
         rows = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         assert sum(row["seats"][0]["checked_in_at"] is not None for row in rows) == 4
         assert (await house.organizer.get(f"/v1/events/{event}/doors")).json()["conflicts"] == []
-        await lock_out(tab, house, url, event, made["id"])
+        await lock_out(tab, house, url, event, helper_link["id"])
 
 
-async def test_a_phone_alone_decides_as_the_server_does(tab):
-    """For every kind of list and ticket, again and again, the phone would have said the same."""
+async def test_offline_check_in_decisions_match_the_server(tab):
     lists = [
         {"key": "day-1"},
         {"key": "late", "opens_at": "2031-05-01T12:00:00Z"},
@@ -155,17 +156,25 @@ async def test_a_phone_alone_decides_as_the_server_does(tab):
         codes.append(link["registration"]["seats"][0]["ticket"])
         await house.public.post(f"/v1/registrations/{link['link']}/cancel", json={})
         phone, _ = await a_phone(house, browser_, event)
-        known = (await phone.get(f"/door/{event}/settings")).json()["lists"]
+        server_lists = (await phone.get(f"/door/{event}/settings")).json()["lists"]
         await tab.open(f"{url}/console/sign-in")
         for number, (seat, code) in enumerate(list(enumerate(codes, 1)) * 3):
-            for each in known:
+            for check_in_list in server_lists:
                 page = (await phone.get(f"/door/{event}/tickets")).text
                 script = DECIDES.replace("PAGE", page).replace("SEAT", str(seat))
-                alone = await tab.run(script.replace("LIST", json.dumps(each)))
-                scan = {"scan_id": f"{number}{each['key']}", "ticket": code, "list": each["key"]}
+                offline_result = await tab.run(script.replace("LIST", json.dumps(check_in_list)))
+                scan = {
+                    "scan_id": f"{number}{check_in_list['key']}",
+                    "ticket": code,
+                    "list": check_in_list["key"],
+                }
                 scan["scanned_at"] = datetime.now(UTC).isoformat()
-                answer = await phone.post(f"/door/{event}/scans", json={"scans": [scan]})
-                assert answer.json()["results"][0]["result"] == alone, (each, seat, number)
+                response = await phone.post(f"/door/{event}/scans", json={"scans": [scan]})
+                assert response.json()["results"][0]["result"] == offline_result, (
+                    check_in_list,
+                    seat,
+                    number,
+                )
 
 
 NAMED = """(async () => {
@@ -175,12 +184,11 @@ NAMED = """(async () => {
     searchWords(text).every(([word, sound]) => folded(name).includes(word) || sounding(name).includes(sound));
   const { same: spellings, found, "not found": missed } = EXAMPLES;
   const apart = spellings.filter((names) => new Set(names.map(same)).size > 1);
-  return [apart, found.filter((each) => !finds(each)), missed.filter(finds)];
+  return [apart, found.filter((item) => !finds(item)), missed.filter(finds)];
 })()"""
 
 
 async def test_scripts_choose_plural_forms_by_the_language_of_the_page(tab):
-    """Those of the door and those of an event's page."""
     forms = {"one": "{count} one", "few": "{count} few", "many": "{count} many", "other": "{count}"}
     async with a_console() as (house, _, _), served(house) as url:
         await tab.open(f"{url}/console/sign-in")
@@ -197,29 +205,27 @@ async def test_scripts_choose_plural_forms_by_the_language_of_the_page(tab):
 
 
 async def test_a_phone_shows_amounts_as_the_server_does(tab):
-    """With the decimals of the server. Browsers know others for some currencies."""
+    """The phone uses the server's number of decimals, because browsers differ for some currencies."""
     async with a_console() as (house, _, browser_), served(house) as url:
         await tab.open(f"{url}/console/sign-in")
         for currency in ("HUF", "RSD", "JPY", "KWD"):
             price = {"amount_minor": 1234500, "currency": currency}
             event = await house.open_event(categories=[{"key": "std", "price": price}])
             phone, _ = await a_phone(house, browser_, event)
-            known = (await phone.get(f"/door/{event}/settings")).json()
-            arguments = json.dumps([1234500, currency, known["decimals"][currency], known["language"]])
+            settings = (await phone.get(f"/door/{event}/settings")).json()
+            arguments = json.dumps([1234500, currency, settings["decimals"][currency], settings["language"]])
             module = "import('/console/assets/money.js')"
             shown = await tab.run(f"{module}.then(({{ money }}) => money(...{arguments}))")
             assert re.sub(r"[^\d.,]", "", shown) == re.sub(r"[^\d.,]", "", amount(1234500, currency, "en"))
 
 
 async def test_a_phone_compares_names_as_the_server_does(tab):
-    """With the same examples."""
     async with a_console() as (house, _, _), served(house) as url:
         await tab.open(f"{url}/console/sign-in")
         assert await tab.run(NAMED.replace("EXAMPLES", json.dumps(EXAMPLES))) == [[], [], []]
 
 
-async def test_tickets_before_the_camera_are_checked_in(tmp_path):
-    """Each is read from the phone's camera, with a network and then without one. In the end all are there."""
+async def test_camera_scans_check_tickets_in_online_and_offline(tmp_path):
     async with a_console() as (house, _, _browser), served(house) as url:
         event = await house.open_event()
         codes = await registered(house, event, "Ada", "Eve")
@@ -230,10 +236,10 @@ async def test_tickets_before_the_camera_are_checked_in(tmp_path):
             "--use-fake-device-for-media-stream",
             f"--use-file-for-fake-video-capture={tmp_path / 'film.y4m'}",
         )
-        made = (await house.organizer.post(f"/v1/events/{event}/doors")).json()
+        helper_link = (await house.organizer.post(f"/v1/events/{event}/doors")).json()
         with browser(tmp_path, *options) as phone:
             await phone.look(width=390, dark=False, language="en")
-            await phone.open(url + made["url"][made["url"].index("/door/") :])
+            await phone.open(url + helper_link["url"][helper_link["url"].index("/door/") :])
             await phone.fill({"Your name": "Tom"})
             await phone.follow("Start")
             await seen(phone, "document.querySelector('[data-door]').dataset.kept")
@@ -248,21 +254,20 @@ async def test_tickets_before_the_camera_are_checked_in(tmp_path):
         assert all(row["seats"][0]["checked_in_at"] for row in rows)
 
 
-async def test_a_ticket_that_was_used_on_an_earlier_day_says_the_day(tab):
-    """One that was used today says only the time."""
+async def test_used_ticket_shows_the_day_only_if_it_was_checked_in_on_an_earlier_day(tab):
     async with a_console() as (house, _, _browser), served(house) as url:
         event = await house.open_event()
         (ada,) = await registered(house, event, "Ada")
-        made = (await house.organizer.post(f"/v1/events/{event}/doors")).json()
+        helper_link = (await house.organizer.post(f"/v1/events/{event}/doors")).json()
         await tab.look(width=390, dark=False, language="en")
-        await tab.open(url + made["url"][made["url"].index("/door/") :])
+        await tab.open(url + helper_link["url"][helper_link["url"].index("/door/") :])
         await tab.fill({"Your name": "Tom"})
         await tab.follow("Start")
         await seen(tab, "document.querySelector('[data-door]').dataset.ready")
-        _, said = await scan(tab, ada)
-        _, said = await scan(tab, ada, said)
-        assert "Checked in at " in said
+        _, message = await scan(tab, ada)
+        _, message = await scan(tab, ada, message)
+        assert "Checked in at " in message
         await tab.run("{ const now = Date.now; Date.now = () => now() + 24 * 3600 * 1000; }")
-        _, said = await scan(tab, ada, said)
-        assert re.search(r"Checked in on \w+day.* at .* by Tom", said)
+        _, message = await scan(tab, ada, message)
+        assert re.search(r"Checked in on \w+day.* at .* by Tom", message)
         await tab.open("about:blank")

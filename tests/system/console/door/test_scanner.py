@@ -1,4 +1,4 @@
-"""The scanner of the console's pages in a real browser: codes in photos, and a camera that shows a ticket."""
+"""Browser tests of the console's QR scanner, with generated photos and a fake camera."""
 
 from __future__ import annotations
 
@@ -25,8 +25,8 @@ READ = """(async () => {
   const canvas = document.createElement("canvas");
   const context = canvas.getContext("2d", { willReadFrequently: true });
   const texts = [];
-  for (const each of PICTURES) {
-    const file = new Blob([Uint8Array.from(atob(each), (byte) => byte.charCodeAt(0))]);
+  for (const data of PICTURES) {
+    const file = new Blob([Uint8Array.from(atob(data), (byte) => byte.charCodeAt(0))]);
     const picture = await createImageBitmap(file);
     [canvas.width, canvas.height] = [picture.width, picture.height];
     context.drawImage(picture, 0, 0);
@@ -72,21 +72,19 @@ def tab(tmp_path_factory):
 
 
 async def read_by_browser(tab, pictures):
-    """What our decoder reads in pictures."""
-    sent = json.dumps([base64.b64encode(each).decode() for each in pictures])
-    return await tab.run(READ.replace("PICTURES", sent))
+    """Return the text that our JavaScript decoder reads from each picture."""
+    encoded = json.dumps([base64.b64encode(picture).decode() for picture in pictures])
+    return await tab.run(READ.replace("PICTURES", encoded))
 
 
 def png(picture):
-    """A picture as PNG."""
-    made = io.BytesIO()
-    picture.save(made, "PNG")
-    return made.getvalue()
+    buffer = io.BytesIO()
+    picture.save(buffer, "PNG")
+    return buffer.getvalue()
 
 
 @pytest.mark.slow
-async def test_photos_are_read_as_well_as_by_zxing(tab):
-    """Of many bad photos, our decoder reads as many as zxing-cpp, and none wrongly."""
+async def test_decoder_reads_as_many_poor_photos_as_zxing_and_none_wrongly(tab):
     letters = "ABCDEFGHIJKLMNOPQRSTUVWXYZ234567"
     photos = []
     for seed in range(PHOTOS):
@@ -94,28 +92,37 @@ async def test_photos_are_read_as_well_as_by_zxing(tab):
         photos.append(
             photo(seed, (code, f"https://tickets.example.org/t/{code}", f"Zoë 東京 {seed}")[seed % 3])
         )
-    known = 0
+    read_by_zxing = 0
     for text, jpeg in photos:
-        found = zxingcpp.read_barcodes(Image.open(io.BytesIO(jpeg)), formats=zxingcpp.BarcodeFormat.QRCode)
-        known += any(each.text == text for each in found)
+        barcodes = zxingcpp.read_barcodes(Image.open(io.BytesIO(jpeg)), formats=zxingcpp.BarcodeFormat.QRCode)
+        read_by_zxing += any(barcode.text == text for barcode in barcodes)
     async with a_console() as (house, *_), served(house) as url:
         await tab.open(f"{url}/console/sign-in")
-        read = await read_by_browser(tab, [each.jpeg for each in photos])
-        none = await read_by_browser(tab, [png(Image.effect_noise(SIZE, 60)), png(Image.new("L", (3, 2)))])
-    assert {text for text in read if text} <= {each.text for each in photos}
-    assert sum(text == each.text for text, each in zip(read, photos, strict=True)) >= known > PHOTOS * 0.8
-    assert none == [None, None]
+        read = await read_by_browser(tab, [sample.jpeg for sample in photos])
+        without_code = await read_by_browser(
+            tab, [png(Image.effect_noise(SIZE, 60)), png(Image.new("L", (3, 2)))]
+        )
+    assert {text for text in read if text} <= {sample.text for sample in photos}
+    assert (
+        sum(text == sample.text for text, sample in zip(read, photos, strict=True))
+        >= read_by_zxing
+        > PHOTOS * 0.8
+    )
+    assert without_code == [None, None]
 
 
-async def test_every_kind_of_code_is_read(tab):
-    """All masks, levels and sizes up to version 15, all ways of writing text, and large photos."""
-    made = [
-        (segno.make(f"A{version}", version=version, error=level, mask=(version + at) % 8, boost_error=False))
+async def test_decoder_reads_all_masks_levels_versions_and_encodings(tab):
+    codes = [
+        (
+            segno.make(
+                f"A{version}", version=version, error=level, mask=(version + index) % 8, boost_error=False
+            )
+        )
         for version in range(1, 16)
-        for at, level in enumerate("LMQH")
+        for index, level in enumerate("LMQH")
     ]
     texts = [f"A{version}" for version in range(1, 16) for _ in range(4)]
-    for text, how in (
+    for text, options in (
         ("0123456789012", {"mode": "numeric"}),
         ("HTTPS://EXAMPLE.ORG/A+B", {"mode": "alphanumeric"}),
         ("Zoë", {"encoding": "iso-8859-1"}),
@@ -124,23 +131,23 @@ async def test_every_kind_of_code_is_read(tab):
         ("点茗", {"mode": "kanji"}),
         ("x" * 400, {}),
     ):
-        made.append(segno.make(text, micro=False, **how))
+        codes.append(segno.make(text, micro=False, **options))
         texts.append(text)
-    pictures = [png(drawn(each)) for each in made]
+    pictures = [png(drawn(code)) for code in codes]
     large = Image.new("L", (3000, 2000), 200)
-    large.paste(drawn(made[0]).resize((500, 500)), (2100, 300))
+    large.paste(drawn(codes[0]).resize((500, 500)), (2100, 300))
     async with a_console() as (house, *_), served(house) as url:
         await tab.open(f"{url}/console/sign-in")
         assert await read_by_browser(tab, [*pictures, png(large)]) == [*texts, texts[0]]
 
 
-async def test_the_camera_tells_each_ticket_once(tmp_path):
-    """Two tickets come into the picture again and again: each is one scan, and stopping ends the camera.
+async def test_camera_reports_each_ticket_once_although_it_reappears(tmp_path):
+    """Chromium has no BarcodeDetector here.
 
-    The browser's own detector is used, which Chromium lacks here, until it fails.
+    A stub succeeds once and then fails, which forces our own decoder.
     """
     tickets = [f"T1{letter * 23}" for letter in "AB"]
-    pictures = [drawn(segno.make_qr(each, error="m")) for each in tickets]
+    pictures = [drawn(segno.make_qr(ticket, error="m")) for ticket in tickets]
     film(tmp_path / "film.y4m", pictures, 4)
     options = (
         "--use-fake-ui-for-media-stream",
@@ -156,16 +163,14 @@ async def test_the_camera_tells_each_ticket_once(tmp_path):
 
 
 @pytest.mark.parametrize(("host", "reason"), [("127.0.0.1", "missing"), ("door.test", "insecure")])
-async def test_without_a_camera_the_reason_is_known(tab, host, reason):
-    """No camera and no HTTPS have their own words on the page."""
+async def test_missing_camera_and_missing_https_have_their_own_messages(tab, host, reason):
     async with a_console() as (house, *_), served(house) as url:
         await tab.open(f"{url.replace('127.0.0.1', host)}/console/sign-in")
         assert await tab.run(PROBLEM) == reason
     assert reason in texts("en", "console")["doors"]["no_camera"]
 
 
-async def test_a_refused_camera_is_explained(tmp_path):
-    """Who said no when the browser asked reads where to change that."""
+async def test_denied_camera_permission_points_to_the_browser_settings(tmp_path):
     async with a_console() as (house, *_), served(house) as url:
         with browser(tmp_path, "--use-fake-device-for-media-stream") as tab:
             await tab.deny("camera")

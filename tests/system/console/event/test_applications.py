@@ -1,4 +1,4 @@
-"""Approval in a browser, from the event's page to the organizer's answer."""
+"""Browser test of approving and declining applications in the console."""
 
 from __future__ import annotations
 
@@ -7,17 +7,16 @@ from tests.support.house import person
 from veltrix.texts import texts
 
 
-async def test_people_apply_and_the_organizer_answers(tab):
-    """One is declined with a note, the other approved. No page has a mistake."""
-    t = texts("en", "console")
-    words = t["applications"]
+async def test_organizer_declines_one_application_with_a_note_and_approves_another(tab):
+    labels = texts("en", "console")
+    words = labels["applications"]
     async with a_site() as (house, url, link):
         await tab.look(width=390, dark=False, language="en")
         event = await house.open_event(needs_approval=True)
         grace = (await house.register(event, person("Grace"))).json()["link"]
         ada = (await house.register(event, person("Ada"))).json()["link"]
         await tab.open(link)
-        await tab.follow(t["sign_in"]["button"])
+        await tab.follow(labels["sign_in"]["button"])
         await tab.open(f"{url}/console/events/{event}/guests")
         await look(tab)
         await tab.open_dialog(f"{words['decline']}: Grace")

@@ -1,4 +1,4 @@
-"""A dinner by invitation in a browser, from pasting the addresses to the count of answers."""
+"""Browser test of an invitation-only event, from pasting the addresses to the count of replies."""
 
 from __future__ import annotations
 
@@ -8,7 +8,10 @@ from tests.support.invitations import PAID
 
 
 async def test_one_invitee_orders_with_a_companion_and_another_declines(tmp_path):
-    """The checkout's script sends the invitation along. Axe finds nothing, on a small phone by night."""
+    """The checkout's script must send the invitation with the order.
+
+    Pages are checked at 320 px in dark mode.
+    """
     async with a_site() as (house, url, link):
         event = await house.open_event(invited_only=True, **PAID)
         with browser(tmp_path) as tab:

@@ -1,4 +1,4 @@
-"""The console's pages of messages: writing one, planning it, and following it."""
+"""Browser test of writing, previewing and sending a message to an event's attendees."""
 
 from __future__ import annotations
 
@@ -11,19 +11,17 @@ SEEN = """new Promise((done) => {
   const look = () => text().includes("Dear Grace!") ? done() : requestAnimationFrame(look);
   look();
 })"""
-"""Waits for the preview."""
 
 
-async def test_the_preview_follows_the_text(tab):
-    """What is typed appears beside it, as the chosen person gets it. No page has a mistake."""
-    t = texts("en", "console")
-    words = t["messages"]
+async def test_preview_shows_the_typed_text_as_the_chosen_recipient_gets_it(tab):
+    labels = texts("en", "console")
+    words = labels["messages"]
     async with a_site() as (house, url, link):
         await tab.look(width=390, dark=False, language="en")
         event = await house.open_event()
         grace = (await house.register(event, person("Grace"))).json()["registration"]["id"]
         await tab.open(link)
-        await tab.follow(t["sign_in"]["button"])
+        await tab.follow(labels["sign_in"]["button"])
         await tab.open(f"{url}/console/events/{event}/messages")
         await look(tab)
         await tab.follow(words["new"])

@@ -1,4 +1,4 @@
-"""The prediction of an on-sale in a browser."""
+"""Browser test of the page that predicts whether the server can handle the start of a sale."""
 
 from __future__ import annotations
 
@@ -7,8 +7,7 @@ from tests.support.console.in_browser import a_site, look
 from veltrix.adapters.isolation import Processes
 
 
-async def test_an_organizer_has_the_server_measured_and_reads_the_answer(tab):
-    """The answer appears without reloading, from a process of its own. Axe finds nothing at 320 px."""
+async def test_capacity_prediction_appears_without_a_reload_after_measuring(tab):
     calibrator = HeldCalibrator()
     async with a_site(calibrator=calibrator, isolation=Processes(1)) as (house, url, link):
         event = await house.open_event(pools=[{"key": "main", "capacity": 2_000}])

@@ -1,4 +1,4 @@
-"""The pages about money in a browser."""
+"""Browser tests of the bank statement import and the payment account check, at phone width."""
 
 from __future__ import annotations
 
@@ -20,8 +20,7 @@ DROP = """{{
 }}"""
 
 
-async def test_a_dropped_bank_file_is_checked_recorded_and_its_question_answered(tmp_path):
-    """The file is chosen once. Axe finds nothing on the way, on a small phone by night."""
+async def test_dropped_bank_file_is_previewed_recorded_and_its_unmatched_payment_assigned(tmp_path):
     async with a_site() as (house, url, link):
         event, treasurer = await house.open_event(**TERMS), Treasurer(house)
         ada, bob = [await paid_by_transfer(house, event, name) for name in ("Ada", "Bob")]
@@ -51,8 +50,7 @@ async def test_a_dropped_bank_file_is_checked_recorded_and_its_question_answered
                 await look(tab)
 
 
-async def test_an_account_is_checked_on_a_phone(tmp_path):
-    """A failed step and a waiting one fit the screen, and axe finds nothing."""
+async def test_account_check_with_failed_and_waiting_steps_fits_a_phone(tmp_path):
     with closing(StripeDouble()) as double, browser(tmp_path) as tab:
         double.secret, double.unreadable_resources = "rk_test_1", ("balance",)
         stripe = Stripe(double.url)

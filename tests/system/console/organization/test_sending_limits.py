@@ -1,4 +1,4 @@
-"""Sending limits in the console, on a narrow phone."""
+"""Browser test of a mail account's sending limits, at phone width."""
 
 from __future__ import annotations
 
@@ -6,7 +6,6 @@ from tests.support.console.in_browser import a_site, look
 
 
 async def test_an_owner_enters_a_limit_and_sees_waiting_invitations(tab):
-    """No page has a mistake."""
     async with a_site() as (house, url, link):
         await tab.look(width=320, dark=False, language="en", height=1700)
         event = await house.open_event()

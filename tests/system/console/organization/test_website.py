@@ -1,4 +1,4 @@
-"""The console's pages for branding, websites, mail texts, suppressed addresses and webhooks; and drafts."""
+"""Browser tests of the pages for branding, websites, mail settings and webhooks, and of draft autosave."""
 
 from __future__ import annotations
 
@@ -9,9 +9,8 @@ from tests.support.console.in_browser import a_site, look
 from veltrix.texts import texts
 
 
-async def test_the_pages_in_a_browser(tmp_path):
-    """Axe finds nothing on any page, also on a phone by night. A new event is saved while one types."""
-    t = texts("en", "console")
+async def test_organization_pages_are_accessible_and_a_new_event_is_autosaved(tmp_path):
+    labels = texts("en", "console")
     async with a_site() as (house, url, link):
         event = await house.open_event()
         await house.organizer.post("/v1/endpoints", json={"url": "https://crm.example.org/x"})
@@ -19,7 +18,7 @@ async def test_the_pages_in_a_browser(tmp_path):
         with browser(tmp_path) as tab:
             await tab.look(width=1280, dark=False, language="en")
             await tab.open(link)
-            await tab.follow(t["sign_in"]["button"])
+            await tab.follow(labels["sign_in"]["button"])
             paths = ["branding", "website", "templates", "templates/reminder/en", "suppressions", "webhooks"]
             paths += ["legal", "legal/terms", "mail-account", "mail-account?edit=1", "webhooks/new"]
             (endpoint,) = (await house.organizer.get("/v1/endpoints")).json()["items"]
@@ -30,7 +29,7 @@ async def test_the_pages_in_a_browser(tmp_path):
                     await look(tab)
             await tab.open(f"{url}/console/events/new?lang=en")
             await tab.run(TITLE)
-            assert await tab.run(SAVED) == t["new_event"]["kept"]
+            assert await tab.run(SAVED) == labels["new_event"]["kept"]
             (draft,) = (await house.organizer.get("/v1/drafts")).json()["items"]
             assert draft["title"] == "Summer party"
 
@@ -41,21 +40,21 @@ TITLE = f"""{{
   field.dispatchEvent(new Event("input", {{ bubbles: true }}));
 }}"""
 SAVED = """new Promise((resolve) => {
-  const said = document.querySelector("[data-saved]");
-  const look = () => said.textContent ? resolve(said.textContent) : requestAnimationFrame(look);
+  const status = document.querySelector("[data-saved]");
+  const look = () => status.textContent ? resolve(status.textContent) : requestAnimationFrame(look);
   look();
 })"""
-"""What the page says once the form was saved."""
+"""JavaScript that returns the status text once the form is saved."""
 
 
 async def test_a_dialog_keeps_a_password_after_an_error(tab):
-    """The server does not send it back, so the script carries it over."""
-    t = texts("en", "console")
-    words = t["mail"]
+    """The server never returns the password, so the dialog's script must keep it."""
+    labels = texts("en", "console")
+    words = labels["mail"]
     async with a_site() as (_, url, link):
         await tab.look(width=390, dark=False, language="en")
         await tab.open(link)
-        await tab.follow(t["sign_in"]["button"])
+        await tab.follow(labels["sign_in"]["button"])
         await tab.open(f"{url}/console/mail-account")
         await tab.open_dialog(words["own_account"])
         typed = {"sender": "box@example.org", "host": "127.0.0.1", "port": "none", "password": "secret"}

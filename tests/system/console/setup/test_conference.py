@@ -1,4 +1,4 @@
-"""A first conference from the empty form to the open sale, and how much an organizer is asked on the way."""
+"""Limits how many fields and words an organizer faces when setting up a first conference in the console."""
 
 import json
 
@@ -26,20 +26,21 @@ SELLER |= {"privacy": "example.org/privacy", "terms": "# Terms\nBe nice."}
 
 
 class Walk:
-    """Counts each page and dialog once. Of a ticket's editor it counts the fields, and the words it adds."""
+    """Fills in pages and dialogs, and counts the visible fields and words of each."""
 
     def __init__(self, tab):
         self.tab = tab
         self.counts = {}
 
     async def see(self, name, values=None, beside=""):
+        """Fill in the current page and count it, minus the words already counted for the page `beside`."""
         await self.tab.run(SET.replace("VALUES", json.dumps(values or {})))
         fields, words = await self.tab.run(COUNT)
         self.counts[name] = (fields, words - (self.counts[beside][1] if beside else 0))
         await look(self.tab)
 
     async def dialog(self, name, values, button="Save"):
-        """It leads back to the page that it was opened from."""
+        """Open, fill in and submit a dialog, and assert that it returns to the same page."""
         page = await self.tab.run("location.pathname")
         await self.tab.open_dialog(name)
         await self.see(name, values)
@@ -48,7 +49,7 @@ class Walk:
 
 
 async def test_a_conference_takes_few_fields_and_words(tab):
-    """Half of what release 0.7 took. Nothing is asked twice, and nothing typed is lost."""
+    """The limits are half of what release 0.7 needed."""
     async with a_site() as (house, url, link):
         await house.organizer.put("/v1/branding", json={"name": "Harbour Events"})
         await tab.look(width=1280, dark=False, language="en")

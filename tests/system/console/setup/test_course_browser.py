@@ -5,7 +5,7 @@ from tests.support.house import person
 
 
 async def test_a_course_is_planned_sold_and_changed(tab):
-    """Each page fits the screen and is accessible."""
+    """Each page must fit the screen and be accessible."""
     async with a_site() as (house, url, link):
         await tab.look(width=320, dark=False, language="en")
         await tab.open(link)
@@ -19,14 +19,14 @@ async def test_a_course_is_planned_sold_and_changed(tab):
         await tab.follow("Save")
         event = (await tab.run("location.pathname")).rpartition("/")[2]
         await house.organizer.post(f"/v1/events/{event}/open")
-        made = (await house.register(event, person(category="ticket"))).json()
+        order = (await house.register(event, person(category="ticket"))).json()
         await tab.open(f"{url}/console/events/{event}/days")
         await look(tab)
         await tab.click("More: Thursday 23\xa0January 2031")
         await tab.open_dialog("Cancel this day")
         await look(tab)
         await tab.follow("Cancel this day")
-        for path in (f"/console/events/{event}/attendance", f"/e/{event}", f"/r/{made['link']}"):
+        for path in (f"/console/events/{event}/attendance", f"/e/{event}", f"/r/{order['link']}"):
             await tab.open(url + path)
             await look(tab)
         assert await tab.run("document.querySelectorAll('.tile.cancelled').length") == 1

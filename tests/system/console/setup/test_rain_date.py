@@ -1,4 +1,4 @@
-"""A rain date in a real browser, from the first evening's door to the second's."""
+"""Browser test of moving an ended event to a replacement date (rain date), so that its tickets work again."""
 
 from datetime import UTC, datetime, timedelta
 

@@ -1,4 +1,4 @@
-"""The pages of a course in a real browser: on a phone, in every language."""
+"""Browser tests of the pages of a series (a repeating event) and of the dialog that creates one."""
 
 from __future__ import annotations
 
@@ -16,15 +16,14 @@ TIMES = {"starts_at": "2031-03-18T19:00", "ends_at": "2031-03-18T21:00", "return
 
 
 async def seen(browser, url, name):
-    """Open a page and check it. `name` is for whoever takes pictures."""
+    """Open a page and check its layout and accessibility. `name` is an unused label for screenshots."""
     await browser.open(url)
     await look(browser)
 
 
 @pytest.mark.alike
 @pytest.mark.parametrize("language", ["de", "en", "fr"])
-async def test_a_course_on_a_phone(tab, language):
-    """What organizers and guests see of a course with cards, drafts and dates that were booked together."""
+async def test_course_and_pass_pages_fit_a_phone_and_are_accessible(tab, language):
     async with a_site() as (house, url, link):
         await tab.look(width=360, dark=False, language=language)
         await tab.open(link)
@@ -35,11 +34,14 @@ async def test_a_course_on_a_phone(tab, language):
         sale = (await house.organizer.post(f"/v1/series/{series}/cards", json=offer)).json()["event"]
         card = await a_card(house, sale)
         form = {"ticket": "std", "key": strong_key(), "name": "Ada", "email": "ada@example.org"}
-        form |= {f"d.{each['event']}": "1" for each in await dates(house, series)}
+        form |= {f"d.{date['event']}": "1" for date in await dates(house, series)}
         booked = await house.public.post(f"/e/acme/{series}/dates", data=form | {"payment": "at_door"})
         assert booked.status_code == 303, booked.text
-        own = booked.headers["location"].partition("?")[0]
-        found, owner = await registration(house, own.removeprefix("/r/")), await registration(house, card)
+        booking_path = booked.headers["location"].partition("?")[0]
+        booking, pass_holder = (
+            await registration(house, booking_path.removeprefix("/r/")),
+            await registration(house, card),
+        )
         draft = await house.organizer.post("/v1/events", json=EVENT | {"slug": "draft"} | TIMES)
         drafts = await a_series(house, event=draft.json()["id"])
         first = (await dates(house, drafts))[0]["event"]
@@ -50,22 +52,21 @@ async def test_a_course_on_a_phone(tab, language):
             "rule": f"/console/series/{series}/calendar",
             "passes": f"/console/series/{series}/options/passes",
             "cards": f"/console/events/{sale}",
-            "owner": f"/console/events/{sale}/people/{owner['id']}",
-            "person": f"/console/events/{event}/people/{found['id']}",
+            "owner": f"/console/events/{sale}/people/{pass_holder['id']}",
+            "person": f"/console/events/{event}/people/{booking['id']}",
             "drafts": f"/console/series/{drafts}",
             "open": f"/console/series/{drafts}/later?what=open&event={first}",
             "page": f"/e/acme/{series}",
             "sale": f"/e/{sale}",
             "dates": f"/e/acme/{series}/dates",
-            "own": f"{own}?all=1",
+            "own": f"{booking_path}?all=1",
             "card": f"/r/{card}?all=1",
         }.items():
             await seen(tab, url + path, f"{name}-{language}")
         await tab.open("about:blank")
 
 
-async def test_the_dates_follow_the_rule_while_it_is_typed(tab):
-    """Fields appear for the choices that use them, and one press creates the series."""
+async def test_date_preview_updates_while_the_repeat_rule_is_edited(tab):
     async with a_site() as (house, url, link):
         await tab.look(width=1280, dark=False, language="en")
         await tab.open(link)

@@ -22,8 +22,7 @@ async def point(tab, kind, row, seat):
 
 
 @pytest.mark.parametrize("width", [320, 1200])
-async def test_a_hall_is_set_up(tab, width):
-    """The plan is drawn while one types, and seats are selected by dragging and clicking."""
+async def test_seating_plan_is_typed_priced_blocked_and_replaced_by_an_import(tab, width):
     async with a_site() as (house, url, link):
         base = f"{url}/console/events/{await house.open_event()}"
         await tab.look(width=width, dark=False, language="en")
@@ -67,8 +66,7 @@ async def test_a_hall_is_set_up(tab, width):
         assert "Seating plan · 5" in await tab.run("document.body.innerText")
 
 
-async def test_the_columns_of_an_unclear_list_are_chosen(tab):
-    """The file is sent once, and the preview names what is left out."""
+async def test_ambiguous_csv_asks_for_columns_and_previews_the_ignored_cells(tab):
     async with a_site() as (house, url, link):
         event = await house.open_event()
         await tab.look(width=320, dark=False, language="en")

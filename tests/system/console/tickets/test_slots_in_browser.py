@@ -13,7 +13,7 @@ def option(slot):
 
 
 async def test_slots_are_added_booked_and_swapped(tab):
-    """Overlapping slots are switched off while people choose, and the total follows."""
+    """The checkout disables overlapping slots and updates the total while the buyer chooses."""
     async with a_site() as (house, url, link):
         event = await house.open_event(**EVENING)
         await tab.look(width=320, dark=False, language="en")
@@ -59,11 +59,11 @@ async def test_slots_are_added_booked_and_swapped(tab):
         assert "Radar, Sat 4 Oct" in " ".join((await tab.run("document.body.innerText")).split())
 
 
-async def test_a_door_knows_the_slots_without_a_network(tab):
-    """The entrance stays the default beside the lists of the items."""
+async def test_offline_check_in_validates_time_slots(tab):
+    """The first scan uses the default list, the entrance. The later scans use lists of programme items."""
     async with a_site() as (house, url, _):
         event = await house.open_event(**MUSEUM)
-        made = (await house.register(event, visit("Ada", "entry/2", "tour/3"))).json()["registration"]
+        registration = (await house.register(event, visit("Ada", "entry/2", "tour/3"))).json()["registration"]
         earlier = [item("entry", "18:00", "std", count=5), *MUSEUM["programme"][1:]]  # keys keep their times
         (await house.organizer.patch(f"/v1/events/{event}", json={"programme": earlier})).raise_for_status()
         door = (await house.organizer.post(f"/v1/events/{event}/doors")).json()["url"]
@@ -75,7 +75,7 @@ async def test_a_door_knows_the_slots_without_a_network(tab):
         await tab.offline(True)
         results = []
         for key in "roof", "tour", "roof":
-            results.append(await scan(tab, made["seats"][0]["ticket"]))
+            results.append(await scan(tab, registration["seats"][0]["ticket"]))
             await tab.click("Next")
             await tab.run(
                 f"{{ const list = document.getElementById('door-list'); list.value = '{key}';"

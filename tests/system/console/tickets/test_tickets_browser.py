@@ -1,4 +1,4 @@
-"""The page Tickets in a real browser."""
+"""Browser test of editing ticket types and access codes on the console's Tickets page."""
 
 from __future__ import annotations
 
@@ -6,8 +6,7 @@ from tests.support.console.in_browser import a_site, look
 from veltrix.texts import texts
 
 
-async def test_a_ticket_and_its_code_are_added_and_deleted(tab):
-    """With an early price, and saved by Enter. VAT and deleting are dialogs."""
+async def test_ticket_type_with_early_price_is_added_and_access_code_added_and_deleted(tab):
     async with a_site() as (house, url, link):
         event = await house.open_event(payment={"at_door": True})
         await tab.look(width=320, dark=True, language="en")

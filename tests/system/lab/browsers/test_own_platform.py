@@ -1,4 +1,4 @@
-"""`veltrix load --browsers` without a URL."""
+"""`veltrix load --browsers` starts its own platform when it is given no URL."""
 
 import json
 import os
@@ -6,18 +6,17 @@ import subprocess
 import sys
 
 
-def test_it_starts_a_platform_pays_online_and_measures_the_server(tmp_path):
-    """People pay in test mode and get their mails. The report has CPU time and memory; nothing is left."""
+def test_load_command_starts_a_platform_pays_online_and_reports_cpu_and_memory(tmp_path):
     options = ["--payment=online", "-n", "12", "--capacity=8", "--waitlist=0", "--pools=1", "--singles-only"]
-    done = subprocess.run(
+    result = subprocess.run(
         [sys.executable, "-m", "veltrix", "load", "--browsers", *options, "--timeout=120", "--json"],
         env={**os.environ, "TMPDIR": str(tmp_path)},
         capture_output=True,
         text=True,
         check=False,
     )
-    assert done.returncode == 0, done.stdout + done.stderr
-    report = json.loads(done.stdout)
+    assert result.returncode == 0, result.stdout + result.stderr
+    report = json.loads(result.stdout)
     assert report["checks"]["untold"]["breaches"] == 0
     assert report["browsers"]["results"]["ticket"]["count"] == 8
     assert report["browsers"]["requests"]["payment"]["requests"] >= 3 * 8

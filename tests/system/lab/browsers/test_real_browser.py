@@ -19,22 +19,22 @@ HEADERS = {"idempotency-key", "if-match", "prefer", "content-type", "cookie"}
 KEPT = "document.querySelector('[data-kept]')"
 
 
-def requests(seen):
-    """Each request without what differs between two people: ids, and the values of fields and headers.
+def requests(recorded):
+    """Return the requests without ids, field values and header values, which differ between visitors.
 
-    A page asks for the free seats after some time, which only a very busy machine needs for this test.
+    Late polls for free seats are dropped, because they occur only if a busy machine slows the test down.
     """
-    late_s = seen[0].at_s + visit._SEATS_RARELY_S
+    late_s = recorded[0].at_s + visit._SEATS_RARELY_S
     return sorted(
         (
-            one.method,
-            re.sub(r"evt_\w+|r1\w{20,}", "…", one.path),
-            sorted(name for name, _ in parse_qsl(one.query, keep_blank_values=True)),
-            sorted(name for name, _ in parse_qsl(one.body.decode(), keep_blank_values=True)),
-            sorted(HEADERS & one.headers.keys()),
+            request.method,
+            re.sub(r"evt_\w+|r1\w{20,}", "…", request.path),
+            sorted(name for name, _ in parse_qsl(request.query, keep_blank_values=True)),
+            sorted(name for name, _ in parse_qsl(request.body.decode(), keep_blank_values=True)),
+            sorted(HEADERS & request.headers.keys()),
         )
-        for one in seen
-        if not (one.path.startswith("/seats/") and one.at_s > late_s)
+        for request in recorded
+        if not (request.path.startswith("/seats/") and request.at_s > late_s)
     )
 
 
@@ -46,7 +46,6 @@ def requests(seen):
 async def test_a_simulated_browser_asks_for_the_same_as_chromium(
     tmp_path, monkeypatch, changes, capacity, result
 ):
-    """From the first page to the result, as the server sees it."""
     monkeypatch.setattr(crowd, "_LANGUAGES", ("en",))
     async with a_shop() as shop:
         pools = [{"key": "main", "capacity": capacity}]
@@ -68,4 +67,4 @@ async def test_a_simulated_browser_asks_for_the_same_as_chromium(
             with suppress(TimeoutError):  # the comparison says what is missing
                 await until(lambda: len(requests(shop.seen)) >= len(simulated))
             await tab.run("new Promise(requestIdleCallback).then(() => fetch('/healthz')).then(() => {})")
-            assert requests([one for one in shop.seen if one.path != "/healthz"]) == simulated
+            assert requests([request for request in shop.seen if request.path != "/healthz"]) == simulated

@@ -1,4 +1,4 @@
-"""The demo against the real platform: it passes, says what it did, can be repeated, and cleans up."""
+"""`veltrix demo` on a real platform: its output, its failure handling and its cleanup."""
 
 import io
 import json
@@ -29,29 +29,28 @@ main()
 
 @pytest.fixture(autouse=True)
 def patient(monkeypatch):
-    """Wait until the platform has started or ended, however long that takes."""
+    """Extend the platform's start and stop timeouts for busy machines."""
     monkeypatch.setattr(platform, "_START_S", LIMIT_S)
     monkeypatch.setattr(platform, "_STOP_S", LIMIT_S)
 
 
 def left_behind(tmp_path) -> list[psutil.Process]:
-    """Processes that still run for something in this directory. Others, such as engines, may start."""
-    living = [each for each in psutil.Process().children() if each.status() != psutil.STATUS_ZOMBIE]
-    return [each for each in living if str(tmp_path) in " ".join(each.cmdline())]
+    """Return the running child processes whose command line mentions `tmp_path`."""
+    living = [child for child in psutil.Process().children() if child.status() != psutil.STATUS_ZOMBIE]
+    return [child for child in living if str(tmp_path) in " ".join(child.cmdline())]
 
 
-def test_the_demo_shows_the_way_to_the_mail_and_into_the_console(tmp_path, monkeypatch):
-    """Everybody is answered and told, the audit passes, and one person's way is shown. The printed link signs
-    in, and leads to the event. The directory may be relative. Nothing stays behind."""
+def test_demo_passes_traces_a_registration_and_prints_a_working_sign_in_link(tmp_path, monkeypatch):
+    """The directory is deliberately given as a relative path."""
     console = Console(file=io.StringIO(), width=200)
     pages = []
 
-    def look(platform):
+    def open_sign_in_link(platform):
         link = re.search(r"http\S+/console/sign-in/\S+", console.file.getvalue()).group()
         with httpx.Client(follow_redirects=True) as browser:
             pages.append(browser.post(link, data={"press": "Sign in"}).text)
 
-    monkeypatch.setattr(demo, "_wait_until_interrupted", look)
+    monkeypatch.setattr(demo, "_wait_until_interrupted", open_sign_in_link)
     monkeypatch.chdir(tmp_path.parent)
     code = demo.run_demo(console, people=60, directory=tmp_path.relative_to(tmp_path.parent), keep=True)
     text = console.file.getvalue()
@@ -74,9 +73,8 @@ def test_the_demo_shows_the_way_to_the_mail_and_into_the_console(tmp_path, monke
 
 
 @pytest.mark.slow
-def test_a_busy_platform_passes_too_and_programs_get_one_object(tmp_path, monkeypatch, capsys):
-    """Whoever gets a 202 follows it to the decision. The demo runs beside what an earlier run left, and
-    --json prints one document with all reports."""
+def test_demo_passes_on_a_busy_platform_and_prints_one_json_document(tmp_path, monkeypatch, capsys):
+    """The demo must follow 202 responses to their decisions, and tolerate an earlier run's directory."""
     (tmp_path / "20200101T000000.000000-1").mkdir()
     busy = {"VELTRIX_HTTP_HELD_REQUESTS_MAX": "1"}
     monkeypatch.setattr(platform, "shipped_environment", lambda place: shipped_environment(place) | busy)
@@ -88,7 +86,6 @@ def test_a_busy_platform_passes_too_and_programs_get_one_object(tmp_path, monkey
 
 
 def test_a_platform_that_does_not_start_is_shown_with_its_log(tmp_path, monkeypatch):
-    """When the server ends at once, its last words and a verdict are printed."""
     monkeypatch.setattr(
         platform, "_VELTRIX", (sys.executable, "-c", "print('port taken'); raise SystemExit(3)")
     )
@@ -101,7 +98,6 @@ def test_a_platform_that_does_not_start_is_shown_with_its_log(tmp_path, monkeypa
 @pytest.mark.alike
 @pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
 def test_an_interrupted_demo_stops_what_it_started(tmp_path, number):
-    """Ctrl-C and SIGTERM end the demo and the platform that it started."""
     with subprocess.Popen(
         [sys.executable, "-c", PATIENT, "demo", "--people", "3000"],
         env={**os.environ, "XDG_STATE_HOME": str(tmp_path)},
@@ -122,8 +118,7 @@ def test_an_interrupted_demo_stops_what_it_started(tmp_path, number):
     assert not [child for child in started if child.is_running()]
 
 
-def test_the_platform_gets_its_shipped_defaults(tmp_path, monkeypatch):
-    """Whatever configures Veltrix for this user is kept from the demo's own platform."""
+def test_demo_platform_ignores_the_users_configuration(tmp_path, monkeypatch):
     monkeypatch.setenv("VELTRIX_HTTP_PORT", "1")
     monkeypatch.setenv("VELTRIX_CONFIG", "/nowhere.toml")
     environment = shipped_environment(tmp_path)
@@ -141,9 +136,9 @@ def test_the_platform_gets_its_shipped_defaults(tmp_path, monkeypatch):
 def test_a_platform_that_is_started_again_has_its_new_address(tmp_path):
     """The log of the earlier run in the same directory names another port, which nobody serves any more."""
     entry = "{'message': 'serving', 'local_url': str(os.getpid())}"
-    say = f"import json, os, signal; print(json.dumps({entry}), flush=True); signal.pause()"
+    script = f"import json, os, signal; print(json.dumps({entry}), flush=True); signal.pause()"
     for _ in range(2):
-        running = LocalPlatform.start(tmp_path, (sys.executable, "-c", say))
+        running = LocalPlatform.start(tmp_path, (sys.executable, "-c", script))
         try:
             assert running.url == str(running.process.pid)
         finally:

@@ -1,4 +1,4 @@
-"""Months of failures in the model: what is computed agrees with what can be computed by hand."""
+"""The `veltrix simulate availability` command, which models months of failures."""
 
 from __future__ import annotations
 
@@ -8,14 +8,13 @@ from pathlib import Path
 from tests.support.cli.console import veltrix
 
 
-def test_the_command_says_what_breaks_it(tmp_path: Path):
-    """`veltrix simulate availability` ends with a verdict, for programs too."""
-    done = veltrix(tmp_path, "simulate", "availability", "--runs", "3", "--json")
-    assert done.returncode == 0, done.stderr
-    document = json.loads(done.stdout)
+def test_availability_command_reports_scenarios_and_rejects_unknown_faults(tmp_path: Path):
+    result = veltrix(tmp_path, "simulate", "availability", "--runs", "3", "--json")
+    assert result.returncode == 0, result.stderr
+    document = json.loads(result.stdout)
     assert document["verdict"] == "PASS"
-    assert [one["title"].partition(":")[0] for one in document["profiles"]] == ["ha", "as found"]
-    assert any(one["accepted"] < 0.9999 for one in document["what_if"])
-    wrong = veltrix(tmp_path, "simulate", "availability", "--faults", "nope")
-    assert wrong.returncode == 2
-    assert "nope" in wrong.stderr
+    assert [profile["title"].partition(":")[0] for profile in document["profiles"]] == ["ha", "as found"]
+    assert any(scenario["accepted"] < 0.9999 for scenario in document["what_if"])
+    refused = veltrix(tmp_path, "simulate", "availability", "--faults", "nope")
+    assert refused.returncode == 2
+    assert "nope" in refused.stderr

@@ -1,4 +1,4 @@
-"""While a simulation runs the real world is out of reach; outside of one, everything is as it was."""
+"""To stay deterministic, a simulation forbids real clocks, randomness, threads, sockets and processes."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ REACHES: dict[str, Callable[[], object]] = {
     "the wall clock in nanoseconds": lambda: time.time_ns() + 1,
     "the monotonic clock": lambda: time.monotonic() + 1,
     "a sleep": lambda: time.sleep(0),
-    "the operating system's chance": lambda: os.urandom(1),
+    "the operating system's randomness": lambda: os.urandom(1),
     "the shared generator": lambda: random.random() + 1,
     "a choice": lambda: random.choice([1]),
     "a generator without a seed": Random,
@@ -36,14 +36,13 @@ REACHES: dict[str, Callable[[], object]] = {
 }
 
 
-@pytest.mark.parametrize("reach", REACHES.values(), ids=REACHES)
-def test_the_real_world_is_an_error(reach: Callable[[], object]):
-    """Each way to the operating system's time, chance, threads, sockets and processes raises `Forbidden`."""
+@pytest.mark.parametrize("call", REACHES.values(), ids=REACHES)
+def test_nondeterministic_call_raises_forbidden_in_a_simulation(call: Callable[[], object]):
     loop = SimulatedLoop(Random(1))
     loop.environment.append(guarded)
 
     async def main() -> None:
-        reach()
+        call()
 
     with pytest.raises(Forbidden, match="in a simulation"):
         loop.run(main())

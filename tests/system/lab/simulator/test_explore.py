@@ -1,4 +1,4 @@
-"""Whole runs of the explorer."""
+"""The explorer, which simulates the platform with random faults, is deterministic for a given seed."""
 
 from __future__ import annotations
 
@@ -12,12 +12,11 @@ SEEDS = [0, 4, 6]
 SECONDS = 8.0
 
 
-def test_a_seed_is_one_history():
-    """Another process with another hash seed comes to the same digest, step for step."""
-    here = run(SEEDS[0], SECONDS).digest
+def test_same_seed_gives_the_same_digest_in_a_process_with_another_hash_seed():
+    digest = run(SEEDS[0], SECONDS).digest
     code = f"from veltrix.lab.simulator.explore import run; print(run({SEEDS[0]}, {SECONDS}).digest)"
     environment = {**os.environ, "PYTHONHASHSEED": "12345"}
-    told = subprocess.run(
+    result = subprocess.run(
         [sys.executable, "-c", code], env=environment, capture_output=True, text=True, check=True, timeout=100
     )
-    assert told.stdout.strip() == here
+    assert result.stdout.strip() == digest

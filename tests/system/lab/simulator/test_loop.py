@@ -1,4 +1,4 @@
-"""The simulated event loop: time, order, crashes and pauses."""
+"""The simulated event loop refuses operations that need the real operating system."""
 
 from __future__ import annotations
 
@@ -13,7 +13,6 @@ from veltrix.lab.simulator.loop import Forbidden, SimulatedLoop
 
 @pytest.fixture
 def loop():
-    """A loop; what is left in it is buried."""
     loop = SimulatedLoop(Random(1))
     yield loop
     loop.dispose()
@@ -31,8 +30,7 @@ async def _a_process() -> None:
     await asyncio.create_subprocess_exec("true")
 
 
-@pytest.mark.parametrize("reach", [_in_a_thread, _over_a_socket, _a_process])
-def test_the_real_world_is_out_of_reach(loop: SimulatedLoop, reach):
-    """Threads, sockets and processes are errors."""
+@pytest.mark.parametrize("operation", [_in_a_thread, _over_a_socket, _a_process])
+def test_simulated_loop_refuses_threads_sockets_and_processes(loop: SimulatedLoop, operation):
     with pytest.raises((Forbidden, NotImplementedError)):
-        loop.run(reach())
+        loop.run(operation())

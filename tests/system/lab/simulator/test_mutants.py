@@ -1,6 +1,7 @@
-"""Planted bugs are found: one for every fourth promise, always the same ones.
+"""The simulator detects mutants, which are deliberately injected bugs.
 
-`pytest --full` plants all that are quickly found; `make mutants` plants all.
+By default, a fixed mutant is tested for every fourth invariant. `pytest --full` tests all mutants that are
+quick to detect, and `make mutants` tests all.
 """
 
 from __future__ import annotations
@@ -15,14 +16,13 @@ SAMPLE = list({mutant.breaks: mutant for mutant in reversed(SHORT)}.values())[::
 
 
 def pytest_generate_tests(metafunc: pytest.Metafunc) -> None:
-    """Plants a sample, or all."""
+    """Parametrize over the sample, or over all quick mutants with `--full`."""
     if "planted" in metafunc.fixturenames:
         planted = SHORT if metafunc.config.getoption("--full") else SAMPLE
         metafunc.parametrize("planted", planted, ids=lambda mutant: mutant.name)
 
 
-@pytest.mark.timeout(600)  # a process of its own, and how fast it is depends on the machine
-def test_a_planted_bug_is_found(planted):
-    """The law that is meant for it complains, in its saved scenario or one of its seeds."""
+@pytest.mark.timeout(600)  # the search runs in a subprocess, and is slow on some machines
+def test_mutant_violates_the_expected_invariant(planted):
     search = look_for(planted.name)
-    assert search.passed, f"not found in {search.runs} runs; other laws said: {search.others}"
+    assert search.passed, f"not found in {search.runs} runs; other invariants violated: {search.others}"

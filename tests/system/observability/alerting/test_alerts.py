@@ -1,4 +1,4 @@
-"""Each alert fires when it should and is silent when not, as promtool says of the file that is shipped."""
+"""Tests the shipped Prometheus alert rules with promtool."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from veltrix.observability.rules.model import RUNBOOKS, Group
 from veltrix.observability.rules.money import MONEY
 from veltrix.observability.rules.objectives import OBJECTIVE_ALERTS, OBJECTIVE_RECORDINGS
 
-pytestmark = pytest.mark.timeout(300)  # so that this long file begins early
+pytestmark = pytest.mark.timeout(300)  # also schedules this slow file early
 RULES = ROOT / "deploy" / "prometheus" / "veltrix.rules.yml"
 CASES: dict[str, tuple[list[Group], list[Case]]] = {
     "objectives": ([OBJECTIVE_RECORDINGS, OBJECTIVE_ALERTS], objectives.CASES),
@@ -39,7 +39,6 @@ NAMES = sorted({alert.name for alert in alerts()})
 
 @pytest.fixture
 def promtool(engine_tools: Tools) -> Path:
-    """Prometheus' tool."""
     try:
         return engine_tools.promtool()
     except EngineMissing as missing:
@@ -47,22 +46,21 @@ def promtool(engine_tools: Tools) -> Path:
 
 
 def written(directory: Path, name: str, document: Mapping[str, object]) -> str:
-    """A file that promtool reads: JSON is YAML."""
+    """Write `document` as JSON, which is valid YAML, and return the path."""
     path = directory / name
     path.write_text(json.dumps(document, ensure_ascii=False), encoding="utf-8")
     return str(path)
 
 
 def run(promtool: Path, *arguments: str) -> None:
-    """Ask promtool; fails with what it says."""
+    """Run promtool and assert that it succeeds."""
     command = [str(promtool), *arguments]
-    ran = subprocess.run(command, capture_output=True, text=True, check=False, timeout=110)
-    assert ran.returncode == 0, ran.stdout + ran.stderr
+    result = subprocess.run(command, capture_output=True, text=True, check=False, timeout=110)
+    assert result.returncode == 0, result.stdout + result.stderr
 
 
 @pytest.mark.parametrize("name", CASES)
 def test_alerts_fire_when_they_should_and_not_otherwise(name: str, promtool: Path, tmp_path: Path):
-    """In each case the alert that it names fires or not, with its labels and its words."""
     groups, cases = CASES[name]
     assert {case.step_s for case in cases} == {cases[0].step_s}
     files = []
@@ -81,12 +79,11 @@ def test_alerts_fire_when_they_should_and_not_otherwise(name: str, promtool: Pat
 
 
 def _only(alert: str, group: dict[str, Any]) -> dict[str, Any]:
-    """A group with the rules of one alert, and those that record what others read."""
+    """Return the group with only one alert's rules and the recording rules."""
     return group | {"rules": [rule for rule in group["rules"] if rule.get("alert", alert) == alert]}
 
 
-def test_a_healthy_platform_is_silent(promtool: Path, tmp_path: Path):
-    """No alert of the file that is shipped fires where all is well."""
+def test_no_alert_fires_on_a_healthy_platform(promtool: Path, tmp_path: Path):
     document = {
         "rule_files": [str(RULES)],
         "evaluation_interval": f"{STEP_S}s",
@@ -104,7 +101,6 @@ def test_a_healthy_platform_is_silent(promtool: Path, tmp_path: Path):
 
 
 def test_every_alert_has_a_case_in_which_it_fires():
-    """No alert is shipped that was never seen to fire, in each of its severities and windows."""
     fired = {
         (case.alert, fires.labels["severity"], fires.labels.get("window", ""))
         for case in ALL
@@ -116,30 +112,28 @@ def test_every_alert_has_a_case_in_which_it_fires():
     assert {name for name, *_ in shipped} == {name for name, *_ in fired}
 
 
-def test_every_alert_is_silent_for_a_reason():
-    """The healthy platform has every metric that an alert reads: none is silent for want of a series."""
-    named = {name.partition("{")[0] for name in HEALTHY}
+def test_healthy_series_include_every_metric_that_an_alert_reads():
+    """Otherwise an alert could stay silent only because its input is missing."""
+    available = {name.partition("{")[0] for name in HEALTHY}
     missing = {}
     for alert in alerts():
-        read = metrics_of(alert.expr) - named
-        if read:
-            missing[alert.name] = read
+        absent = metrics_of(alert.expr) - available
+        if absent:
+            missing[alert.name] = absent
     assert missing == {}
 
 
 def test_every_group_has_cases():
-    """No group of rules is left out above."""
-    asked = [group.name for groups, _ in CASES.values() for group in groups]
-    assert sorted(asked) == sorted(group.name for group in GROUPS)
+    covered = [group.name for groups, _ in CASES.values() for group in groups]
+    assert sorted(covered) == sorted(group.name for group in GROUPS)
 
 
-def test_promtool_finds_nothing_wrong(promtool: Path):
-    """`promtool check rules` passes on the file that is shipped."""
+def test_shipped_rules_pass_promtool_lint(promtool: Path):
     run(promtool, "check", "rules", "--lint=all", "--lint-fatal", str(RULES))
 
 
 def anything(metric: Metric) -> dict[str, str]:
-    """Series of a metric with a value for each of its labels, as if something had happened."""
+    """Return rising series for a metric, with a placeholder value for each label."""
     labels = 'job="veltrix", service="registration", instance="registration-1"'
     labels += "".join(f', {label}="something"' for label in metric.labels if f"{label}=" not in labels)
     if metric.type is Type.HISTOGRAM:
@@ -148,12 +142,11 @@ def anything(metric: Metric) -> dict[str, str]:
     return {f"{metric.exposed}{{{labels}}}": rising(10)}
 
 
-def test_what_may_be_empty_is_not_when_something_happens(promtool: Path, tmp_path: Path):
-    """Every query of a panel that says that a healthy platform gives no series gives some otherwise."""
+def test_dashboard_queries_that_may_be_empty_return_data_when_metrics_rise(promtool: Path, tmp_path: Path):
     series = {"up{" + of("processing") + "}": flat(0)}  # an alert fires
     for metric in CATALOGUE:
         series |= anything(metric)
-    exprs = [asked.expr for asked in queries(60) if asked.may_be_empty]
+    exprs = [query.expr for query in queries(60) if query.may_be_empty]
     assert len(exprs) > 5
     document = {
         "rule_files": [str(RULES)],

@@ -1,4 +1,4 @@
-"""The configuration of Prometheus, Alertmanager and Grafana, read by their own tools where there are some."""
+"""Validates the Prometheus and Alertmanager configurations with promtool and amtool."""
 
 from __future__ import annotations
 
@@ -18,7 +18,6 @@ ALERTMANAGER = DEPLOY / "alertmanager" / "alertmanager.yml"
 
 @pytest.fixture
 def amtool(engine_tools: Tools) -> Path:
-    """Alertmanager's tool."""
     try:
         return engine_tools.amtool()
     except EngineMissing as missing:
@@ -26,14 +25,13 @@ def amtool(engine_tools: Tools) -> Path:
 
 
 def said(*command: str | Path) -> str:
-    """What a tool prints; it must be content."""
-    ran = subprocess.run(command, capture_output=True, text=True, check=False, timeout=60)
-    assert ran.returncode == 0, ran.stdout + ran.stderr
-    return ran.stdout
+    """Run a command, assert that it succeeds, and return its output."""
+    result = subprocess.run(command, capture_output=True, text=True, check=False, timeout=60)
+    assert result.returncode == 0, result.stdout + result.stderr
+    return result.stdout
 
 
-def test_alertmanager_takes_its_configuration(amtool: Path, tmp_path: Path):
-    """amtool accepts what is shipped, and what a local cluster is started with."""
+def test_amtool_accepts_the_shipped_and_the_local_configuration(amtool: Path, tmp_path: Path):
     local = tmp_path / "alertmanager.yml"
     local.write_text(
         alertmanager_file([{"name": "nobody"}], critical="nobody", warning="nobody"), encoding="utf-8"
@@ -43,20 +41,20 @@ def test_alertmanager_takes_its_configuration(amtool: Path, tmp_path: Path):
 
 
 @pytest.mark.parametrize(("severity", "receiver"), [("critical", "on-call"), ("warning", "working-hours")])
-def test_alerts_go_to_whom_they_concern(amtool: Path, severity: str, receiver: str):
-    """By the routes that are shipped, a critical alert wakes somebody and a warning does not."""
+def test_alerts_are_routed_by_severity(amtool: Path, severity: str, receiver: str):
     route = ["config", "routes", "test", f"--config.file={ALERTMANAGER}", f"severity={severity}"]
     assert said(amtool, *route).strip() == receiver
 
 
-def test_prometheus_takes_its_configuration(engine_tools: Tools, tmp_path: Path):
-    """promtool accepts what is shipped, and names that need quotes."""
-    hostile = tmp_path / "prometheus.yml"
+def test_promtool_accepts_the_shipped_configuration_and_names_that_need_quoting(
+    engine_tools: Tools, tmp_path: Path
+):
+    generated = tmp_path / "prometheus.yml"
     targets = [Target("registration", 'a "quoted": {name} # 1', "127.0.0.1:1")]
-    hostile.write_text(prometheus_file(targets, "/nowhere/rules.yml"), encoding="utf-8")
+    generated.write_text(prometheus_file(targets, "/nowhere/rules.yml"), encoding="utf-8")
     try:
         promtool = engine_tools.promtool()
     except EngineMissing as missing:
         unavailable(missing)
-    for path in (DEPLOY / "prometheus" / "prometheus.yml", hostile):
+    for path in (DEPLOY / "prometheus" / "prometheus.yml", generated):
         said(promtool, "check", "config", "--syntax-only", path)

@@ -1,4 +1,6 @@
-"""HAProxy, pgBackRest and Bash read the generated files. test_three_hosts.py runs all of them together."""
+"""HAProxy, pgBackRest and Bash accept the files generated for a cluster's hosts. test_three_hosts.py runs
+them.
+"""
 
 import subprocess
 

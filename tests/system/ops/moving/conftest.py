@@ -1,4 +1,4 @@
-"""What tests of moves and restores share."""
+"""The cluster fixture for tests of `veltrix move` and `veltrix restore`."""
 
 from __future__ import annotations
 
@@ -15,6 +15,6 @@ from tests.support.moving.prepared import Cluster, clusters
 async def cluster(
     tmp_path: Path, kafka_broker: str, postgres_server: PostgresServer, etcd_server: str
 ) -> AsyncIterator[Cluster]:
-    """A prepared cluster that nobody has used."""
-    async with clusters(tmp_path / "cluster", kafka_broker, postgres_server, etcd_server) as made:
-        yield made
+    """A prepared, empty cluster."""
+    async with clusters(tmp_path / "cluster", kafka_broker, postgres_server, etcd_server) as new_cluster:
+        yield new_cluster

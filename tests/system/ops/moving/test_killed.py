@@ -1,5 +1,7 @@
-"""Backups and restores that are killed before any change of a file: what the next commands say leads to the
-original data, or to a refusal that says how to get there."""
+"""Backups, restores, first starts and upgrades that are killed just before their nth file system change.
+
+The next command must recover the data, or refuse and suggest a command that does.
+"""
 
 from __future__ import annotations
 
@@ -26,16 +28,16 @@ def home(tmp_path_factory: pytest.TempPathFactory) -> Path:
     home = tmp_path_factory.mktemp("home")
     (home / "data").mkdir()
     RELEASES[0].unpack_embedded(home / "data")
-    ended = veltrix(home, "backup", home / "backups", "--data", home / "data")
-    assert ended.code == 0, ended.said
-    (made,) = (home / "backups").iterdir()
-    made.rename(home / "backups" / "one")
+    result = veltrix(home, "backup", home / "backups", "--data", home / "data")
+    assert result.code == 0, result.said
+    (backup,) = (home / "backups").iterdir()
+    backup.rename(home / "backups" / "one")
     return home
 
 
 def content(data: Path, source: Path) -> dict[str, object]:
-    """What a restore of `source` must bring back: all that the restore does not write or add by itself."""
-    found: dict[str, object] = {"master.key": (data / "master.key").read_bytes()}
+    """Return the content of `data` that must equal `source`, without the rows that a restore adds itself."""
+    contents: dict[str, object] = {"master.key": (data / "master.key").read_bytes()}
     for name in ("log", "vault", "access", "outreach"):
         database = sqlite3.connect(f"file:{data / name}.db?mode=ro", uri=True)
         database.execute("ATTACH ? AS source", (f"file:{source / name}.db?mode=ro",))
@@ -46,13 +48,15 @@ def content(data: Path, source: Path) -> dict[str, object]:
             if table != "master_key":
                 columns = ", ".join(row[1] for row in database.execute(f"PRAGMA source.table_info({table})"))
                 rows = database.execute(f"SELECT {columns} FROM main.{table} ORDER BY 1, 2")
-                found[f"{name}.{table}"] = rows.fetchall()
+                contents[f"{name}.{table}"] = rows.fetchall()
         if name == "vault":  # each attempt adds an empty key, which marks where new key ids begin
             last_id, *_ = database.execute("SELECT * FROM source.keys ORDER BY 1 DESC").fetchone()
-            found["vault.keys"] = [row for row in found["vault.keys"] if row[0] <= last_id or any(row[1])]
+            contents["vault.keys"] = [
+                row for row in contents["vault.keys"] if row[0] <= last_id or any(row[1])
+            ]
         database.close()
-    found["log.records"] = [row for row in found["log.records"] if not _is_of_restore(row)]
-    return found
+    contents["log.records"] = [row for row in contents["log.records"] if not _is_of_restore(row)]
+    return contents
 
 
 def _is_of_restore(record: tuple[object, ...]) -> bool:
@@ -61,72 +65,71 @@ def _is_of_restore(record: tuple[object, ...]) -> bool:
 
 
 def dumps(data: Path) -> dict[str, str]:
-    """Tables and rows of each file, as SQL."""
-    found = {}
+    """Return an SQL dump of each database file."""
+    sql_by_file = {}
     for file in data.glob("*.db"):
         database = sqlite3.connect(file)
-        found[file.name] = "\n".join(database.iterdump())
+        sql_by_file[file.name] = "\n".join(database.iterdump())
         database.close()
-    return found
+    return sql_by_file
 
 
 def points(changes: int, *, full: bool, samples: int = SAMPLES) -> list[int]:
-    """Before which changes to kill: all, or some that are spread evenly."""
+    """Return the numbers of the changes before which to kill: all, or an evenly spread sample."""
     count = changes if full else min(samples, changes)
     return [1 + (2 * number + 1) * changes // (2 * count) for number in range(count)]
 
 
-def suggested(ended: Ended) -> list[str]:
-    """The command that a refusal names."""
-    found = _COMMAND.search(ended.said)
-    return shlex.split(found[1]) if found else []
+def suggested(result: Ended) -> list[str]:
+    """Return the command that an error message suggests, or an empty list."""
+    match = _COMMAND.search(result.said)
+    return shlex.split(match[1]) if match else []
 
 
-def followed(home: Path, command: list[str], own: list[str]) -> Ended:
-    """The last of the commands that follow from each other. Who gets no hint repeats `own`."""
-    said = []
+def followed(home: Path, command: list[str], fallback: list[str]) -> Ended:
+    """Run `command`, then each suggested command (or `fallback`), until one succeeds."""
+    transcript = []
     for _ in range(5):
-        ended = veltrix(home, *command)
-        said.append(f"{command}: {ended.code} {ended.said}")
-        if ended.code == 0:
-            return ended
-        command = suggested(ended) or own
-    raise AssertionError("no end:\n" + "\n".join(said))
+        result = veltrix(home, *command)
+        transcript.append(f"{command}: {result.code} {result.said}")
+        if result.code == 0:
+            return result
+        command = suggested(result) or fallback
+    raise AssertionError("no command succeeded:\n" + "\n".join(transcript))
 
 
 def test_a_restore_killed_anywhere_is_completed(home: Path, full: bool) -> None:
-    """Whatever is run next, all data and keys are there in the end, and nothing passes before."""
+    """All data and keys are restored, whichever command the operator runs next."""
     source = home / "data"
     backup, original = home / "backups" / "one", content(source, source)
     data = home / "restored"
-    own = ["restore", "--from", str(backup), "--data", str(data)]
-    whole = veltrix(home, *own)
-    assert (whole.code, content(data, source)) == (0, original), whole.said
-    others = [
-        own,
+    original_command = ["restore", "--from", str(backup), "--data", str(data)]
+    uninterrupted = veltrix(home, *original_command)
+    assert (uninterrupted.code, content(data, source)) == (0, original), uninterrupted.said
+    next_commands = [
+        original_command,
         ["restore", "--data", str(data)],
         ["backup", str(home / "later"), "--data", str(data)],
         ["restore", "--new-keys", "--data", str(data)],
     ]
-    for turn, number in enumerate(points(whole.changes, full=full)):
+    for turn, number in enumerate(points(uninterrupted.changes, full=full)):
         shutil.rmtree(data)
-        assert veltrix(home, *own, die_at=number).code == KILLED
-        followed(home, others[turn % len(others)], own)
+        assert veltrix(home, *original_command, die_at=number).code == KILLED
+        followed(home, next_commands[turn % len(next_commands)], original_command)
         assert content(data, source) == original, f"killed before change {number}"
         assert not (data / "restoring").exists()
 
 
 def test_a_first_start_killed_anywhere_is_completed_by_the_next(tmp_path: Path, full: bool) -> None:
-    """Nobody has to delete files that it left."""
     data = tmp_path / "data"
     start = ["serve", "--data", str(data)]
-    whole = veltrix(tmp_path, *start)
-    assert whole.code == 0, whole.said
-    for number in points(whole.changes, full=full, samples=STARTS):
+    uninterrupted = veltrix(tmp_path, *start)
+    assert uninterrupted.code == 0, uninterrupted.said
+    for number in points(uninterrupted.changes, full=full, samples=STARTS):
         shutil.rmtree(data)
         assert veltrix(tmp_path, *start, die_at=number).code == KILLED
-        again = veltrix(tmp_path, *start)
-        assert again.code == 0, f"killed before change {number}: {again.said}"
+        retry = veltrix(tmp_path, *start)
+        assert retry.code == 0, f"killed before change {number}: {retry.said}"
 
 
 @pytest.mark.alike
@@ -134,7 +137,7 @@ def test_a_first_start_killed_anywhere_is_completed_by_the_next(tmp_path: Path, 
 def test_an_upgrade_killed_anywhere_is_completed_by_the_next_start(
     release: Release, tmp_path: Path, full: bool
 ) -> None:
-    """All files have the same tables and rows as without the kill, and the log still leads to the ledger."""
+    """All files end up with the same tables and rows as without the kill, and the audit passes."""
     settings = tmp_path / "veltrix.toml"
     beacon = f'test_beacon_key = "{key}"' if (key := release.beacon_key("embedded")) else ""
     settings.write_text(f"[http]\nprocesses = 0\n[log]\npartitions = 2\n[draws]\n{beacon}\n")
@@ -143,46 +146,52 @@ def test_an_upgrade_killed_anywhere_is_completed_by_the_next_start(
     release.unpack_embedded(stored)
     start = ["serve", "--data", str(data), "--config", str(settings)]
     shutil.copytree(stored, data)
-    whole = veltrix(tmp_path, *start)
-    assert whole.code == 0, whole.said
+    uninterrupted = veltrix(tmp_path, *start)
+    assert uninterrupted.code == 0, uninterrupted.said
     upgraded = dumps(data)
     assert upgraded != dumps(stored)
-    for number in points(whole.changes, full=full, samples=STARTS):
+    for number in points(uninterrupted.changes, full=full, samples=STARTS):
         shutil.rmtree(data)
         shutil.copytree(stored, data)
         assert veltrix(tmp_path, *start, die_at=number).code == KILLED
-        again = veltrix(tmp_path, *start)
-        assert again.code == 0, f"killed before change {number}: {again.said}"
+        retry = veltrix(tmp_path, *start)
+        assert retry.code == 0, f"killed before change {number}: {retry.said}"
         assert dumps(data) == upgraded, f"killed before change {number}"
     audited = veltrix(tmp_path, "audit", "--data", data, "--config", settings)
     assert audited.code == 0, audited.said
 
 
 def test_a_backup_killed_anywhere_leaves_only_whole_ones(home: Path, tmp_path: Path, full: bool) -> None:
-    """What has a backup's name is complete, with its keys. The next backup removes the rest, also what
-    version 0.1.0 left under such names."""
+    """A directory without the `.incomplete` suffix is a complete backup with its keys.
+
+    The next backup removes partial ones, including those that version 0.1.0 left without the suffix.
+    """
     data, backups, keys = home / "data", tmp_path / "backups", tmp_path / "keys"
-    own = ["backup", str(backups), "--keys", str(keys), "--keep", "1", "--data", str(data)]
-    assert veltrix(home, *own).code == 0
+    original_command = ["backup", str(backups), "--keys", str(keys), "--keep", "1", "--data", str(data)]
+    assert veltrix(home, *original_command).code == 0
     (before,) = backups.iterdir()
-    whole = veltrix(home, *own)  # also removes an old one
-    assert (whole.code, "Removed 1 older" in whole.said, before.exists()) == (0, True, False), whole.said
-    for number in points(whole.changes, full=full):
-        assert veltrix(home, *own, die_at=number).code == KILLED
-        named = [each for each in backups.iterdir() if each.suffix != ".incomplete"]
-        assert named, f"killed before change {number}: no backup is left"
-        for each in named:
-            assert (each / "backup.json").exists()
-            assert {file.name for file in (keys / each.name).iterdir()} >= {"vault.db", "master.key"}
-    left = backups / "2020-01-01T00-00-00Z"
-    (keys / left.name).mkdir()
-    left.mkdir()
-    (left / "ledger.db").touch()
+    uninterrupted = veltrix(home, *original_command)  # also removes an old one
+    assert (uninterrupted.code, "Removed 1 older" in uninterrupted.said, before.exists()) == (
+        0,
+        True,
+        False,
+    ), uninterrupted.said
+    for number in points(uninterrupted.changes, full=full):
+        assert veltrix(home, *original_command, die_at=number).code == KILLED
+        complete = [backup for backup in backups.iterdir() if backup.suffix != ".incomplete"]
+        assert complete, f"killed before change {number}: no backup is left"
+        for backup in complete:
+            assert (backup / "backup.json").exists()
+            assert {file.name for file in (keys / backup.name).iterdir()} >= {"vault.db", "master.key"}
+    leftover = backups / "2020-01-01T00-00-00Z"
+    (keys / leftover.name).mkdir()
+    leftover.mkdir()
+    (leftover / "ledger.db").touch()
     only_keys = backups / "2020-01-02T00-00-00Z"  # of a backup that is elsewhere
     only_keys.mkdir()
     (only_keys / "vault.db").touch()
-    assert veltrix(home, *own).code == 0
-    (last,) = [each.name for each in backups.iterdir() if each != only_keys]
-    assert [each.name for each in keys.iterdir()] == [last]
-    assert last > left.name
+    assert veltrix(home, *original_command).code == 0
+    (last,) = [backup.name for backup in backups.iterdir() if backup != only_keys]
+    assert [backup.name for backup in keys.iterdir()] == [last]
+    assert last > leftover.name
     assert only_keys.exists()

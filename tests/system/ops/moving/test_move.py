@@ -1,4 +1,4 @@
-"""An embedded deployment moves into a cluster: nobody who holds a link, a key or a ticket notices."""
+"""`veltrix move` copies an embedded deployment into a cluster, keeping links, API keys and tickets valid."""
 
 from __future__ import annotations
 
@@ -22,14 +22,17 @@ from veltrix.ops.stores import audit
 
 
 async def _lived(platform: Platform) -> tuple[str, str, dict[int, dict[str, Any]], str]:
-    """A deployment with confirmed, waiting, cancelled and erased people; (key, event, answers, export)."""
+    """Create confirmed, waitlisted, cancelled and erased registrations, and stop the platform.
+
+    Return the API key, the event id, the responses by person number, and the export as JSON.
+    """
     key = await platform.key()
     event = await platform.open_event(key, pools=[{"key": "main", "capacity": 4}])
-    answers = {}
+    orders = {}
     async with platform.public() as http:
         for number in range(7):
-            answers[number] = await _register(http, event, number)
-        path = f"/v1/registrations/{answers[1]['link']}/cancel"
+            orders[number] = await _register(http, event, number)
+        path = f"/v1/registrations/{orders[1]['link']}/cancel"
         assert (await http.post(path, headers={"idempotency-key": key_of(100)})).status_code == 200
     async with platform.organizer(key) as client:
         erased = await client.post(f"/v1/events/{event}/erasures", json={"email": "person2@example.org"})
@@ -37,18 +40,18 @@ async def _lived(platform: Platform) -> tuple[str, str, dict[int, dict[str, Any]
     await until(lambda: len(platform.mails()) >= 7, "the mails")
     rows = json.dumps(await platform.export(key, event))
     assert await platform.stop() == 0
-    return key, event, answers, rows
+    return key, event, orders, rows
 
 
 async def _register(http: httpx.AsyncClient, event: str, number: int) -> dict[str, Any]:
-    answer = await http.post(
+    response = await http.post(
         f"/v1/events/{event}/registrations",
         json=person(number),
         headers={"idempotency-key": key_of(number), "prefer": "wait=20"},
     )
-    assert answer.status_code == 201, answer.text
-    told: dict[str, Any] = answer.json()
-    return told
+    assert response.status_code == 201, response.text
+    body: dict[str, Any] = response.json()
+    return body
 
 
 def _client(url: str, key: str = "") -> httpx.AsyncClient:
@@ -56,45 +59,44 @@ def _client(url: str, key: str = "") -> httpx.AsyncClient:
     return httpx.AsyncClient(base_url=url, headers=headers, timeout=30, trust_env=False)
 
 
-async def test_nobody_notices_a_move(platform: Platform, cluster: Cluster) -> None:
-    """Links, keys, order, tickets, Idempotency-Keys and the export are the same in the cluster; what is asked
-    again is answered as before; who comes next comes next; and the audit is clean."""
-    key, event, answers, rows = await _lived(platform)
+async def test_move_keeps_links_tickets_idempotency_keys_and_arrival_order(
+    platform: Platform, cluster: Cluster
+) -> None:
+    key, event, orders, rows = await _lived(platform)
     code, out, err = await cluster.veltrix("move", "--data", str(platform.directory), "--json")
     assert code == 0, out + err
-    told = json.loads(out)
-    assert (told["verdict"], told["audits"]) == ("PASS", {"source": "PASS", "target": "PASS"})
-    assert told["rows"]["registration.api_keys"] == 1
+    report = json.loads(out)
+    assert (report["verdict"], report["audits"]) == ("PASS", {"source": "PASS", "target": "PASS"})
+    assert report["rows"]["registration.api_keys"] == 1
     await cluster.run("processing")
     url = await cluster.run("registration")
     async with _client(url) as http:
-        for number, before in answers.items():
+        for number, before in orders.items():
             if number != 2:
-                again = await _register(http, event, number)
-                assert again["link"] == before["link"]
-                assert again["registration"]["id"] == before["registration"]["id"]
-                assert again["decision"] == before["decision"]
-                seats = [seat.get("ticket") for seat in again["registration"]["seats"]]
+                replayed = await _register(http, event, number)
+                assert replayed["link"] == before["link"]
+                assert replayed["registration"]["id"] == before["registration"]["id"]
+                assert replayed["decision"] == before["decision"]
+                seats = [seat.get("ticket") for seat in replayed["registration"]["seats"]]
                 assert seats == [seat.get("ticket") for seat in before["registration"]["seats"]]
-        shown = (await http.get(f"/v1/registrations/{answers[2]['link']}")).json()
-        assert shown["contact"] is None
+        erased = (await http.get(f"/v1/registrations/{orders[2]['link']}")).json()
+        assert erased["contact"] is None
         last = await _register(http, event, 50)
         assert last["registration"]["status"] == "waitlisted"
         generation, offset = last["registration"]["arrival"].split(".")
         assert (generation, int(offset) > 10) == ("0", True)
     async with _client(url, key) as client:
-        found = await client.get(
+        export = await client.get(
             f"/v1/events/{event}/export", params={"by": "registration", "format": "ndjson"}
         )
-        after = [json.loads(line) for line in found.text.splitlines() if line]
+        after = [json.loads(line) for line in export.text.splitlines() if line]
         assert json.dumps(after[:-1]) == rows
     await cluster.stop()
     code, out, err = await cluster.veltrix("audit", "--json")
     assert code == 0, out + err
 
 
-async def test_courses_and_cards_move(platform: Platform, cluster: Cluster) -> None:
-    """Dates that were booked together still are, and a card has its visits."""
+async def test_move_keeps_course_bookings_and_pass_visits(platform: Platform, cluster: Cluster) -> None:
     key = await platform.key()
     course = await a_course(platform, key)
     assert await platform.stop() == 0
@@ -114,11 +116,11 @@ async def test_uploaded_files_move(platform: Platform, cluster: Cluster) -> None
     async def order(http: httpx.AsyncClient) -> str:
         file = (await http.post(f"/v1/events/{event}/answer-files", content=content)).json()
         body = family(child(consent=file["answer"]))
-        made = (
+        created = (
             await http.post(f"/v1/events/{event}/registrations", json=body, headers={"prefer": "wait=20"})
         ).json()
-        seat = made["registration"]["seats"][0]["number"]
-        return f"/v1/registrations/{made['link']}/answer-file?question=consent&seat={seat}"
+        seat = created["registration"]["seats"][0]["number"]
+        return f"/v1/registrations/{created['link']}/answer-file?question=consent&seat={seat}"
 
     async with platform.public() as http:
         moved = await order(http)
@@ -132,7 +134,9 @@ async def test_uploaded_files_move(platform: Platform, cluster: Cluster) -> None
 
 
 async def test_the_cluster_rebuilds_the_journal(platform: Platform, cluster: Cluster) -> None:
-    """It has the same rows. The audit checks them with its own role, and the doctor finds no pin."""
+    """The rebuilt journal has the same rows and passes the audit, and the rules version is not left
+    pinned.
+    """
     key = await platform.key()
     event = await platform.open_event(key)
     async with platform.organizer(key) as client, platform.public() as http:
@@ -151,7 +155,10 @@ async def test_the_cluster_rebuilds_the_journal(platform: Platform, cluster: Clu
 
 
 async def test_the_log_is_the_same_record_by_record(platform: Platform, cluster: Cluster) -> None:
-    """Offsets, bytes and append times are those of the source; the topic takes the brokers' time again."""
+    """Offsets, bytes and append times are preserved.
+
+    Afterwards the topic uses the broker's timestamps again.
+    """
     from veltrix.adapters.kafka import KafkaLog, inspect_topics
     from veltrix.adapters.sqlite import SqliteLog
     from veltrix.app.engines import kafka_settings
@@ -160,22 +167,23 @@ async def test_the_log_is_the_same_record_by_record(platform: Platform, cluster:
     code, out, err = await cluster.veltrix("move", "--data", str(platform.directory), "--json")
     assert code == 0, out + err
     settings = kafka_settings(cluster.config, "test")
-    ours = await SqliteLog.open(platform.directory / "log.db", read_only=True)
-    theirs = await KafkaLog.open(settings, write=False)
+    source_log = await SqliteLog.open(platform.directory / "log.db", read_only=True)
+    target_log = await KafkaLog.open(settings, write=False)
     try:
-        _, end = await ours.bounds(0)
-        assert await theirs.read(0, 0, 1_000, 5) == await ours.read(0, 0, 1_000, 0)
-        assert (await theirs.bounds(0), await theirs.bounds(1)) == ((0, end), (0, 0))
+        _, end = await source_log.bounds(0)
+        assert await target_log.read(0, 0, 1_000, 5) == await source_log.read(0, 0, 1_000, 0)
+        assert (await target_log.bounds(0), await target_log.bounds(1)) == ((0, end), (0, 0))
         assert end > 10
     finally:
-        await ours.close()
-        await theirs.close()
+        await source_log.close()
+        await target_log.close()
     commands = (await inspect_topics(settings)).commands
     assert commands.settings["message.timestamp.type"] == "LogAppendTime"
 
 
-async def test_a_move_that_was_interrupted_goes_on(platform: Platform, cluster: Cluster) -> None:
-    """Killed in the middle it leaves a cluster that nobody can use and that says why; run again it ends."""
+async def test_failed_move_leaves_the_cluster_unusable_until_it_is_resumed(
+    platform: Platform, cluster: Cluster
+) -> None:
     await _lived(platform)
     database = sqlite3.connect(platform.directory / "access.db")  # the copy of this table fails
     database.execute("PRAGMA writable_schema = ON")
@@ -194,13 +202,13 @@ async def test_a_move_that_was_interrupted_goes_on(platform: Platform, cluster: 
     database.close()
     code, out, err = await cluster.veltrix("move", "--data", str(platform.directory), "--json")
     assert code == 0, out + err
-    told = json.loads(out)
-    assert (told["verdict"], told["resumed"]) == ("PASS", True)
+    report = json.loads(out)
+    assert (report["verdict"], report["resumed"]) == ("PASS", True)
 
 
-async def test_what_must_not_be_moved(platform: Platform, cluster: Cluster, tmp_path: Path) -> None:
-    """A running source, a target with data, a running target, no cluster and no deployment are refused, and
-    each is told what to do."""
+async def test_move_refuses_a_running_or_missing_source_and_an_unsuitable_target(
+    platform: Platform, cluster: Cluster, tmp_path: Path
+) -> None:
     code, _, err = await cluster.veltrix("move", "--data", str(platform.directory))
     assert (code, "in use by process" in err) == (3, True), err
     await platform.stop()

@@ -1,4 +1,6 @@
-"""Engines that were put back older than the rest: refused with the remedy, and repaired by what it says."""
+"""A cluster whose PostgreSQL, Kafka or etcd was lost or restored to an older state refuses to work, and
+the suggested remedy repairs it.
+"""
 
 from __future__ import annotations
 
@@ -49,11 +51,11 @@ from veltrix.processing.service import ProcessingService
 
 
 def _silent(title: str, done: int, total: int) -> None:
-    """Nobody watches."""
+    """Discard a progress report."""
 
 
 class Engines:
-    """What a process of the cluster has, under the roles of its kind."""
+    """Direct connections to a cluster's log, ledger, vault and etcd, with the services' database roles."""
 
     def __init__(self, cluster: Cluster, etcd: EtcdClient, log: Log, stack: AsyncExitStack) -> None:
         self.cluster = cluster
@@ -63,11 +65,9 @@ class Engines:
         self.asked = 0
 
     async def ledger(self, role: str = "veltrix_processing") -> PostgresLedger:
-        """The ledger."""
         return PostgresLedger(await opened_postgres(self.cluster.config, "test", role, self.stack))
 
     async def vault(self, role: str) -> PostgresVault:
-        """The vault."""
         return PostgresVault(await opened_postgres(self.cluster.config, "test", role, self.stack, vault=True))
 
     async def ask(self, body: Command, event: str = "", name: str = "") -> int:
@@ -85,14 +85,17 @@ class Engines:
         return (await self.log.append(0, Record(encode_command(envelope)))).offset
 
     async def register(self, event: str, person: str) -> str:
-        """Somebody asks for a seat; returns the id of the key that their data is sealed under."""
+        """Append a registration, and return the id of the key that encrypts its personal data."""
         vault = await self.vault("veltrix_registration")
         ((key_id, _),) = await vault.reserve(1)
         await self.ask(Register(person, EncryptedPayload(key_id, "", 1, b"sealed"), ("std",), 1), event)
         return key_id
 
     async def decide(self) -> dict[int, str]:
-        """Process until everything is decided and published, or a partition has stopped; says why."""
+        """Process until everything is published or a partition stops.
+
+        Return the failure reasons by partition.
+        """
         ledger = await self.ledger()
         async with AsyncExitStack() as stack:
             feed = await KafkaFeed.open(kafka_settings(self.cluster.config, "test"), listen=False)
@@ -121,7 +124,7 @@ class Engines:
         return True
 
     async def event(self, name: str) -> str:
-        """An open event, decided."""
+        """Create an event, append the command that opens it, and return its id."""
         ((hash_key, _),) = await (await self.vault("veltrix_registration")).reserve(1)
         await self.ask(CreateEvent(event_spec(), hash_key), name=name)
         assert await self.decide() == {}
@@ -132,7 +135,6 @@ class Engines:
 
 @asynccontextmanager
 async def engines(cluster: Cluster) -> AsyncIterator[Engines]:
-    """The engines, open."""
     async with AsyncExitStack() as stack:
         etcd = await opened_etcd(cluster.config, stack)
         postgres = await opened_postgres(cluster.config, "test", "veltrix_processing", stack)
@@ -141,7 +143,6 @@ async def engines(cluster: Cluster) -> AsyncIterator[Engines]:
 
 
 async def _maintain(cluster: Cluster, *statements: str) -> None:
-    """What is done to whole databases, as the superuser."""
     connection = await asyncpg.connect(
         host=cluster.server.host, port=cluster.server.port, user=cluster.server.superuser, database="postgres"
     )
@@ -153,7 +154,7 @@ async def _maintain(cluster: Cluster, *statements: str) -> None:
 
 
 async def _copied(cluster: Cluster, source: str, target: str) -> None:
-    """Make a database anew as a copy of another, as a backup is made and put back."""
+    """Replace `target` with a copy of `source`, to simulate a backup or a restore."""
     await _maintain(
         cluster,
         f"DROP DATABASE IF EXISTS {target} WITH (FORCE)",
@@ -196,27 +197,29 @@ async def _rows(cluster: Cluster, vault: bool = False) -> list[tuple[object, ...
 
 
 async def test_a_ledger_from_an_older_backup_decides_again(cluster: Cluster) -> None:
-    """Facts that were published and that the ledger does not know stop intake and deciding, with the remedy.
-    `veltrix restore` comes to the same facts, byte by byte, and holds the notices of those."""
+    """Intake and processing stop when published facts are missing from the ledger.
+
+    `veltrix restore` reproduces those facts exactly, and holds their notices.
+    """
     name = cluster.config.postgres.database
-    async with engines(cluster) as at:
-        event = await at.event("a")
-        await at.register(event, "anna")
-        assert await at.decide() == {}
+    async with engines(cluster) as clients:
+        event = await clients.event("a")
+        await clients.register(event, "anna")
+        assert await clients.decide() == {}
     await _copied(cluster, name, f"{name}_backup")
-    async with engines(cluster) as at:
+    async with engines(cluster) as clients:
         for person in ("berta", "carla"):
-            await at.register(event, person)
-        assert await at.decide() == {}
+            await clients.register(event, person)
+        assert await clients.decide() == {}
         facts = await _rows(cluster)
     await _copied(cluster, f"{name}_backup", name)
     await prepare(cluster.config, {})
     assert len(await _rows(cluster)) == len(facts) - 2
-    async with engines(cluster) as at:
-        assert "veltrix restore" in (await at.decide())[0]
+    async with engines(cluster) as clients:
+        assert "veltrix restore" in (await clients.decide())[0]
         feed = await KafkaFeed.open(kafka_settings(cluster.config, "test"), listen=False)
-        at.stack.push_async_callback(feed.close)
-        intake = LogCheck(at.log, await at.ledger("veltrix_registration"), feed)
+        clients.stack.push_async_callback(feed.close)
+        intake = LogCheck(clients.log, await clients.ledger("veltrix_registration"), feed)
         await intake.check()
         assert "veltrix restore" in intake.halted[0]
     report = await restore(cluster.config, _silent)
@@ -224,8 +227,8 @@ async def test_a_ledger_from_an_older_backup_decides_again(cluster: Cluster) -> 
     assert report.compared == 2
     restored = await _rows(cluster)
     assert [row for row in restored if row in facts] == facts, "the restore's own facts follow"
-    async with engines(cluster) as at:
-        postgres = await opened_postgres(cluster.config, "test", "veltrix_notification", at.stack)
+    async with engines(cluster) as clients:
+        postgres = await opened_postgres(cluster.config, "test", "veltrix_notification", clients.stack)
         notices = PostgresNotices(postgres)
         last = len(facts)
         owed = [
@@ -233,52 +236,49 @@ async def test_a_ledger_from_an_older_backup_decides_again(cluster: Cluster) -> 
             for seq in (last, last + 1)
         ]
         await notices.record(0, 0, last + 1, Planned(owed))
-        assert [each.notice.seq for each in await notices.claim(10**15, 9, 1_000)] == [last + 1]
-        assert await at.decide() == {}
+        assert [claim.notice.seq for claim in await notices.claim(10**15, 9, 1_000)] == [last + 1]
+        assert await clients.decide() == {}
     assert await held_notices(cluster.config, None) == 1
     assert await held_notices(cluster.config, True) == 1
     await _maintain(cluster, f"DROP DATABASE {name}_backup")
 
 
-async def test_an_older_vault_is_refused_until_it_has_forgotten(cluster: Cluster) -> None:
-    """With keys of an erased person back in the vault nobody reads; `veltrix restore` destroys them again."""
+async def test_vault_with_erased_keys_is_refused_until_restore_destroys_them_again(cluster: Cluster) -> None:
     vault = cluster.config.postgres.vault_database
-    async with engines(cluster) as at:
-        event = await at.event("v")
-        anna, berta = await at.register(event, "anna"), await at.register(event, "berta")
-        assert await at.decide() == {}
+    async with engines(cluster) as clients:
+        event = await clients.event("v")
+        anna, berta = await clients.register(event, "anna"), await clients.register(event, "berta")
+        assert await clients.decide() == {}
     await _copied(cluster, vault, f"{vault}_backup")
-    async with engines(cluster) as at:
-        await at.ask(ErasePerson("anna"), event)
-        assert await at.decide() == {}
-        keys = await at.vault("veltrix_registration")
+    async with engines(cluster) as clients:
+        await clients.ask(ErasePerson("anna"), event)
+        assert await clients.decide() == {}
+        keys = await clients.vault("veltrix_registration")
         assert list(await keys.keys([anna, berta])) == [berta]
-        await refuse_remembered(await at.ledger("veltrix_registration"), keys, 2)
+        await refuse_remembered(await clients.ledger("veltrix_registration"), keys, 2)
     await _copied(cluster, f"{vault}_backup", vault)
     await prepare(cluster.config, {})
-    async with engines(cluster) as at:
-        keys = await at.vault("veltrix_registration")
+    async with engines(cluster) as clients:
+        keys = await clients.vault("veltrix_registration")
         assert len(await keys.keys([anna, berta])) == 2
         with pytest.raises(Mismatch, match="veltrix restore"):
-            await refuse_remembered(await at.ledger("veltrix_registration"), keys, 2)
+            await refuse_remembered(await clients.ledger("veltrix_registration"), keys, 2)
     report = await restore(cluster.config, _silent)
     assert (report.passed, report.erasures) == (True, 1)
-    async with engines(cluster) as at:
-        keys = await at.vault("veltrix_registration")
+    async with engines(cluster) as clients:
+        keys = await clients.vault("veltrix_registration")
         assert list(await keys.keys([anna, berta])) == [berta]
-        await refuse_remembered(await at.ledger("veltrix_notification"), keys, 2)
+        await refuse_remembered(await clients.ledger("veltrix_notification"), keys, 2)
     await _maintain(cluster, f"DROP DATABASE {vault}_backup")
 
 
-async def test_a_topic_that_was_made_anew_is_taken_as_a_later_log(
+async def test_recreated_topic_is_refused_until_adopted_as_a_new_log_generation(
     cluster: Cluster, kafka_broker: str
 ) -> None:
-    """The ledger refuses it with the remedy; declared, its offsets go on above all before it, and the next
-    arrival comes after every other."""
-    async with engines(cluster) as at:
-        event = await at.event("n")
-        await at.register(event, "anna")
-        assert await at.decide() == {}
+    async with engines(cluster) as clients:
+        event = await clients.event("n")
+        await clients.register(event, "anna")
+        assert await clients.decide() == {}
     await _delete_topics(kafka_broker, kafka_settings(cluster.config, "test").commands)
     assert "restore --new-log" in (await prepare(cluster.config, {}))["etcd"][-1]
     with pytest.raises(Mismatch, match="restore --new-log"):
@@ -287,12 +287,12 @@ async def test_a_topic_that_was_made_anew_is_taken_as_a_later_log(
     report = await adopt_log(cluster.config, _silent)
     assert report.generation == 1
     assert await prepare(cluster.config, {})
-    async with engines(cluster) as at:
-        assert at.log.identity.generation == 1
-        _, end = await at.log.bounds(0)  # after the restore's own commands
+    async with engines(cluster) as clients:
+        assert clients.log.identity.generation == 1
+        _, end = await clients.log.bounds(0)  # after the restore's own commands
         assert end > first_offset(1)
-        await at.register(event, "berta")
-        assert await at.decide() == {}
+        await clients.register(event, "berta")
+        assert await clients.decide() == {}
     rows = await cluster.sql("SELECT person, arrival FROM ledger.registrations ORDER BY arrival")
     assert [person for person, _ in rows] == ["anna", "berta"]
     (row,) = await cluster.sql("SELECT next_offset FROM ledger.partitions WHERE partition = 0")
@@ -304,17 +304,17 @@ async def test_a_topic_that_was_made_anew_is_taken_as_a_later_log(
 async def test_an_etcd_from_a_snapshot_is_refused_until_the_epoch_is_raised(
     cluster: Cluster, etcd_server: str, engine_tools: Tools
 ) -> None:
-    """Terms lower than the ledger's: nothing is decided, and what is said is the remedy that works."""
-    async with engines(cluster) as at:
-        await at.ask(CreateEvent(event_spec(), "key_hash"))
-        assert await at.decide() == {}
+    """The restored etcd issues ownership terms below those in the ledger."""
+    async with engines(cluster) as clients:
+        await clients.ask(CreateEvent(event_spec(), "key_hash"))
+        assert await clients.decide() == {}
         with directory_for("etcd-restored") as directory:
             snapshot = directory / "snapshot"
             _etcdctl(engine_tools, etcd_server, "snapshot", "save", str(snapshot))
-            for number in range(200):  # what a cluster does in a while
-                await at.etcd.run(at.etcd.txn, [], [put(f"{at.etcd.prefix}/{number}", b"")])
-            await at.ask(OpenEvent(), "evt_nobody")
-            assert await at.decide() == {}
+            for number in range(200):  # advance etcd's revision past the snapshot
+                await clients.etcd.run(clients.etcd.txn, [], [put(f"{clients.etcd.prefix}/{number}", b"")])
+            await clients.ask(OpenEvent(), "evt_nobody")
+            assert await clients.decide() == {}
             port, peer = free_port(), free_port()
             member = etcd_engine.EtcdMember("etcd", "127.0.0.1", port, peer, directory)
             _etcdctl(
@@ -327,19 +327,19 @@ async def test_an_etcd_from_a_snapshot_is_refused_until_the_epoch_is_raised(
                 server.wait_until(lambda: answers_http(f"http://{member.address}/health"), "etcd")
                 restored: Any = replace(cluster.config.etcd, endpoints=(member.address,))
                 older = replace(cluster, config=replace(cluster.config, etcd=restored))
-                async with engines(older) as now:
-                    await now.ask(OpenEvent(), "evt_nobody")
-                    said = (await now.decide())[0]
-                    assert "veltrix cluster epoch raise --to 2" in said
-                    assert await now.etcd.run(raise_epoch, now.etcd, 2) == 2
-                    assert await now.decide() == {}
+                async with engines(older) as restored_clients:
+                    await restored_clients.ask(OpenEvent(), "evt_nobody")
+                    failure = (await restored_clients.decide())[0]
+                    assert "veltrix cluster epoch raise --to 2" in failure
+                    assert await restored_clients.etcd.run(raise_epoch, restored_clients.etcd, 2) == 2
+                    assert await restored_clients.decide() == {}
     (row,) = await cluster.sql("SELECT epoch, next_offset FROM ledger.partitions WHERE partition = 0")
     assert row == (2, 3)
 
 
 @pytest.mark.timeout(600)
 async def test_a_restore_names_lost_orders_and_completes_erasures(cluster: Cluster) -> None:
-    """Both databases go back while the log survives. An event from the lost period can be used again."""
+    """Both databases are restored while the log survives. An event created after the backup stays usable."""
     databases, key = (
         (cluster.config.postgres.database, cluster.config.postgres.vault_database),
         await cluster.key(),
@@ -413,16 +413,16 @@ async def test_postgres_alone_is_enough_to_recover(cluster: Cluster, kafka_broke
     """After Kafka and etcd are lost, the settings are back, and a sale, an erasure and an audit succeed."""
     key, topics = await cluster.key(), kafka_settings(cluster.config, "test")
     assert (await cluster.veltrix("cluster", "settings", "set", "processing.rules_version=12"))[0] == 0
-    async with engines(cluster) as at:
-        await at.etcd.run(raise_epoch, at.etcd, 5)
+    async with engines(cluster) as clients:
+        await clients.etcd.run(raise_epoch, clients.etcd, 5)
     async with _serving(cluster, key) as (url, organizer):
         event = await open_event(url, key)
         seats = [{"category": "std", "attendee": {"name": "Greta", "email": "greta@example.org"}}]
         body = {"contact": {"name": "Ada", "email": "ada@example.org"}, "seats": seats}
         people = f"/v1/events/{event}/registrations"
         (await organizer.post(people, json=body, headers={"idempotency-key": "a" * 32})).raise_for_status()
-    async with engines(cluster) as at:
-        await _empty_etcd(at.etcd)
+    async with engines(cluster) as clients:
+        await _empty_etcd(clients.etcd)
     await _delete_topics(kafka_broker, topics.commands, topics.facts, topics.replies)
     await prepare(cluster.config, {})
     code, out, err = await cluster.veltrix("restore", "--new-log")
@@ -438,36 +438,44 @@ async def test_postgres_alone_is_enough_to_recover(cluster: Cluster, kafka_broke
 
 
 async def test_an_empty_etcd_needs_only_a_new_epoch(cluster: Cluster) -> None:
-    """A running process saves the settings and gives them back. The epoch passes the ledger's."""
-    async with engines(cluster) as at:
-        await at.etcd.run(raise_epoch, at.etcd, 5)
-        event = await at.event("e")
-        in_etcd, pinned = EtcdClusterSettings(at.etcd), SettingsDocument(1, {"processing.rules_version": 12})
+    """A running process copies the settings to PostgreSQL and restores them.
+
+    The new epoch exceeds the ledger's.
+    """
+    async with engines(cluster) as clients:
+        await clients.etcd.run(raise_epoch, clients.etcd, 5)
+        event = await clients.event("e")
+        in_etcd, pinned = (
+            EtcdClusterSettings(clients.etcd),
+            SettingsDocument(1, {"processing.rules_version": 12}),
+        )
         await in_etcd.set(pinned)
-        postgres = await opened_postgres(cluster.config, "test", "veltrix_processing", at.stack)
-        async with aclosing(SavedSettings(at.etcd, postgres).watch()) as changes, asyncio.timeout(WAIT_S):
+        postgres = await opened_postgres(cluster.config, "test", "veltrix_processing", clients.stack)
+        async with (
+            aclosing(SavedSettings(clients.etcd, postgres).watch()) as changes,
+            asyncio.timeout(WAIT_S),
+        ):
             assert await anext(changes) == pinned
             next_change = asyncio.ensure_future(anext(changes))
             while not await cluster.sql("SELECT FROM ledger.settings"):  # noqa: ASYNC110 - no signal
                 await asyncio.sleep(0.05)
-            await _empty_etcd(at.etcd)
+            await _empty_etcd(clients.etcd)
             while await in_etcd.history() != [pinned]:  # noqa: ASYNC110 - the watch is under test
                 await asyncio.sleep(0.05)
             await in_etcd.set(SettingsDocument(2))
             assert (await next_change).version == 2
     assert json.loads((await cluster.veltrix("cluster", "epoch", "raise", "--json"))[1]) == {"epoch": 6}
-    async with engines(cluster) as at:
-        await at.register(event, "anna")
-        assert await at.decide() == {}
+    async with engines(cluster) as clients:
+        await clients.register(event, "anna")
+        assert await clients.decide() == {}
 
 
 def _etcdctl(tools: Tools, endpoint: str, *arguments: str) -> None:
-    """The operator's own tool."""
-    found = subprocess.run(
+    result = subprocess.run(
         [str(tools.etcdctl()), f"--endpoints={endpoint}", *arguments],
         capture_output=True,
         text=True,
         check=False,
         env={"ETCDCTL_API": "3"},
     )
-    assert found.returncode == 0, found.stderr
+    assert result.returncode == 0, result.stderr

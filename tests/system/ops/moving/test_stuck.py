@@ -23,7 +23,7 @@ CREATE TRIGGER crash BEFORE INSERT ON ledger.decisions FOR EACH ROW
 
 
 async def test_a_record_that_crashes_the_database_is_found_and_skipped(cluster: Cluster):
-    """It looks like an outage, so Veltrix does not quarantine it by itself. The cluster keeps running."""
+    """The crash looks like an outage, so the record is not quarantined automatically."""
     for statement in (CRASH, ON_INSERT):
         await cluster.sql(statement)
     producer = Producer({"bootstrap.servers": cluster.config.kafka.bootstrap_servers[0]})
@@ -33,17 +33,17 @@ async def test_a_record_that_crashes_the_database_is_found_and_skipped(cluster: 
     await cluster.run("processing")
 
     code, out, _ = await cluster.veltrix("doctor", "--no-canary", "--json")
-    found = {each["name"]: each for each in json.loads(out)["looks"]}
+    checks = {check["name"]: check for check in json.loads(out)["looks"]}
     assert code == 1
-    assert "2 records wait from offset 0 on" in found["decisions of partition 0"]["said"]
-    assert "veltrix record skip 0 0" in found["decisions of partition 0"]["remedy"]
-    assert "decisions of partition 1" not in found
+    assert "2 records wait from offset 0 on" in checks["decisions of partition 0"]["said"]
+    assert "veltrix record skip 0 0" in checks["decisions of partition 0"]["remedy"]
+    assert "decisions of partition 1" not in checks
 
     code, out, err = await cluster.veltrix("record", "skip", "0", "0", "--reason", "crashes the database")
     assert code == 0, err
-    decided = "SELECT next_offset FROM ledger.partitions ORDER BY partition"
+    offsets_query = "SELECT next_offset FROM ledger.partitions ORDER BY partition"
     async with asyncio.timeout(WAIT_S):
-        while await cluster.sql(decided) != [(2,), (1,)]:  # noqa: ASYNC110 - another process decides them
+        while await cluster.sql(offsets_query) != [(2,), (1,)]:  # noqa: ASYNC110 - another process decides them
             await asyncio.sleep(0.2)
     code, out, _ = await cluster.veltrix("record", "list", "--json")
     reason = "skipped by an operator: crashes the database"

@@ -9,7 +9,7 @@ from veltrix.adapters.sqlite import SqliteLedger, SqliteVault
 
 
 async def invoiced_order(platform):
-    """A registration with an invoice, and an API key."""
+    """Return a new registration that has an invoice, and an API key."""
     _, created = await platform.run(
         *("key", "create", "--organizer", "acme", "--json"),
         *("--scope", "admin", "--scope", "write", "--scope", "read"),
@@ -27,7 +27,7 @@ async def invoiced_order(platform):
 
 
 async def test_an_invoice_is_recovered_on_one_machine(platform, tmp_path):
-    """The audit fails until then. Recovery is refused while the platform runs."""
+    """The audit fails until the key is recovered. Recovery is refused while the platform runs."""
     registration, key = await invoiced_order(platform)
     [invoice] = registration.invoices
     _, output = await platform.run("backup", str(tmp_path / "backups"), "--json")

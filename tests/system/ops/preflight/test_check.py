@@ -1,4 +1,4 @@
-"""The whole examination, and the command that shows it."""
+"""The complete production readiness check, on a single machine and on real cluster engines."""
 
 from __future__ import annotations
 
@@ -14,20 +14,21 @@ from veltrix.ops.backup import back_up
 from veltrix.ops.preflight import examine
 
 
-async def test_one_machine_with_backups_is_fit_for_production(tmp_path):
-    """It is not without a backup, with an old one, or when the mail server refuses the login."""
+async def test_single_machine_is_fit_for_production_only_with_a_recent_backup(tmp_path):
     platform = Platform(tmp_path / "data")
     await platform.start()
     await platform.stop()
     (tmp_path / "data").chmod(0o700)
     async with serving(MailServer()) as server:
-        alone = {"kafka_bootstrap_servers": None, "postgres_hosts": None, "etcd_endpoints": None}
-        own = {
+        no_engines = {"kafka_bootstrap_servers": None, "postgres_hosts": None, "etcd_endpoints": None}
+        local_settings = {
             "data_directory": str(tmp_path / "data"),
             "smtp_port": str(server.port),
             "smtp_security": "none",
         }
-        loaded = configured(**(LOOPBACK | alone | own | {"http_trusted_proxies": "127.0.0.1/32"}))
+        loaded = configured(
+            **(LOOPBACK | no_engines | local_settings | {"http_trusted_proxies": "127.0.0.1/32"})
+        )
         assert codes((await examine(loaded)).findings) >= {"no_backup"}
         report = await back_up(loaded.config, tmp_path / "backups", None, None, lambda *_: None)
         verdict = await examine(loaded)
@@ -39,8 +40,9 @@ async def test_one_machine_with_backups_is_fit_for_production(tmp_path):
         assert not (await examine(loaded)).good
 
 
-async def test_a_real_engine_of_each(kafka_broker, postgres_server, etcd_server):
-    """Engines that run, one of each and nothing prepared: what is missing and what is single is found."""
+async def test_unprepared_single_node_engines_are_reported_as_incomplete_and_not_redundant(
+    kafka_broker, postgres_server, etcd_server
+):
     verdict = await examine(
         configured(
             **(

@@ -1,13 +1,16 @@
-"""What the doctor makes of what it sees."""
+"""How `veltrix doctor` turns production readiness findings into warnings and failures."""
 
 from __future__ import annotations
 
 from veltrix.ops.findings import State, advice, danger, of_findings, unknown
 
 
-def test_what_only_matters_in_production_is_poor():
-    """One broker works; brokers that do not answer, or keep no records, do not. Each is told once."""
-    found = [
+def test_production_only_findings_are_warnings_and_duplicates_are_dropped():
+    """A single broker works, so it is only a warning.
+
+    An unreachable broker or a missing topic is a failure.
+    """
+    findings = [
         danger("kafka_brokers", "brokers", 1, "why", "run three"),
         danger("kafka_unreachable", "Kafka", "silent", "why", "start it"),
         unknown("kafka_unreachable", "Kafka's topics", "silent", "why", "start it"),
@@ -15,6 +18,6 @@ def test_what_only_matters_in_production_is_poor():
         danger("clock_skew", "the other clock", "9 s", "why", "NTP"),
         danger("topic_missing", "the topic of facts", "missing", "why", "prepare"),
     ]
-    looks = of_findings([*found, *found])
+    checks = of_findings([*findings, *findings])
     expected = [State.WARNING, State.FAILED, State.FAILED, State.WARNING, State.FAILED, State.FAILED]
-    assert [look.state for look in looks] == expected
+    assert [check.state for check in checks] == expected

@@ -1,4 +1,4 @@
-"""Findings about a real broker, and about brokers that this machine cannot have."""
+"""Production readiness findings about a real Kafka broker and its topics."""
 
 from __future__ import annotations
 
@@ -26,21 +26,22 @@ ONE_BROKER = {"kafka_brokers", "min_insync_default", "replication"}
 
 
 def near(broker, **variables):
-    """A configuration that leads to a broker on this machine."""
+    """Return a configuration for a single local broker without TLS or login."""
     plain = {"kafka_security": "plaintext", "kafka_username": None, "kafka_password": None}
-    one = {"kafka_replication": "1", "kafka_min_insync": "1", "log_partitions": "3"}
-    few = {"kafka_reply_partitions": "2"}
-    return configured(**(plain | one | few | {"kafka_bootstrap_servers": broker} | variables)).config
+    single_node = {"kafka_replication": "1", "kafka_min_insync": "1", "log_partitions": "3"}
+    replies = {"kafka_reply_partitions": "2"}
+    return configured(
+        **(plain | single_node | replies | {"kafka_bootstrap_servers": broker} | variables)
+    ).config
 
 
 async def found_at(config):
-    """What an examination of this configuration's Kafka finds."""
     settings = kafka_settings(config, "veltrix-test")
     return list(judge_kafka(config, settings, await inspect_kafka(settings, LOOK_S)))
 
 
 async def prepared(config):
-    """The topics of this configuration, made as `veltrix cluster prepare` makes them."""
+    """Create the configuration's topics, as `veltrix cluster prepare` does."""
     await prepare_topics(
         kafka_settings(config, "veltrix-test"),
         partitions=3,
@@ -50,19 +51,19 @@ async def prepared(config):
     )
 
 
-async def test_prepared_topics_are_in_shape(kafka_broker):
-    """A single broker is told to be one; of the topics that were prepared there is nothing else to say."""
+async def test_prepared_topics_have_only_single_broker_findings(kafka_broker):
     config = near(kafka_broker, kafka_topic_prefix="fit")
     await prepared(config)
     assert codes(await found_at(config)) <= ONE_BROKER
     assert "kafka_brokers" in codes(await found_at(config))
 
 
-async def test_missing_topics_are_told(kafka_broker):
-    """Each topic that is not there is a finding with the command that makes it."""
-    found = await found_at(near(kafka_broker, kafka_topic_prefix="nowhere"))
-    assert len(about(found, "topic_missing")) == 3
-    assert "veltrix cluster prepare" in next(f.remedy for f in found if f.code == "topic_missing")
+async def test_missing_topics_are_reported_with_the_prepare_command(kafka_broker):
+    findings = await found_at(near(kafka_broker, kafka_topic_prefix="nowhere"))
+    assert len(about(findings, "topic_missing")) == 3
+    assert "veltrix cluster prepare" in next(
+        finding.remedy for finding in findings if finding.code == "topic_missing"
+    )
 
 
 @pytest.mark.parametrize(
@@ -76,51 +77,48 @@ async def test_missing_topics_are_told(kafka_broker):
         ("max.message.bytes", "1000", "topic_sizes"),
     ],
 )
-async def test_a_setting_of_the_log_that_was_changed_is_found(kafka_broker, setting, value, code):
-    """A topic of commands that would lose, alter or refuse them is found, with the present value."""
+async def test_unsafe_command_topic_setting_is_reported_with_its_value(kafka_broker, setting, value, code):
     config = near(kafka_broker, kafka_topic_prefix=f"odd-{code}-{len(value)}")
     settings = kafka_settings(config, "veltrix-test")
     wanted = wanted_settings(settings, 1)[settings.commands] | {setting: value}
     admin = Admin(settings)
     counts = {settings.commands: 3, settings.facts: 3, settings.replies: 2}
-    for name, config_of_it in (wanted_settings(settings, 1) | {settings.commands: wanted}).items():
-        await admin.create(name, counts[name], 1, config_of_it)
+    for name, topic_config in (wanted_settings(settings, 1) | {settings.commands: wanted}).items():
+        await admin.create(name, counts[name], 1, topic_config)
     await admin.settled(counts)
-    found = await found_at(config)
-    assert codes(found) - ONE_BROKER == {code}
-    assert about(found, code)[0].startswith(f"{setting} of {settings.commands}: {value}")
+    findings = await found_at(config)
+    assert codes(findings) - ONE_BROKER == {code}
+    assert about(findings, code)[0].startswith(f"{setting} of {settings.commands}: {value}")
 
 
-async def test_another_number_of_partitions_is_found(kafka_broker):
-    """A log with fewer partitions than configured, or with more, is another log."""
+async def test_partition_count_that_differs_from_the_configuration_is_reported(kafka_broker):
     config = near(kafka_broker, kafka_topic_prefix="counted")
     await prepared(config)
-    fewer = near(kafka_broker, kafka_topic_prefix="counted", log_partitions="4")
-    assert about(await found_at(fewer), "topic_shape") == [
+    expects_more = near(kafka_broker, kafka_topic_prefix="counted", log_partitions="4")
+    assert about(await found_at(expects_more), "topic_shape") == [
         "partitions of counted.commands: 3; the configuration says 4",
         "partitions of counted.facts: 3; the configuration says 4",
     ]
-    more = near(kafka_broker, kafka_topic_prefix="counted", kafka_reply_partitions="1")
-    assert len(about(await found_at(more), "topic_shape")) == 1
+    expects_fewer = near(kafka_broker, kafka_topic_prefix="counted", kafka_reply_partitions="1")
+    assert len(about(await found_at(expects_fewer), "topic_shape")) == 1
 
 
-async def test_one_copy_acknowledged_by_one_broker_is_found(kafka_broker):
-    """The topics that a single broker can have are not those that the configuration asks for."""
+async def test_replication_below_the_configured_level_is_reported(kafka_broker):
     config = near(kafka_broker, kafka_topic_prefix="alone")
     await prepared(config)
-    asked = near(kafka_broker, kafka_topic_prefix="alone", kafka_replication="3", kafka_min_insync="2")
-    found = await found_at(asked)
-    assert "min.insync.replicas of alone.commands: 1; should be 2" in about(found, "min_insync")
-    assert "copies of alone.commands: 1" in about(found, "replication")
-    assert len(about(found, "min_insync_default")) == 1
+    replicated = near(kafka_broker, kafka_topic_prefix="alone", kafka_replication="3", kafka_min_insync="2")
+    findings = await found_at(replicated)
+    assert "min.insync.replicas of alone.commands: 1; should be 2" in about(findings, "min_insync")
+    assert "copies of alone.commands: 1" in about(findings, "replication")
+    assert len(about(findings, "min_insync_default")) == 1
 
 
 @pytest.fixture(scope="module")
 def careless_broker(engine_tools):
-    """A broker that makes topics by itself, elects anyone, notices late, and listens everywhere in clear."""
+    """A broker with topic auto-creation, unclean elections, a long session timeout and an open listener."""
     with directory_for("kafka") as directory:
         node = KafkaNode(1, "127.0.0.1", free_port(), free_port(), directory)
-        careless = kafka_properties(node, [node]) | {
+        properties = kafka_properties(node, [node]) | {
             "listeners": f"CLIENT://0.0.0.0:{node.port},CONTROLLER://127.0.0.1:{node.controller_port}",
             "auto.create.topics.enable": "true",
             "unclean.leader.election.enable": "true",
@@ -128,13 +126,13 @@ def careless_broker(engine_tools):
             "broker.heartbeat.interval.ms": "2000",
         }
         path = directory / "server.properties"
-        path.write_text("\n".join(f"{name}={value}" for name, value in careless.items()), encoding="utf-8")
+        path.write_text("\n".join(f"{name}={value}" for name, value in properties.items()), encoding="utf-8")
         try:
-            made = kafka.format_command(engine_tools, path, "VeltrixTestsAAAAAAAAAA")
+            format_command = kafka.format_command(engine_tools, path, "VeltrixTestsAAAAAAAAAA")
             start = kafka.start_command(engine_tools, path, heap_mib=256)
         except EngineMissing as missing:
             unavailable(missing)
-        subprocess.run(made, check=True, capture_output=True)
+        subprocess.run(format_command, check=True, capture_output=True)
 
         def ready():
             if not listens(node.host, node.port):
@@ -149,18 +147,17 @@ def careless_broker(engine_tools):
             yield node.address
 
 
-async def test_a_careless_broker_is_found_out(careless_broker):
-    """Topics that make themselves, unclean election, a late session and an open listener, from the broker."""
+async def test_each_unsafe_broker_setting_is_reported(careless_broker):
     config = near(careless_broker)
     await prepared(config)
-    found = await found_at(config)
-    assert codes(found) - ONE_BROKER == {
+    findings = await found_at(config)
+    assert codes(findings) - ONE_BROKER == {
         "auto_create",
         "unclean_election",
         "kafka_session",
         "kafka_listener",
     }
-    assert "CLIENT://0.0.0.0:" in about(found, "kafka_listener")[0]
-    assert "CONTROLLER" not in about(found, "kafka_listener")[0]
-    late = near(careless_broker, kafka_delivery_timeout="8 s")
-    assert "9000 ms against 8 s" in about(await found_at(late), "delivery_timeout")[0]
+    assert "CLIENT://0.0.0.0:" in about(findings, "kafka_listener")[0]
+    assert "CONTROLLER" not in about(findings, "kafka_listener")[0]
+    short_timeout = near(careless_broker, kafka_delivery_timeout="8 s")
+    assert "9000 ms against 8 s" in about(await found_at(short_timeout), "delivery_timeout")[0]

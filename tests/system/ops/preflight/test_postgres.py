@@ -1,4 +1,4 @@
-"""Findings about a real PostgreSQL, and about clusters that this machine cannot have."""
+"""Production readiness findings about a real PostgreSQL server, and about simulated replica settings."""
 
 from __future__ import annotations
 
@@ -17,27 +17,29 @@ from veltrix.ops.preflight.postgres import judge_pools, judge_postgres, processe
 
 LOOK_S = 10.0
 DATABASE = "readiness"
-# The tests' own server is one alone, careless with its disk, and has the system's time-outs.
+# The test server has no standby, runs without fsync, and uses default timeouts.
 OF_THE_SERVER = {"single_replica", "asynchronous", "postgres_fsync", "tcp_keepalives", "wal_sender_timeout"}
 
 
 @pytest.fixture
 async def settings(postgres_server):
-    """A database of Veltrix' on the tests' server, as a superuser."""
-    given = PostgresSettings(
+    """The superuser's connection settings for a migrated database on the test server."""
+    superuser_settings = PostgresSettings(
         (f"{postgres_server.host}:{postgres_server.port}",),
         database=DATABASE,
         user=postgres_server.superuser,
         connect_timeout_s=5.0,
     )
-    await create_roles(given, vault_settings=replace(given, database=f"{DATABASE}_vault"))
-    await migrate(replace(given, user="veltrix_owner"), vault=False)
-    return given
+    await create_roles(
+        superuser_settings, vault_settings=replace(superuser_settings, database=f"{DATABASE}_vault")
+    )
+    await migrate(replace(superuser_settings, user="veltrix_owner"), vault=False)
+    return superuser_settings
 
 
 @asynccontextmanager
 async def altered(settings, statement, undo):
-    """A server that is told something for a while."""
+    """Execute `statement` before the block and `undo` after it."""
     ((host, port),) = settings.addresses()
     connection = await asyncpg.connect(host=host, port=port, user=settings.user, database=settings.database)
     try:
@@ -49,30 +51,26 @@ async def altered(settings, statement, undo):
 
 
 async def found_at(settings):
-    """What an examination of this database finds."""
     return list(judge_postgres(await inspect_servers(settings, LOOK_S), "ledger"))
 
 
-async def test_a_service_role_has_no_power(settings):
-    """The roles that are prepared for services raise no finding about power; the superuser and owner do."""
+async def test_superuser_and_owner_are_reported_as_powerful_but_service_roles_are_not(settings):
     for role in ("registration", "processing", "notification", "audit"):
-        found = await found_at(replace(settings, user=f"veltrix_{role}"))
-        assert "powerful_role" not in codes(found), role
+        findings = await found_at(replace(settings, user=f"veltrix_{role}"))
+        assert "powerful_role" not in codes(findings), role
     assert about(await found_at(settings), "powerful_role") == ["the role postgres (ledger): superuser"]
     owner = await found_at(replace(settings, user="veltrix_owner"))
     assert about(owner, "powerful_role") == ["the role veltrix_owner (ledger): owner"]
 
 
-async def test_a_role_that_was_given_powers_is_found(settings):
-    """A service's role that may make roles or databases is found with what it may."""
+async def test_service_role_with_createrole_is_reported(settings):
     role = "veltrix_notification"
     async with altered(settings, f"ALTER ROLE {role} CREATEROLE", f"ALTER ROLE {role} NOCREATEROLE"):
-        found = await found_at(replace(settings, user=role))
-    assert about(found, "powerful_role") == [f"the role {role} (ledger): createrole"]
+        findings = await found_at(replace(settings, user=role))
+    assert about(findings, "powerful_role") == [f"the role {role} (ledger): createrole"]
 
 
-async def test_a_process_that_runs_as_a_superuser_is_found(settings):
-    """A session of Veltrix' as a superuser is found by a role that may see little itself."""
+async def test_superuser_session_of_a_service_is_visible_to_the_audit_role(settings):
     ((host, port),) = settings.addresses()
     session = await asyncpg.connect(
         host=host,
@@ -82,84 +80,81 @@ async def test_a_process_that_runs_as_a_superuser_is_found(settings):
         server_settings={"application_name": "veltrix-processing:0123456789ab"},
     )
     try:
-        found = await found_at(replace(settings, user="veltrix_audit"))
+        findings = await found_at(replace(settings, user="veltrix_audit"))
     finally:
         await session.close()
-    assert "sessions of Veltrix (ledger): as postgres, a superuser" in about(found, "powerful_role")
+    assert "sessions of Veltrix (ledger): as postgres, a superuser" in about(findings, "powerful_role")
 
 
-async def test_a_server_alone_and_asynchronous_is_found(settings):
-    """One server that no standby follows, whose commits wait for no disk, is found by any role."""
-    found = await found_at(replace(settings, user="veltrix_registration"))
-    assert codes(found) - {"role_timeouts"} == OF_THE_SERVER
-    assert about(found, "single_replica") == ["servers of PostgreSQL (ledger): 1"]
-    assert any("synchronous_standby_names" in each for each in about(found, "asynchronous"))
-    assert any(each.endswith(": off") for each in about(found, "asynchronous"))
-    assert {each.partition(" ")[0] for each in about(found, "postgres_fsync")} == {
+async def test_single_asynchronous_server_without_fsync_is_reported(settings):
+    findings = await found_at(replace(settings, user="veltrix_registration"))
+    assert codes(findings) - {"role_timeouts"} == OF_THE_SERVER
+    assert about(findings, "single_replica") == ["servers of PostgreSQL (ledger): 1"]
+    assert any("synchronous_standby_names" in message for message in about(findings, "asynchronous"))
+    assert any(message.endswith(": off") for message in about(findings, "asynchronous"))
+    assert {message.partition(" ")[0] for message in about(findings, "postgres_fsync")} == {
         "fsync",
         "full_page_writes",
     }
 
 
-async def test_a_role_with_weaker_commits_is_found(settings):
-    """A role's own synchronous_commit weighs as much as the server's."""
+async def test_role_that_overrides_synchronous_commit_is_reported(settings):
     weak = "ALTER ROLE veltrix_registration SET synchronous_commit = 'local'"
     async with altered(settings, weak, "ALTER ROLE veltrix_registration RESET synchronous_commit"):
-        found = await found_at(settings)
+        findings = await found_at(settings)
     assert any(
-        "for veltrix_registration" in each and "local" in each for each in about(found, "asynchronous")
+        "for veltrix_registration" in message and "local" in message
+        for message in about(findings, "asynchronous")
     )
 
 
-async def test_roles_without_a_time_out_are_found(settings):
-    """A role whose statements may run for ever is named until it has a time-out of its own."""
-    bound = "ALTER ROLE veltrix_audit SET statement_timeout = '60s'"
-    named = about(await found_at(settings), "role_timeouts")
-    assert "veltrix_audit" in named[0]
-    async with altered(settings, bound, "ALTER ROLE veltrix_audit RESET statement_timeout"):
-        bounded = about(await found_at(settings), "role_timeouts")
-    assert "veltrix_audit" not in bounded[0]
-    assert "veltrix_processing" in bounded[0]
+async def test_role_is_reported_until_it_has_a_statement_timeout(settings):
+    set_timeout = "ALTER ROLE veltrix_audit SET statement_timeout = '60s'"
+    before = about(await found_at(settings), "role_timeouts")
+    assert "veltrix_audit" in before[0]
+    async with altered(settings, set_timeout, "ALTER ROLE veltrix_audit RESET statement_timeout"):
+        after = about(await found_at(settings), "role_timeouts")
+    assert "veltrix_audit" not in after[0]
+    assert "veltrix_processing" in after[0]
 
 
-async def test_missing_tcp_and_replication_time_outs_are_found(settings):
-    """Two hours until a connection is known to be dead are found in the server's own settings."""
+async def test_two_hour_tcp_keepalive_is_reported(settings):
     reset = "ALTER DATABASE readiness RESET tcp_keepalives_idle"
     async with altered(settings, "ALTER DATABASE readiness SET tcp_keepalives_idle = 7200", reset):
-        found = await found_at(settings)
-    assert about(found, "tcp_keepalives")[0].endswith("7200 s")
+        findings = await found_at(settings)
+    assert about(findings, "tcp_keepalives")[0].endswith("7200 s")
 
 
-async def test_a_missing_database_is_told(settings):
-    """Where nothing was prepared the servers are judged all the same."""
-    found = await found_at(replace(settings, database="not_prepared"))
-    assert "database_missing" in codes(found)
-    assert codes(found) >= {"single_replica", "asynchronous"}
+async def test_missing_database_is_reported_and_the_server_is_still_checked(settings):
+    findings = await found_at(replace(settings, database="not_prepared"))
+    assert "database_missing" in codes(findings)
+    assert codes(findings) >= {"single_replica", "asynchronous"}
 
 
-async def test_a_login_that_is_refused_is_told(settings):
-    """A role that is not there is a finding with the server's own words."""
-    found = await found_at(replace(settings, user="veltrix_nobody"))
-    assert 'role "veltrix_nobody" does not exist' in about(found, "postgres_unreachable")[0]
-    assert "postgres_primary" in codes(found)
+async def test_refused_login_is_reported_with_the_servers_message(settings):
+    findings = await found_at(replace(settings, user="veltrix_nobody"))
+    assert 'role "veltrix_nobody" does not exist' in about(findings, "postgres_unreachable")[0]
+    assert "postgres_primary" in codes(findings)
 
 
-async def test_pools_of_all_processes_are_added_up(settings):
-    """More processes than the server has connections for are found; those that are connected are counted."""
+async def test_pools_that_together_exceed_max_connections_are_reported(settings):
     config = configured(postgres_pool_max="8").config
     servers = await inspect_servers(settings, LOOK_S)
     assert codes(judge_pools(config, servers, servers, 2)) == set()
-    found = list(judge_pools(config, servers, servers, 20))
+    findings = list(judge_pools(config, servers, servers, 20))
     assert (
         "less 3 reserved, against 320 (20 processes × 2 databases × postgres.pool_max 8)"
-        in (about(found, "pools")[0])
+        in (about(findings, "pools")[0])
     )
-    many = configured(postgres_pool_max="300").config
-    assert "against 300 (1 processes × 1 databases" in about(judge_pools(many, servers, (), None), "pools")[0]
+    large_pools = configured(postgres_pool_max="300").config
+    assert (
+        "against 300 (1 processes × 1 databases"
+        in about(judge_pools(large_pools, servers, (), None), "pools")[0]
+    )
 
 
 async def test_processes_are_counted_by_their_sessions(settings):
-    """Each process has sessions of one name in each database, and counts once; the vault's are apart."""
+    """A process counts once per database, however many sessions it has there."""
     pools = [
         await Postgres.open(replace(settings, database=database, application=f"veltrix-{kind}"))
         for kind in ("processing", "registration")
@@ -195,7 +190,7 @@ async def test_processes_are_counted_by_their_sessions(settings):
         ({"statement_timeout": "0"}, "role_timeouts"),
     ],
 )
-def test_each_setting_of_a_server_is_judged(settings, code):
-    """A quorum of two standbys has no finding; each setting that weakens it has one."""
+def test_each_unsafe_server_setting_has_its_finding(settings, code):
+    """The baseline, a primary with two standbys, has no findings."""
     assert judged() == []
     assert codes(judged(**settings)) == {code}

@@ -1,4 +1,4 @@
-"""The advice for a damaged log or vault leads back to a working machine."""
+"""Following the error message's advice recovers a server whose log.db or vault.db is corrupted."""
 
 import re
 import shlex
@@ -31,7 +31,7 @@ async def sell_and_stop(machine, name):
 
 
 def move_away(machine, advice):
-    """Returns the advised commands: with a replica, and without."""
+    """Move the data directory aside, and return the advised commands: with a replica, and without."""
     assert f"move {machine.directory} away" in advice
     machine.directory.rename(machine.directory.with_name("old"))
     return re.findall(r"`veltrix (.+?)`", advice)
@@ -45,8 +45,7 @@ async def check_restore(machine, command, sale):
 
 
 @pytest.mark.parametrize("name", NAMES)
-async def test_a_restart_does_not_upload_the_damage(tmp_path, name):
-    """So the replica still has every order."""
+async def test_restart_does_not_upload_a_damaged_database_to_the_replica(tmp_path, name):
     async with a_machine(tmp_path, replica_settings(tmp_path / "replica")) as machine:
         sale = await sell_and_stop(machine, name)
         damage_spare_page(machine.directory / name)
@@ -57,8 +56,7 @@ async def test_a_restart_does_not_upload_the_damage(tmp_path, name):
 
 
 @pytest.mark.parametrize("name", NAMES)
-async def test_without_a_replica_the_backup_is_restored(platform, tmp_path, name):
-    """The next backup fails, and gives the advice."""
+async def test_failed_backup_of_a_damaged_database_advises_restoring_the_last_one(platform, tmp_path, name):
     sale = await sell_and_stop(platform, name)
     back_up = "backup", str(tmp_path / "backups")
     await platform.run(*back_up)
@@ -69,8 +67,8 @@ async def test_without_a_replica_the_backup_is_restored(platform, tmp_path, name
 
 
 @pytest.mark.parametrize("name", NAMES)
-async def test_a_damaged_replica_leads_to_an_earlier_time(tmp_path, monkeypatch, name):
-    """A full copy has uploaded the damage, as the daily one can."""
+async def test_damaged_replica_advises_restoring_an_earlier_time(tmp_path, monkeypatch, name):
+    """The test uploads the damage with a full copy, as the daily snapshot could."""
     async with a_machine(tmp_path, replica_settings(tmp_path / "replica")) as machine:
         sale = await sell_and_stop(machine, name)
         earlier = datetime.now(UTC).isoformat()

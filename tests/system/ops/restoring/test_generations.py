@@ -1,4 +1,7 @@
-"""A replica has one owner: restored servers take it over, and trial copies and old servers leave it alone."""
+"""Only one server may write to a replica, the continuous off-site copy of its databases.
+
+A restored server takes over by starting a new generation. Trial copies and superseded servers must not write.
+"""
 
 import asyncio
 import json
@@ -22,6 +25,7 @@ PROMISED_LOSS_S = 2
 
 
 async def later_orders(machine):
+    """Return the ids of the orders that a superseded server has and its successor lacks."""
     code, out = await machine.run("restore", "--check", "--json")
     assert code == 1, out
     return {item["details"]["registration"] for item in json.loads(out)["open_items"]}
@@ -139,7 +143,10 @@ async def test_a_replica_without_generations_is_restored_and_taken_over(tmp_path
 
 
 class Story:
-    """People order all the time. `orders` has the time of each order that the live server must have."""
+    """Fault steps during continuous sales.
+
+    `orders` has the time of each order that the live server must have.
+    """
 
     def __init__(self, machine, key, event, seed):
         self.live, self.key, self.event = machine, key, event

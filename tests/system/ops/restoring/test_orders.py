@@ -1,4 +1,4 @@
-"""A restore brings back the files of orders, and names the orders that need attention."""
+"""A restore recovers the files that were uploaded with orders, and lists the orders that need attention."""
 
 import json
 import shutil
@@ -31,13 +31,13 @@ def named_orders(report):
 
 
 async def test_files_are_copied_once_and_a_lost_file_is_named(tmp_path):
-    """Two backups share each file. The organizer's list has the file that the replica lacks."""
+    """Two backups share each file by hard link. A file that the replica lacks is listed for the organizer."""
     async with a_machine(tmp_path, replica_settings(tmp_path / "replica")) as machine:
         key = await machine.key()
         event = await machine.open_event(key, form=FORM)
-        unlucky = await order_with_file(machine, event, 1)
+        damaged_order = await order_with_file(machine, event, 1)
         (lost_file,) = machine.directory.glob("files/*")
-        lucky = await order_with_file(machine, event, 2)
+        intact_order = await order_with_file(machine, event, 2)
         for _ in range(2):
             await machine.run("backup", str(tmp_path / "backups"))
         assert [copy.stat().st_nlink for copy in tmp_path.glob("backups/*/files/*")] == [2] * 4
@@ -47,12 +47,14 @@ async def test_files_are_copied_once_and_a_lost_file_is_named(tmp_path):
         shutil.rmtree(machine.directory)
         (tmp_path / "replica/files" / lost_file.name).unlink()
 
-        assert named_orders(await machine.restore()) == [("missing_file", unlucky["registration"]["id"])]
+        assert named_orders(await machine.restore()) == [
+            ("missing_file", damaged_order["registration"]["id"])
+        ]
         await machine.start()
         async with machine.organizer(key) as organizer:
             (missing,) = (await organizer.get(f"/v1/events/{event}/answer-files")).json()["missing"]
-        assert (missing["registration"], await file_of(machine, lucky)) == (
-            unlucky["registration"]["id"],
+        assert (missing["registration"], await file_of(machine, intact_order)) == (
+            damaged_order["registration"]["id"],
             PDF,
         )
 
@@ -60,7 +62,7 @@ async def test_files_are_copied_once_and_a_lost_file_is_named(tmp_path):
         await machine.lose()
         await machine.run("restore", "--from", str(max(tmp_path.glob("backups/*"))))
         await machine.start()
-        assert await file_of(machine, unlucky) == PDF
+        assert await file_of(machine, damaged_order) == PDF
         async with machine.public() as http:
             lost, cut = [(await http.get(f"/r/{link}")).text for link in (later["link"], later["link"][:-5])]
         assert ["technical failure" in lost, "cut off" in lost, "cut off" in cut] == [True, False, True]

@@ -1,5 +1,6 @@
-"""After an older backup is restored, nothing that was given out since is given again, and no refund by bank
-transfer goes out twice."""
+"""After an older backup is restored, invoice numbers, ticket codes and payment references are not reused,
+and no bank refund is paid twice.
+"""
 
 from __future__ import annotations
 
@@ -60,7 +61,7 @@ class Site:
         return report
 
     async def buy(self, event, name):
-        """A registration that waits for its bank transfer, with an invoice."""
+        """Return a new registration that has an invoice and waits for its bank transfer."""
         response = await self.register(event, person(name, payment="transfer", invoice={}))
         assert response.is_success, response.text
         return response.json()["registration"]
@@ -70,7 +71,7 @@ class Site:
         return [invoice["number"] for invoice in response.json()["items"]]
 
     async def sell(self, event, name):
-        """The invoice number of a new buyer."""
+        """Sell a ticket and return its invoice number."""
         (number,) = await self.numbers(await self.buy(event, name))
         return number
 
@@ -83,18 +84,21 @@ async def site(tmp_path, monkeypatch):
 
 
 async def test_no_invoice_number_is_given_twice(site):
-    """Neither for sales, credit notes or an invoice that was asked for earlier, nor in an event that is
-    created again, whichever backup is restored how often."""
-    given = []
+    """Each restore starts a new number range.
 
-    async def trade():
+    That covers sales, credit notes, invoices requested before the backup and re-created events, even if the
+    same backup is restored twice.
+    """
+    issued = []
+
+    async def issue_invoices():
         async with site.running():
-            given.append(await site.sell(event, "Bo"))
+            issued.append(await site.sell(event, "Bo"))
             await Office(site, event).cancel(ada)
-            given.extend((await site.numbers(ada))[1:])
+            issued.extend((await site.numbers(ada))[1:])
             await Office(site, full).cancel(seated)
-            given.extend(await site.numbers(waiting))
-            given.append(await site.sell(await site.open_event(**ROOMY | {"slug": "ball"}), "Cy"))
+            issued.extend(await site.numbers(waiting))
+            issued.append(await site.sell(await site.open_event(**ROOMY | {"slug": "ball"}), "Cy"))
 
     async with site.running():
         event = await site.open_event(**ROOMY)
@@ -102,20 +106,20 @@ async def test_no_invoice_number_is_given_twice(site):
         ada, seated = await site.buy(event, "Ada"), await paid_by_transfer(site, full, "Di")
         waiting = await site.buy(full, "Ed")
     site.back_up()
-    await trade()
-    assert given == ["GALA-0002", "GALA-0003", "FULL-0001", "BALL-0001"]
+    await issue_invoices()
+    assert issued == ["GALA-0002", "GALA-0003", "FULL-0001", "BALL-0001"]
     await site.restore()
     site.back_up("restored")
-    await trade()
+    await issue_invoices()
     for name in ("backup", "restored"):
         await site.restore(name)
-        await trade()
-    assert len(set(given)) == len(given) == 16
-    ranges = [given[index].split("-")[1] for index in (4, 8, 12)]
-    assert given[4:] == [number.replace("-", f"-{name}-") for name in ranges for number in given[:4]]
+        await issue_invoices()
+    assert len(set(issued)) == len(issued) == 16
+    ranges = [issued[index].split("-")[1] for index in (4, 8, 12)]
+    assert issued[4:] == [number.replace("-", f"-{name}-") for name in ranges for number in issued[:4]]
 
 
-async def test_a_new_log_begins_a_new_range(site):
+async def test_adopting_a_new_log_starts_a_new_invoice_number_range(site):
     """The ledger may be older than the log that was lost."""
     async with site.running():
         event = await site.open_event(**ROOMY)
@@ -127,8 +131,11 @@ async def test_a_new_log_begins_a_new_range(site):
 
 
 @pytest.mark.parametrize("is_pinned", [False, True])
-async def test_a_backup_under_old_rules(site, is_pinned):
-    """The restore adopts the new rules. Under a pin, new invoices are safe, and it reports the rest."""
+async def test_restore_under_old_rules_warns_of_repeated_numbers_only_if_pinned(site, is_pinned):
+    """Unpinned, the restore adopts the new rules.
+
+    Pinned, new invoices get a new range but credit notes do not.
+    """
     site.config = config_of(site.directory, PINNED)
     async with site.running():
         event = await site.open_event(**ROOMY)
@@ -166,8 +173,8 @@ async def test_lost_tickets_and_references_belong_to_nobody(site):
         assert (await site.organizer.delete(f"/v1/events/{unused}")).is_success
 
 
-async def test_a_seat_waits_for_a_bank_transfer_that_was_lost(site):
-    """Its hold would have expired by the time of the restore."""
+async def test_restore_extends_a_hold_whose_bank_transfer_may_have_been_lost(site):
+    """The hold would otherwise have expired by the time of the restore."""
     async with site.running():
         event = await site.open_event(**ROOMY)
         ada = await site.buy(event, "Ada")
@@ -180,15 +187,18 @@ async def test_a_seat_waits_for_a_bank_transfer_that_was_lost(site):
     async with site.running():
         tasks = (await site.organizer.get(f"/v1/events/{event}/restore-tasks")).json()
         assert tasks["statements_due"]
-        shown = (await site.organizer.get(f"/v1/registrations/{ada['id']}")).json()["registration"]
-        assert (shown["status"], shown["version"]) == ("held", ada["version"] + 1)
+        registration = (await site.organizer.get(f"/v1/registrations/{ada['id']}")).json()["registration"]
+        assert (registration["status"], registration["version"]) == ("held", ada["version"] + 1)
         await Office(site, event).import_transfer(ada, IBAN, 25)
         assert await site.numbers(ada) == ["GALA-0001"]
     assert (await restore(site.config, lambda *_: None)).passed
 
 
 async def test_a_refund_by_bank_file_does_not_go_out_twice(site):
-    """Ada's was owed at the backup. Bo's ticket was cancelled after it, and is cancelled again."""
+    """Ada's refund was owed at backup time.
+
+    Bo's ticket was cancelled after the backup, and is cancelled again.
+    """
     async with site.running():
         office = Office(site, await site.open_event(**ROOMY))
         ada, bo = await office.paid("Ada", IBAN), await office.paid("Bo", IBAN)

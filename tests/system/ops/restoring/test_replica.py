@@ -44,8 +44,11 @@ async def test_a_machine_dies_while_people_order_and_pay(tmp_path):
         assert safe <= {row["id"] for row in await sale.machine.export(sale.key, sale.event)}
 
 
-async def test_an_earlier_time_brings_no_erased_person_back(tmp_path):
-    """Neither a contact, nor an attendee in another contact's order, nor an invitee. No key id is reused."""
+async def test_point_in_time_restore_does_not_undo_erasures(tmp_path):
+    """The erased people are a contact, an attendee in another order and an invitee.
+
+    No key id may be reused.
+    """
     settings = replica_settings(tmp_path / "replica") | {"VELTRIX_VAULT_REPLICA_URL": str(tmp_path / "keys")}
     async with a_machine(tmp_path, settings) as machine:
         key = await machine.key()
@@ -81,8 +84,10 @@ async def test_an_earlier_time_brings_no_erased_person_back(tmp_path):
         assert len(await machine.export(key, event)) == 2
         async with machine.organizer(key) as organizer:
             paths = [f"/v1/registrations/{order['link']}" for order in orders]
-            shown = [(await organizer.get(path)).text for path in (*paths, f"/v1/events/{event}/invitations")]
-        assert [name for name in ("person1@", "person2@", "guest@", "invitee@") if name in str(shown)] == [
+            bodies = [
+                (await organizer.get(path)).text for path in (*paths, f"/v1/events/{event}/invitations")
+            ]
+        assert [name for name in ("person1@", "person2@", "guest@", "invitee@") if name in str(bodies)] == [
             "person2@"
         ]
         assert all(
@@ -101,7 +106,6 @@ async def test_an_earlier_time_brings_no_erased_person_back(tmp_path):
 
 
 async def test_a_machine_that_dies_is_restored_over_sftp(tmp_path):
-    """At any moment, and replication continues afterwards."""
     async with an_s3_server(tmp_path) as storage, a_machine(tmp_path, storage.sftp_settings) as machine:
         key = await machine.key()
         event = await machine.open_event(key)
@@ -115,7 +119,6 @@ async def test_a_machine_that_dies_is_restored_over_sftp(tmp_path):
 
 
 async def test_a_restore_skips_an_incomplete_snapshot(tmp_path):
-    """Nothing is lost, and the file stays."""
     replica = tmp_path / "replica"
     async with a_machine(tmp_path, replica_settings(replica)) as machine:
         key = await machine.key()
@@ -132,19 +135,20 @@ async def test_a_restore_skips_an_incomplete_snapshot(tmp_path):
         assert len(await machine.export(key, event)) == 1
 
 
-async def test_an_empty_machine_is_led_to_its_replica(tmp_path):
-    """It neither starts empty nor accepts another key. Litestream is restarted, and dies with Veltrix."""
+async def test_empty_machine_must_restore_from_its_replica_with_the_right_key(tmp_path):
+    """The test also checks that a killed Litestream is restarted, and that it exits with Veltrix."""
     async with an_s3_server(tmp_path) as storage, a_machine(tmp_path, storage.settings("one")) as machine:
         key = await machine.key()
         event = await machine.open_event(key)
         await machine.replicated()
-        next(each for each in machine.processes() if each.name() == "litestream").kill()
+        next(process for process in machine.processes() if process.name() == "litestream").kill()
         await machine.order(event, 1)
         await machine.replicated()
-        litestream = next(each for each in machine.processes() if each.name() == "litestream")
+        litestream = next(process for process in machine.processes() if process.name() == "litestream")
         await machine.kill()
         await until(
-            lambda: not litestream.is_running() or litestream.status() == psutil.STATUS_ZOMBIE, "its end"
+            lambda: not litestream.is_running() or litestream.status() == psutil.STATUS_ZOMBIE,
+            "Litestream's exit",
         )
         machine.directory.rename(tmp_path / "lost")
 
@@ -159,8 +163,8 @@ async def test_an_empty_machine_is_led_to_its_replica(tmp_path):
         assert len(await machine.export(key, event)) == 1
 
 
-async def test_doctor_shows_the_evidence_and_a_restart_keeps_it(tmp_path):
-    """While the replica's disk is away, the server sells, and `doctor` fails."""
+async def test_doctor_reports_replica_status_and_a_restart_keeps_the_sync_time(tmp_path):
+    """While the replica's disk is missing, sales continue but `doctor` fails."""
     async with a_machine(tmp_path, replica_settings(tmp_path / "replica")) as machine:
         await machine.replicated()
         code, out = await machine.doctor("--no-canary")

@@ -1,4 +1,4 @@
-"""The start notices a missing, older or damaged database, and its advice repairs it."""
+"""Startup detects a missing, outdated or damaged database file, and the suggested command repairs it."""
 
 import json
 import shutil
@@ -54,8 +54,9 @@ async def check_that_only_new_mail_is_sent(platform, key, event):
         pytest.param("log.db ledger.db", "older", 2, marks=pytest.mark.slow),
     ],
 )
-async def test_the_named_command_repairs_it(platform, tmp_path, names, fate, orders):
-    """Afterwards new mails are sent, and old ones are not sent again."""
+async def test_suggested_command_repairs_the_database_without_resending_mails(
+    platform, tmp_path, names, fate, orders
+):
     key, event, backup = await backed_up_and_used(platform, tmp_path)
     for name in names.split():
         for file in platform.directory.glob(f"{name}*"):

@@ -20,13 +20,12 @@ COMES_BACK = "document.dispatchEvent(new Event('visibilitychange'))"
 
 
 class Proxy:
-    """Counts requests, and answers the next `stale` ones for a page with the first answer that it saw."""
+    """An ASGI wrapper that counts requests, and replays its first page for the next `stale` page requests."""
 
     def __init__(self, house):
         self.app, self.asked, self.stale, self.kept = house.service.app, Counter(), 0, []
 
     async def __call__(self, scope, receive, send):
-        """Answer one request."""
         self.asked[scope["path"]] += 1
         is_page = scope["path"].startswith("/e/")
         if is_page and self.stale:
@@ -48,7 +47,7 @@ def in_two_hours(house):
 
 
 async def sleep_through(house, tab, duration_ms):
-    """Time passes for the server and the phone, but not for the phone's timers."""
+    """Advance the server's and the phone's clocks without firing timers, as when the phone sleeps."""
     wall_clock.advance(duration_ms)
     await tab.shift_clock(duration_ms)
     await tab.run(COMES_BACK)
@@ -56,7 +55,10 @@ async def sleep_through(house, tab, duration_ms):
 
 @pytest.mark.parametrize("error_ms", [24 * HOUR_MS, -24 * HOUR_MS], ids=["fast", "slow"])
 async def test_the_form_opens_by_the_servers_clock(tmp_path, error_ms):
-    """Whatever the phone's clock says, also after it was set or the phone slept. Ticking asks nobody."""
+    """The phone's clock is wrong, then changed, and the phone sleeps.
+
+    The page is still requested only once.
+    """
     async with a_house() as house:
         event = await house.open_event(categories=FREE, windows=[{"opens_at": in_two_hours(house)}])
         proxy = Proxy(house)
@@ -86,7 +88,9 @@ async def test_the_form_opens_by_the_servers_clock(tmp_path, error_ms):
 
 
 async def test_tickets_appear_although_a_cache_has_the_old_page(tmp_path):
-    """Tickets with their own opening cannot be chosen before it, so the page asks until it has them."""
+    """A ticket type with its own opening time is missing from the form, so the page refetches until it
+    appears.
+    """
     async with a_house() as house:
         tickets = [{"key": "std", "price": {"amount_minor": 900}, "opens_at": in_two_hours(house)}]
         event, proxy = await house.open_event(categories=tickets), Proxy(house)
@@ -101,8 +105,7 @@ async def test_tickets_appear_although_a_cache_has_the_old_page(tmp_path):
                 assert proxy.stale == 0
 
 
-async def test_a_begun_form_follows_an_earlier_opening(tmp_path):
-    """It is not reloaded, and keeps what was typed."""
+async def test_form_unlocks_and_keeps_its_input_when_the_sale_opens_early(tmp_path):
     async with a_house() as house, served_app(house.service.app) as url:
         event = await house.open_event(categories=FREE, windows=[{"opens_at": in_two_hours(house)}])
         with browser(tmp_path) as tab:

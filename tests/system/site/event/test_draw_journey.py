@@ -1,4 +1,4 @@
-"""An entrant's way from the event's page to a checked result, on a phone."""
+"""Browser test of a ticket draw (lottery), from entering to verifying the result, at phone width."""
 
 from __future__ import annotations
 
@@ -10,8 +10,7 @@ from tests.support.site.entrants import mail_code, open_draw, pass_time
 TEXT = "document.body.innerText"
 
 
-async def test_entering_confirming_winning_and_checking(tmp_path):
-    """Each page on the way fits 320 px, and axe finds nothing."""
+async def test_entrant_confirms_wins_and_verifies_the_draw(tmp_path):
     async with a_house() as house, served(house) as url:
         payment = {"transfer": {"account_holder": "Acme", "iban": "DE89370400440532013000"}}
         event = await open_draw(
@@ -19,28 +18,28 @@ async def test_entering_confirming_winning_and_checking(tmp_path):
         )
         with browser(tmp_path) as tab:
 
-            async def shows(text):
+            async def assert_shows(text):
                 await tab.until(f"{TEXT}.includes({text!r})")
                 assert (await tab.violations(), await tab.off_screen()) == ([], [])
 
             await tab.look(width=320, dark=False, language="en")
             await tab.open(f"{url}/e/{event}")
-            await shows("Entering early gives you no advantage.")
+            await assert_shows("Entering early gives you no advantage.")
             await tab.follow("Enter the draw")
             await tab.fill({"Name": "Ada", "E-mail": "ada@example.org"})
-            await shows("You pay only if you get tickets.")
+            await assert_shows("You pay only if you get tickets.")
             await tab.leave("document.getElementById('order').click()")
-            await shows("You’re not in the draw yet.")
+            await assert_shows("You’re not in the draw yet.")
 
-            own = url + await tab.run("location.pathname")
+            entry_url = url + await tab.run("location.pathname")
             [entry] = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
-            await tab.open(f"{own}?code={await mail_code(house, entry['id'])}")
+            await tab.open(f"{entry_url}?code={await mail_code(house, entry['id'])}")
             await tab.follow("Yes, confirm my entry")
-            await shows("You’re in the draw")
+            await assert_shows("You’re in the draw")
 
             await pass_time(house, event, "finished_ms")
             await tab.leave(f"Date.now = () => {house.clock.now_ms()}; 0")  # the phone's time passes too
             assert await tab.run("document.querySelector('h1').innerText") == "You won the draw"
-            await shows("Please transfer")
+            await assert_shows("Please transfer")
             await tab.follow("Check the draw")
-            await shows("place 1")
+            await assert_shows("place 1")

@@ -1,4 +1,7 @@
-"""A browser repeats a draw."""
+"""Browser tests of the page on which entrants verify a ticket draw by recomputing it.
+
+The beacon is drand, a public source of randomness. A draw without it has a weaker proof.
+"""
 
 from tests.support.browser import browser
 from tests.support.draws import open_draw
@@ -15,19 +18,22 @@ async def shown(tab, state):
 
 
 async def test_an_entrant_checks_the_draw(tmp_path):
-    """It passes, fails with a changed list or place, recovers from a lost download, and is weaker without
-    the beacon. Without scripts there are the downloads, and no verdict."""
-    swap = {}
+    """Verification passes, fails after tampering, recovers from a failed download, and warns without the
+    beacon.
+
+    Without JavaScript the page only offers the downloads.
+    """
+    tampering = {}
 
     async def app(scope, receive, send):
         async def tampered(message):
-            if message.get("status") == 200 and swap.get("down") and scope["path"].endswith("/entries"):
+            if message.get("status") == 200 and tampering.get("down") and scope["path"].endswith("/entries"):
                 message["status"] = 502
             if "headers" in message:
                 kept = [header for header in message["headers"] if header[0] != b"cache-control"]
                 message["headers"] = [*kept, (b"cache-control", b"no-store")]
-            if swap.get("old") and "body" in message:
-                message["body"] = message["body"].replace(swap["old"], swap["new"])
+            if tampering.get("old") and "body" in message:
+                message["body"] = message["body"].replace(tampering["old"], tampering["new"])
             await send(message)
 
         plain = [header for header in scope["headers"] if header[0] != b"accept-encoding"]
@@ -37,9 +43,9 @@ async def test_an_entrant_checks_the_draw(tmp_path):
         draw = await open_draw(house)
         ada, bob, *_ = [await draw.enter(name) for name in ("Ada", "Bob", "Cyd", "Dan", "Eve")]
         event = await draw.finish()
-        alone = await open_draw(house, beacon=False)
-        only = await alone.enter()
-        await alone.finish()
+        no_beacon = await open_draw(house, beacon=False)
+        sole_entry = await no_beacon.enter()
+        await no_beacon.finish()
         place, page = (await draw.stored(ada)).entry.place, f"{url}/r/{ada['link']}/draw"
         with browser(tmp_path) as tab:
             await tab.look(width=320, dark=False, language="en")
@@ -51,29 +57,29 @@ async def test_an_entrant_checks_the_draw(tmp_path):
             assert "The organizer removed no entry" in text
             assert (await tab.violations(), await tab.off_screen()) == ([], [])
 
-            swap.update(old=b'data-place="%d"' % place, new=b'data-place="9"')
+            tampering.update(old=b'data-place="%d"' % place, new=b'data-place="9"')
             await tab.open(page)
             assert "But we told you" in await shown(tab, "failed")
-            swap.update(old=bob["registration"]["entry"]["id"].encode(), new=b"f" * 64)
+            tampering.update(old=bob["registration"]["entry"]["id"].encode(), new=b"f" * 64)
             await tab.open(page)
             text = await shown(tab, "failed")
             assert ("The list was changed" in text, "gives place" in text) == (True, False)
 
-            swap.update(old=b" won\n", new=b" own\n")
+            tampering.update(old=b" won\n", new=b" own\n")
             await tab.open(page)
             text = await shown(tab, "failed")
             assert ("winners don’t follow" in text, "removed no entry" in text) == (True, False)
 
-            swap.update(old=b"", down=True)
+            tampering.update(old=b"", down=True)
             await tab.open(url + draw_page_path(event))
             await shown(tab, "ready")
             await tab.click("Start the check")
             assert "didn’t load" in await shown(tab, "unreachable")
-            swap.clear()
+            tampering.clear()
             await tab.click("Start the check")
             assert "The closed list is unchanged" in await shown(tab, "passed")
 
-            await tab.open(f"{url}/r/{only['link']}/draw")
+            await tab.open(f"{url}/r/{sole_entry['link']}/draw")
             assert "Checked, with a warning" in await shown(tab, "weaker")
 
             await tab.allow_scripts(False)

@@ -1,4 +1,4 @@
-"""The JavaScript implementation of the draw protocol, run by Deno, agrees with the document and Python."""
+"""The JavaScript draw verifier, run by Deno, agrees with the documented test vectors and with Python."""
 
 import json
 import os
@@ -37,10 +37,10 @@ console.log(JSON.stringify(results));
 
 
 def run_script(directory, calls):
-    """The result of each call: a function's name with its arguments."""
+    """Return the result of each call, which is a function name followed by its arguments."""
     path = directory / "calls.js"
     path.write_text(SCRIPT % json.dumps((SOURCE / "site/event/assets/draw_protocol.js").as_uri()))
-    ended = subprocess.run(
+    process = subprocess.run(
         [find_deno_bin(), "run", "--quiet", "--no-config", "--no-remote", path],
         input=json.dumps(calls),
         env=os.environ | {"DENO_NO_UPDATE_CHECK": "1", "DENO_DIR": str(directory), "NO_COLOR": "1"},
@@ -48,12 +48,11 @@ def run_script(directory, calls):
         text=True,
         check=False,
     )
-    assert ended.returncode == 0, ended.stderr
-    return json.loads(ended.stdout)
+    assert process.returncode == 0, process.stderr
+    return json.loads(process.stdout)
 
 
-def test_the_vectors_hold(tmp_path):
-    """Commitments, entry ids, rounds, seeds and places."""
+def test_script_reproduces_the_version_1_test_vectors(tmp_path):
     secret, list_hash = PROOF["secret"], PROOF["list_hash"]
     expected = {
         ("commitmentOf", secret, PROOF["chain_hash"]): PROOF["commitment"],
@@ -70,18 +69,17 @@ def test_the_vectors_hold(tmp_path):
     assert [result["place"] for result in run_script(tmp_path, calls)] == places
 
 
-def test_the_vectors_of_version_2_hold(tmp_path):
-    """Seed, places and outcomes."""
-    found = run_script(
+def test_script_reproduces_the_version_2_test_vectors(tmp_path):
+    results = run_script(
         tmp_path, [["verifyDraw", PROOF_2, file_of(LINES_2), entry, RESULTS] for entry in LINES]
     )
-    assert [(result["seed"], result["place"], result["outcome"]) for result in found] == [
+    assert [(result["seed"], result["place"], result["outcome"]) for result in results] == [
         (SEED_2, PLACES_2[entry], outcome) for entry, outcome in map(str.split, RESULTS.splitlines())
     ]
 
 
 def test_each_variation_gets_its_verdict(tmp_path):
-    """The same as from `veltrix draw verify`. A failed proof gives no place."""
+    """The verdicts are those of `veltrix draw verify`."""
     calls = [
         ["verifyDraw", case.proof, file_of(case.lines), LINES[1], case.results] for case in CASES.values()
     ]
@@ -92,8 +90,8 @@ def test_each_variation_gets_its_verdict(tmp_path):
         ), name
 
 
-def test_a_test_beacon_a_stranger_and_a_malformed_list_are_noticed(tmp_path):
-    """Also when the proof has the hash of the malformed list."""
+def test_script_detects_a_test_beacon_an_unlisted_entry_and_a_malformed_list(tmp_path):
+    """A malformed list must fail even if the proof has its hash."""
     file = file_of(LINES)
     calls = [
         ["verifyDraw", PROOF | {"public_key": "a" * 192}, file, None],
@@ -102,14 +100,14 @@ def test_a_test_beacon_a_stranger_and_a_malformed_list_are_noticed(tmp_path):
     for malformed in (file.upper(), file.replace("\n", " "), file[:-1]):
         proof = PROOF | {"list_hash": protocol.list_hash(malformed.encode())}
         calls.append(["verifyDraw", proof, malformed, None])
-    tested, stranger, *others = run_script(tmp_path, calls)
-    assert tested["weaknesses"] == ["test_beacon"]
-    assert (stranger["listed"], stranger["place"]) == (False, None)
+    test_beacon, unlisted, *others = run_script(tmp_path, calls)
+    assert test_beacon["weaknesses"] == ["test_beacon"]
+    assert (unlisted["listed"], unlisted["place"]) == (False, None)
     assert [result["failures"] for result in others] == 3 * [["list"]]
 
 
 def test_both_implementations_agree_on_a_long_list(tmp_path):
-    """It is hashed in several batches, the last of them short."""
+    """4,321 entries are hashed in several batches, and the last batch is incomplete."""
     entries = [protocol.entry_id(f"reg_{number:032x}") for number in range(4_321)]
     file = protocol.list_file(entries)
     proof = PROOF | {"entries": len(entries), "list_hash": protocol.list_hash(file)}

@@ -13,8 +13,7 @@ LOOKS = "document.dispatchEvent(new Event('visibilitychange'))"
 COUNT = "document.querySelector('[name=\"n.std\"]')"
 
 
-async def test_an_open_page_follows_its_event(tmp_path):
-    """Sold out, then more seats and another title, then the opening. The visitor's choice and focus stay."""
+async def test_open_page_shows_event_changes_and_keeps_the_visitors_input_and_focus(tmp_path):
     async with a_house() as house, served(house) as url:
         event = await house.open_event(
             pools=[{"key": "main", "capacity": 1}], waitlist=None, seats_per_registration=4

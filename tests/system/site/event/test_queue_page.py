@@ -1,4 +1,4 @@
-"""Registering while many others do: who waits sees where they stand, and loses nothing."""
+"""Browser tests of the checkout while an order waits in the queue ("line") for its decision."""
 
 from __future__ import annotations
 
@@ -21,26 +21,25 @@ LINE = "document.getElementById('line').innerText"
 BUTTON = "document.querySelector('#order').textContent"
 SAID = "document.getElementById('said').textContent"
 ORDERS = "document.getElementById('order').click()"
-"""It does nothing for a moment after the button has changed, and while the order is on its way."""
+"""The order button ignores clicks just after its label changes, and while an order is being sent."""
 LONGEST = f"{'w' * 64}@{'.'.join(['w' * 60] * 3)}.org"
 
 
 async def shown(tab, script, text):
-    """Wait until the page shows this. It looks at the free seats whenever somebody comes back to it."""
-    found, until_s = "", time.monotonic() + 30
-    while text not in found:
-        assert time.monotonic() < until_s, found
-        found = await tab.run(f"document.dispatchEvent(new Event('visibilitychange')), {script}")
+    """Poll `script` until its result contains `text`. Each poll makes the page refresh its free seats."""
+    actual, until_s = "", time.monotonic() + 30
+    while text not in actual:
+        assert time.monotonic() < until_s, actual
+        actual = await tab.run(f"document.dispatchEvent(new Event('visibilitychange')), {script}")
         await asyncio.sleep(0.05)
-    return found
+    return actual
 
 
 async def test_people_in_line_see_their_place_and_are_offered_what_is_free_again(tmp_path):
-    """The place and whether tickets will be left, also on a small phone, and after a reload. Who got none is
-    told when there is one. The button never leads to the waitlist by surprise."""
+    """The position survives a reload. If an order would join the waitlist, the button says so beforehand."""
     async with a_house(SOON) as house, served(house) as url:
         event = await house.open_event(pools=[{"key": "main", "capacity": 1}], waitlist=None)
-        waits = await house.open_event(pools=[{"key": "main", "capacity": 1}])
+        waitlist_event = await house.open_event(pools=[{"key": "main", "capacity": 1}])
         with browser(tmp_path) as tab:
             await tab.look(width=320, dark=False, language="en")
             await tab.open(f"{url}/e/{event}?step=details")
@@ -59,17 +58,19 @@ async def test_people_in_line_see_their_place_and_are_offered_what_is_free_again
             await house.decide()
             await shown(tab, SAID, "not enough tickets left")
             link = (await first).json()["link"]
-            gone = await house.public.post(f"/v1/registrations/{link}/cancel")
-            assert gone.status_code == 200, gone.text
+            cancelled = await house.public.post(f"/v1/registrations/{link}/cancel")
+            assert cancelled.status_code == 200, cancelled.text
             await shown(tab, SAID, "Tickets are available again")
             await tab.leave("document.querySelector('#order').click()")
             assert "/r/" in await tab.run("location.pathname")
 
-            await tab.open(f"{url}/e/{waits}?step=details")
+            await tab.open(f"{url}/e/{waitlist_event}?step=details")
             await shown(tab, BUTTON, "Buy now")
-            await house.register(waits, person("Bob"))
+            await house.register(waitlist_event, person("Bob"))
             await shown(tab, BUTTON, "Join the waitlist")
-            assert await tab.run("document.querySelector('[name=gets]').value") == "waitlist", "they know"
+            assert await tab.run("document.querySelector('[name=gets]').value") == "waitlist", (
+                "the form must record that"
+            )
             await tab.fill({"Name": "Ada", "E-mail": "ada@example.org"})
             await house.pause()
             await tab.until(f"({ORDERS}, !document.getElementById('line').hidden)")
@@ -77,8 +78,7 @@ async def test_people_in_line_see_their_place_and_are_offered_what_is_free_again
             assert await tab.violations() == []
 
 
-async def test_an_order_that_would_wait_is_asked_about_on_the_same_page(tmp_path):
-    """The page had not heard that the last ticket is gone. Nothing is ordered, and no page is rendered."""
+async def test_order_for_a_just_sold_out_event_asks_before_joining_the_waitlist(tmp_path):
     async with a_house() as house, served(house) as url:
         event = await house.open_event(pools=[{"key": "main", "capacity": 1}])
         with browser(tmp_path) as tab:
@@ -96,7 +96,7 @@ async def test_an_order_that_would_wait_is_asked_about_on_the_same_page(tmp_path
 
 
 async def test_a_reload_in_line_leads_to_the_order_that_took_the_last_ticket(tmp_path):
-    """By then the page says "Sold out" and has no form. It is decided while the page loads again."""
+    """The order is decided while the buyer is away, so the reloaded page says "Sold out" and has no form."""
     async with a_house(SOON) as house, served(house) as url:
         event = await house.open_event(pools=[{"key": "main", "capacity": 1}], waitlist=None)
         with browser(tmp_path) as tab:
@@ -116,8 +116,8 @@ async def test_a_reload_in_line_leads_to_the_order_that_took_the_last_ticket(tmp
             await shown(tab, "document.querySelector('h1')?.textContent ?? ''", "You’re going")
 
 
-async def test_a_busy_server_is_asked_until_it_answers_and_orders_once(tmp_path):
-    """More often than a server that is away. Each attempt arrives here, and only its answer says "busy"."""
+async def test_order_is_retried_after_429_and_503_and_registers_once(tmp_path):
+    """Every attempt reaches the platform; only its response is replaced."""
     refusals = [429, 503] * 6
 
     async def app(scope, receive, send):
@@ -139,8 +139,8 @@ async def test_a_busy_server_is_asked_until_it_answers_and_orders_once(tmp_path)
         assert (refusals, len(await registrations(house, event))) == ([], 1)
 
 
-async def test_who_loses_the_last_ticket_in_line_can_leave_the_waitlist_at_once(tmp_path):
-    """The button said "Buy now", because nobody knew yet. The line warns, and the order's page is true."""
+async def test_buyer_who_loses_the_last_ticket_in_the_queue_can_leave_the_waitlist(tmp_path):
+    """The button still said "Buy now", so the queue must warn about the waitlist."""
     async with a_house(SOON) as house, served(house) as url:
         event = await house.open_event(pools=[{"key": "main", "capacity": 1}])
         with browser(tmp_path) as tab:

@@ -1,4 +1,4 @@
-"""The way from a form on another website to the payment provider's page, on a phone."""
+"""Browser test of getting from an embedded order form to the payment provider's page, at phone width."""
 
 import asyncio
 import json
@@ -43,28 +43,30 @@ LINK = """(async () => {
 
 
 def in_frame(tab, script, tries=3):
-    """The value of a script in the page's frame. A frame that loads its page ends what ran in it before."""
+    """Evaluate a script in the page's iframe, retrying if a navigation destroys its context."""
     (frame,) = tab._ask("Page.getFrameTree", {})["frameTree"]["childFrames"]
     world = tab._ask("Page.createIsolatedWorld", {"frameId": frame["frame"]["id"]})["executionContextId"]
-    wanted = {"expression": script, "awaitPromise": True, "returnByValue": True, "userGesture": True}
+    params = {"expression": script, "awaitPromise": True, "returnByValue": True, "userGesture": True}
     try:
-        answer = tab._ask("Runtime.evaluate", wanted | {"contextId": world})
+        response = tab._ask("Runtime.evaluate", params | {"contextId": world})
     except AssertionError as error:
         if tries == 1 or "context" not in str(error):
             raise
         return in_frame(tab, script, tries - 1)
-    assert "exceptionDetails" not in answer, answer
-    return answer["result"].get("value")
+    assert "exceptionDetails" not in response, response
+    return response["result"].get("value")
 
 
 @pytest.mark.alike
 @pytest.mark.parametrize("name", PROVIDERS)
 @pytest.mark.parametrize("language", STANDARD_LANGUAGES)
 async def test_a_form_on_another_website_leads_to_the_provider(tmp_path, language, name):
-    """The registration leaves the frame. Whoever has to wait reads that in their language, and comes to the
-    provider's page, which is another site's, by themselves."""
+    """The order opens outside the iframe.
+
+    While the provider is busy, the buyer sees a translated waiting page, which then redirects automatically.
+    """
     double_type, adapter = PROVIDERS[name]
-    t, double = texts(language, "pages"), double_type()
+    labels, double = texts(language, "pages"), double_type()
     provider = adapter(double.url)
     cleanup = AsyncExitStack()
     cleanup.callback(double.close)
@@ -86,12 +88,12 @@ async def test_a_form_on_another_website_leads_to_the_provider(tmp_path, languag
                 target, link = await asyncio.to_thread(in_frame, tab, LINK)
                 assert target == "_blank"
                 await tab.open(link)
-                shown = await tab.run("document.querySelector('main').innerText")
-                assert t["pay_going"] in shown
-                assert t["pay_held"] in shown
+                text = await tab.run("document.querySelector('main').innerText")
+                assert labels["pay_going"] in text
+                assert labels["pay_held"] in text
                 assert await tab.off_screen() == []
                 assert await tab.violations() == []
                 double.faults.clear()
                 while not await tab.run(f"location.href.startsWith({json.dumps(double.url)})"):
                     pass
-                assert [each for each in tab.errors if "Content Security Policy" in each] == []
+                assert [error for error in tab.errors if "Content Security Policy" in error] == []
