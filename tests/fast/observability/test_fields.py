@@ -1,4 +1,4 @@
-"""The keys of log lines are one list: what is written is in it, and what is in it is written."""
+"""The registry of log keys (`FIELDS`) matches the keys that the source code logs."""
 
 import ast
 import re
@@ -12,13 +12,13 @@ from veltrix.observability.masking import is_masked_key
 from veltrix.observability.pipeline import FIRST_KEYS
 
 CALLS = {"debug", "info", "warning", "error", "exception", "bind", "write"}
-# `_log` of these is the standard library's: exc_info is no field there.
+# Arguments of the logging call itself, which do not become fields.
 NO_FIELDS = {"exc_info"}
 
 
 @pytest.fixture(scope="module")
 def written() -> list[tuple[str, str]]:
-    """(key, file) of every field that a line is given by name."""
+    """Return (key, file) for every keyword argument of a logging call in the source."""
     return list(_fields())
 
 
@@ -27,26 +27,24 @@ def _fields() -> Iterator[tuple[str, str]]:
         for node in ast.walk(ast.parse(path.read_text(encoding="utf-8"))):
             if not isinstance(node, ast.Call) or not node.keywords:
                 continue
-            named = ast.unparse(node.func)
-            of_logger = re.fullmatch(rf"(self\.)?_log\.({'|'.join(CALLS)})", named)
-            if of_logger or named in ("write", "bind", "bound", "trouble.again"):
+            callee = ast.unparse(node.func)
+            is_logger_call = re.fullmatch(rf"(self\.)?_log\.({'|'.join(CALLS)})", callee)
+            if is_logger_call or callee in ("write", "bind", "bound", "trouble.again"):
                 for keyword in node.keywords:
                     if keyword.arg is not None and keyword.arg not in NO_FIELDS:
                         yield keyword.arg, path.relative_to(SOURCE).as_posix()
 
 
-def test_every_key_is_in_the_list(written):
-    """A line names what it is about as all other lines do."""
+def test_every_logged_key_is_registered(written):
     unknown = [f"{file}: {key}" for key, file in written if key not in FIELDS]
     assert unknown == [], "use a key of observability/fields.py, or add one there with its meaning"
 
 
-def test_every_key_of_the_list_is_used(written):
-    """The list holds nothing that nobody writes. `exception` is made from what was raised."""
+def test_every_registered_key_is_logged(written):
+    """The pipeline derives `exception` from `exc_info`, so no call passes it."""
     assert FIELDS.keys() - {key for key, _ in written} == {"exception"}
 
 
-def test_no_key_is_one_that_is_masked():
-    """What is named in the list is meant to be read; personal data has no name there."""
+def test_no_registered_key_is_masked():
     assert [key for key in FIELDS if is_masked_key(key)] == []
     assert tuple(ALWAYS) == FIRST_KEYS

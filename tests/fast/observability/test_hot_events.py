@@ -1,4 +1,4 @@
-"""Which events are asked for most: counted in bounded memory, by the minute."""
+"""`HotEvents` ranks events by their number of recent commands, in bounded memory."""
 
 from veltrix.observability.hot_events import WINDOW_S, HotEvents
 
@@ -10,26 +10,24 @@ class Hand:
         self.s = 0.0
 
     def __call__(self) -> float:
-        """Seconds."""
         return self.s
 
 
-def filled(into: HotEvents, **counts: int) -> HotEvents:
-    """With so many accepted commands of each event."""
+def filled(hot: HotEvents, **counts: int) -> HotEvents:
+    """Record the given number of accepted commands for each event."""
     for event, count in counts.items():
         for _ in range(count):
-            into.count(event, "accepted")
-    return into
+            hot.count(event, "accepted")
+    return hot
 
 
-def test_the_busiest_come_first_with_what_became_of_their_commands():
-    """Events are ranked by commands; accepted and refused ones are told apart, rates are by the second."""
-    hand = Hand()
-    hot = HotEvents(hand)
+def test_ranking_reports_outcomes_and_rate_per_event():
+    clock = Hand()
+    hot = HotEvents(clock)
     filled(hot, a=3, b=5)
     hot.count("a", "refused")
     hot.count("a", "duplicate")
-    hand.s = 10.0
+    clock.s = 10.0
     assert hot.top(5) == [
         {"event": "a", "commands": 5, "accepted": 3, "refused": 1, "per_second": 0.5},
         {"event": "b", "commands": 5, "accepted": 5, "refused": 0, "per_second": 0.5},
@@ -38,20 +36,18 @@ def test_the_busiest_come_first_with_what_became_of_their_commands():
     assert [row["event"] for row in hot.document(1)["events"]] == ["a"]
 
 
-def test_what_was_hot_is_forgotten_after_two_windows():
-    """An event that nobody asks for any more leaves the list, a window after it left the count."""
-    hand = Hand()
-    hot = HotEvents(hand)
+def test_idle_event_is_dropped_after_two_windows():
+    clock = Hand()
+    hot = HotEvents(clock)
     filled(hot, a=2)
-    hand.s = WINDOW_S
+    clock.s = WINDOW_S
     assert [row["event"] for row in hot.top(5)] == ["a"]
     filled(hot, b=1)
-    hand.s = 2 * WINDOW_S
+    clock.s = 2 * WINDOW_S
     assert [row["event"] for row in hot.top(5)] == ["b"]
 
 
-def test_a_flood_of_events_does_not_push_out_the_hot_one():
-    """With more events than there is room for, memory is bounded, and who has a real share is kept."""
+def test_many_rare_events_do_not_evict_the_busiest():
     hot = filled(HotEvents(Hand(), most=100), hot=500)
     for number in range(10_000):
         hot.count(f"once-{number}", "accepted")

@@ -1,4 +1,6 @@
-"""How long the oldest undecided command has waited, from looks alone."""
+"""`Lag` estimates the age of the oldest undecided command from samples of the time, the decided offset and
+the log's end offset.
+"""
 
 from hypothesis import given
 from hypothesis import strategies as st
@@ -7,16 +9,14 @@ from veltrix.domain import limits
 from veltrix.observability.lag import Lag
 
 
-def test_what_is_decided_does_not_wait():
-    """An empty line has waited for nothing, whatever was in it before."""
+def test_lag_is_zero_when_all_commands_are_decided():
     lag = Lag()
     assert lag.seen(0.0, 0, 0) == 0.0
     assert lag.seen(10.0, 5, 5) == 0.0
     assert lag.seen(20.0, 5, 5) == 0.0
 
 
-def test_the_oldest_counts_and_not_the_newest():
-    """While new commands come and nothing is decided, the first one's age grows."""
+def test_lag_is_the_age_of_the_oldest_undecided_command():
     lag = Lag()
     assert lag.seen(1.0, 0, 3) == 0.0
     assert lag.seen(2.0, 0, 6) == 1.0
@@ -26,8 +26,7 @@ def test_the_oldest_counts_and_not_the_newest():
     assert lag.seen(8.0, 9, 9) == 0.0
 
 
-def test_an_end_that_falls_back_is_no_news():
-    """A broker that answers with an older end changes nothing about who waits since when."""
+def test_stale_end_offset_does_not_affect_the_lag():
     lag = Lag()
     lag.seen(1.0, 0, 5)
     assert lag.seen(3.0, 0, 4) == 2.0
@@ -35,8 +34,7 @@ def test_an_end_that_falls_back_is_no_news():
 
 
 @given(st.lists(st.tuples(st.integers(0, 3), st.integers(0, 4)), max_size=80))
-def test_the_lag_is_right_to_one_look(steps):
-    """Whatever is appended and decided between looks, the age is that of the oldest command's first look."""
+def test_lag_counts_from_the_first_sample_that_saw_the_command(steps):
     lag, first_seen, decided = Lag(), [], 0
     for now, (appended, done) in enumerate(steps):
         first_seen += [now] * appended
@@ -45,8 +43,7 @@ def test_the_lag_is_right_to_one_look(steps):
         assert lag.seen(float(now), decided, len(first_seen)) == age
 
 
-def test_a_long_stall_takes_bounded_memory():
-    """Looks are thinned out when a stall lasts; the oldest command's age stays exact."""
+def test_long_stall_keeps_memory_bounded_and_lag_exact():
     lag = Lag()
     for now in range(3 * limits.LAG_MARKS_MAX):
         assert lag.seen(float(now), 0, now + 1) == now

@@ -1,4 +1,4 @@
-"""Logs: what a line holds, what it must never hold, and that nothing in it can stop the program."""
+"""Structured logging: the line format, masking of personal data, and tolerance of bad values and streams."""
 
 import asyncio
 import io
@@ -16,19 +16,18 @@ from veltrix.observability.masking import MASK, is_masked_key, mask, mask_text
 
 @pytest.fixture
 def stream():
-    """Configured JSON logs of every level on a stream."""
+    """Return a stream that receives JSON logs of every level."""
     out = io.StringIO()
     logs.configure("debug", "json", out)
     return out
 
 
 def lines(out):
-    """The lines that were written, parsed."""
+    """Parse the JSON lines written to the stream."""
     return [json.loads(line) for line in out.getvalue().splitlines()]
 
 
-def test_a_line_has_the_agreed_keys(stream):
-    """Time, level, service and message come first; fields follow under the names they were given."""
+def test_line_starts_with_standard_keys_followed_by_fields(stream):
     logs.get_logger("processing").bind(partition=3).info("batch_committed", offset=41, event="evt_1")
     (line,) = lines(stream)
     assert list(line)[:4] == ["time", "level", "service", "message"]
@@ -45,7 +44,6 @@ def test_a_line_has_the_agreed_keys(stream):
 
 
 def test_levels_below_the_configured_one_are_not_written(stream):
-    """A level that is not wanted writes nothing, and `enabled` says so beforehand."""
     logs.configure("warning", "json", stream)
     log = logs.get_logger("processing")
     log.debug("a")
@@ -57,8 +55,7 @@ def test_levels_below_the_configured_one_are_not_written(stream):
     assert log.enabled(logs.ERROR)
 
 
-def test_trouble_is_said_once_until_it_is_over(stream):
-    """What fails several times a second fills no log, and each wait is twice as long as the one before."""
+def test_repeated_failure_warns_once_and_backs_off_until_recovery(stream):
     trouble = logs.get_logger("notification").trouble("planning_interrupted", 0.05, 2.0)
     trouble.over()
     waits_s = [trouble.again(OSError("no ledger"), partition=3) for _ in range(40)]
@@ -67,9 +64,9 @@ def test_trouble_is_said_once_until_it_is_over(stream):
     trouble.over()
     trouble.over()
     assert trouble.again(OSError("again")) == 0.05
-    said = lines(stream)
-    assert [line["level"] for line in said] == ["warning", *["debug"] * 39, "info", "warning"]
-    assert {**said[0], "time": ""} == {
+    logged = lines(stream)
+    assert [line["level"] for line in logged] == ["warning", *["debug"] * 39, "info", "warning"]
+    assert {**logged[0], "time": ""} == {
         "time": "",
         "level": "warning",
         "service": "notification",
@@ -77,20 +74,19 @@ def test_trouble_is_said_once_until_it_is_over(stream):
         "partition": 3,
         "error": "no ledger",
     }
-    assert (said[40]["message"], said[40]["after"], said[40]["tries"]) == (
+    assert (logged[40]["message"], logged[40]["after"], logged[40]["tries"]) == (
         "works_again", "planning_interrupted", 40,
     )  # fmt: skip
 
 
-def test_exceptions_are_text_in_one_line(stream):
-    """A traceback is a field of its line, masked like everything else."""
+def test_traceback_is_logged_as_a_masked_field(stream):
     log = logs.get_logger("notification")
     try:
         raise ValueError("cannot reach ada@example.org")
     except ValueError as error:
         log.exception("attempt_failed", notice="not_1")
-        kept = error
-    log.error("again", exc_info=kept)
+        caught = error
+    log.error("again", exc_info=caught)
     log.error("no_exception_here", exc_info=True)
     first, second, third = lines(stream)
     assert first["exception"].startswith("Traceback")
@@ -99,8 +95,7 @@ def test_exceptions_are_text_in_one_line(stream):
     assert "exception" not in third
 
 
-async def test_bound_fields_follow_the_task(stream):
-    """A trace id bound in one task is on its lines and those of tasks it starts, and on no other's."""
+async def test_bound_fields_apply_only_to_the_task_and_its_children(stream):
     log = logs.get_logger("registration")
 
     async def request(trace_id):
@@ -114,13 +109,12 @@ async def test_bound_fields_follow_the_task(stream):
 
     await asyncio.gather(request("a"), request("b"))
     log.info("outside")
-    found = [(line["message"], line.get("trace_id")) for line in lines(stream)]
-    assert sorted(found[:-1]) == [("inner", "a"), ("inner", "b"), ("request", "a"), ("request", "b")]
-    assert found[-1] == ("outside", None)
+    logged = [(line["message"], line.get("trace_id")) for line in lines(stream)]
+    assert sorted(logged[:-1]) == [("inner", "a"), ("inner", "b"), ("request", "a"), ("request", "b")]
+    assert logged[-1] == ("outside", None)
 
 
-def test_personal_data_never_reaches_a_line(stream):
-    """Fields that hold a person's data are masked by their keys, addresses and credentials by their looks."""
+def test_personal_data_is_masked_by_key_and_by_pattern(stream):
     ticket = "T1" + "A" * 30
     logs.get_logger("registration").error(
         "request_failed",
@@ -146,29 +140,26 @@ def test_personal_data_never_reaches_a_line(stream):
 @pytest.mark.parametrize(
     "key", ["email", "E-Mail", "reply_email", "name", "attendee.name", "access_code", "to"]
 )
-def test_keys_of_personal_data_are_known(key):
-    """Whole words of a key count, however they are joined."""
+def test_key_containing_a_personal_data_word_is_masked(key):
     assert is_masked_key(key)
 
 
 @pytest.mark.parametrize(
     "key", ["emailed", "event", "registration", "partition", "trace_id", "task_name", "error"]
 )
-def test_other_keys_are_let_be(key):
-    """Ids and counters, and words that only contain one of those, are shown."""
+def test_other_keys_are_not_masked(key):
     assert not is_masked_key(key)
 
 
 @given(st.emails())
-def test_addresses_are_masked_wherever_they_stand(address):
-    """No e-mail address survives in a text."""
+def test_email_address_inside_text_is_masked(address):
     masked = mask_text(f"could not send to <{address}>: gone")
     local, _, domain = address.rpartition("@")
     assert f"{local[-3:]}@{domain[:3]}" not in masked
 
 
 def test_an_address_typed_in_full_width_is_masked():
-    """Registration takes it for an address, so it is one in a log as well."""
+    """Registration accepts full-width addresses, so they can appear in logs."""
     assert mask_text("no mail to ａｄａ＠ｅｘａｍｐｌｅ．ｏｒｇ yet") == "no mail to [masked] yet"
 
 
@@ -178,8 +169,7 @@ def test_an_address_typed_in_full_width_is_masked():
         lambda inner: st.lists(inner) | st.dictionaries(st.text(), inner),
     )
 )
-def test_whatever_is_logged_is_one_json_line(value):
-    """Any value becomes one valid JSON line."""
+def test_any_value_renders_as_one_json_line(value):
     from veltrix.observability.pipeline import finished, json_renderer
 
     line = json_renderer()(finished(20, {"service": "x", "message": "y", "value": value}))
@@ -187,8 +177,7 @@ def test_whatever_is_logged_is_one_json_line(value):
     assert json.loads(line)["message"] == "y"
 
 
-def test_what_cannot_be_shown_does_not_stop_the_program(stream):
-    """A value whose text raises, a cycle or an endless text leaves a line, not an exception."""
+def test_logging_unprintable_cyclic_or_huge_values_does_not_raise(stream):
 
     class Broken:
         def __str__(self):
@@ -205,8 +194,7 @@ def test_what_cannot_be_shown_does_not_stop_the_program(stream):
     assert len(stream.getvalue()) < 20_000
 
 
-def test_a_closed_stream_is_let_be():
-    """When nobody reads the logs any more, the program goes on."""
+def test_logging_to_a_closed_stream_does_not_raise():
     from veltrix.observability.pipeline import json_renderer, pipeline
 
     out = io.StringIO()
@@ -225,13 +213,12 @@ def test_the_standard_library_logs_through_the_same_pipeline(stream):
     with warnings.catch_warnings():
         warnings.simplefilter("always")
         warnings.warn("old thing", DeprecationWarning, stacklevel=1)
-    found = [(line["service"], line["level"], line["message"]) for line in lines(stream)]
-    assert found[0] == ("uvicorn.error", "error", f"Failed for {MASK}")
-    assert [service for service, _, _ in found] == ["uvicorn.error", "asyncio", "asyncio", "py.warnings"]
+    logged = [(line["service"], line["level"], line["message"]) for line in lines(stream)]
+    assert logged[0] == ("uvicorn.error", "error", f"Failed for {MASK}")
+    assert [service for service, _, _ in logged] == ["uvicorn.error", "asyncio", "asyncio", "py.warnings"]
 
 
 def test_before_configuration_lines_go_to_the_standard_library(caplog):
-    """A program that embeds a service, and a test, sees warnings as it sees everybody's."""
     logs.get_logger("processing").warning("fenced", partition=1)
     logs.get_logger("processing").info("not_shown")
     assert [(record.name, record.getMessage()) for record in caplog.records] == [
@@ -239,15 +226,13 @@ def test_before_configuration_lines_go_to_the_standard_library(caplog):
     ]
 
 
-def test_lines_can_be_captured():
-    """Tests read lines as fields."""
-    with logs.captured() as found:
+def test_captured_lines_are_dictionaries():
+    with logs.captured() as logged:
         logs.get_logger("x").debug("seen", n=1)
-    assert found == [{"level": "debug", "service": "x", "message": "seen", "n": 1}]
+    assert logged == [{"level": "debug", "service": "x", "message": "seen", "n": 1}]
 
 
-def test_people_get_readable_lines():
-    """The console format has message, service and fields on one line, without colours if not wanted."""
+def test_console_format_is_one_line_with_optional_colours():
     from veltrix.observability.pipeline import console_renderer, finished
 
     line = console_renderer(False)(
@@ -258,8 +243,7 @@ def test_people_get_readable_lines():
     assert "\x1b" in console_renderer(True)(finished(30, {"service": "x", "message": "y"}))
 
 
-def test_auto_means_json_unless_a_terminal():
-    """`auto` writes JSON into files and pipes, and text for people on a terminal."""
+def test_auto_format_is_json_except_on_a_terminal():
 
     class Terminal(io.StringIO):
         def isatty(self):
@@ -271,8 +255,7 @@ def test_auto_means_json_unless_a_terminal():
     assert not logs.wants_json("console", io.StringIO())
 
 
-def test_masking_keeps_what_is_not_personal():
-    """Numbers, booleans and nothing stay as they are; sets and bytes become what JSON has."""
+def test_masking_preserves_non_personal_values():
     assert mask({"a": 1, "b": None, "c": True, "d": (1, 2), "e": b"x"}) == {
         "a": 1,
         "b": None,

@@ -1,4 +1,4 @@
-"""Metrics: that `/metrics` has exactly what the catalogue says, and that the numbers are right."""
+"""The `/metrics` page exposes exactly the metrics of the catalogue, with correct values."""
 
 import ast
 import asyncio
@@ -30,17 +30,18 @@ from veltrix.observability.metrics import Metrics
 from veltrix.observability.reference import reference
 
 
-def test_the_page_has_exactly_the_catalogue():
-    """Names, types, meanings and labels on `/metrics` are those of the catalogue, no more and no fewer."""
+def test_metrics_page_matches_the_catalogue():
     metrics = Metrics()
     metrics.answered("/v1/events", "GET", 200, 0.1)
     metrics.progress(0, 1, 2)
     metrics.kafka_client("log-append", CLIENT)
     page, _ = metrics.page()
     exposed = {family.name: family for family in parse_text(page.decode())}
-    wanted = {metric.name: metric for metric in CATALOGUE if sys.platform == "linux" or not metric.linux_only}
-    assert set(exposed) == set(wanted)
-    for name, metric in wanted.items():
+    expected = {
+        metric.name: metric for metric in CATALOGUE if sys.platform == "linux" or not metric.linux_only
+    }
+    assert set(exposed) == set(expected)
+    for name, metric in expected.items():
         family = exposed[name]
         assert family.type == metric.type.value
         if not metric.linux_only:
@@ -49,8 +50,7 @@ def test_the_page_has_exactly_the_catalogue():
             assert set(sample.labels) - {"le"} == set(metric.labels), name
 
 
-def test_names_follow_the_rules():
-    """Counters end in _total, times in _seconds, and every meaning is a sentence."""
+def test_catalogue_follows_naming_conventions():
     names = [metric.name for metric in CATALOGUE]
     assert len(names) == len(set(names))
     for metric in CATALOGUE:
@@ -64,17 +64,15 @@ def test_names_follow_the_rules():
         assert not metric.known or len(metric.labels) == 1
 
 
-def test_the_reference_is_current():
-    """docs/operators/metrics.md is what the catalogue gives now."""
+def test_metrics_reference_is_up_to_date():
     page = (ROOT / "docs" / "operators/metrics.md").read_text(encoding="utf-8")
     assert page == reference(), (
         "run: .venv/bin/python -m veltrix.observability.reference > docs/operators/metrics.md"
     )
 
 
-def test_the_decision_histogram_is_fine_enough():
-    """Ten buckets a decade wherever a latency is judged, rising by no more than a third a step; the bounds
-    of what is promised (1 s, 60 s) are among them."""
+def test_latency_histograms_have_fine_buckets():
+    """The latency targets, 1 s and 60 s, must be bucket bounds."""
     assert FINE_S[0] == 0.0001
     assert FINE_S[-1] == 10.0
     for decade in range(-4, 1):
@@ -93,15 +91,14 @@ def test_the_decision_histogram_is_fine_enough():
 
 
 def test_latency_falls_into_its_bucket():
-    """A latency counts in every bucket from its own on."""
     metrics = Metrics()
     metrics.decision_latency(0.0051)
     assert value(metrics, "veltrix_decision_seconds_bucket", le="0.005") == 0
     assert value(metrics, "veltrix_decision_seconds_bucket", le="0.0063") == 1
 
 
-def test_what_is_known_beforehand_starts_at_zero():
-    """Outcomes, reasons, kinds and statuses are there before the first one happens: an alert sees that."""
+def test_known_label_values_start_at_zero():
+    """Otherwise an alert would miss the first increase."""
     metrics = Metrics()
     assert value(metrics, "veltrix_decisions_total", outcome="quarantined") == 0
     assert value(metrics, "veltrix_refusals_total", reason="waitlist_full") == 0
@@ -109,13 +106,11 @@ def test_what_is_known_beforehand_starts_at_zero():
     assert value(metrics, "veltrix_notices", status="dead") == 0
 
 
-def test_the_page_says_which_version_runs():
-    """Without being told, it is the installed one."""
+def test_page_reports_the_installed_version():
     assert f'version="{__version__}"' in Metrics().page()[0].decode()
 
 
 def test_the_format_follows_the_accept_header():
-    """Prometheus' text by default, OpenMetrics for who asks; both can be parsed and agree."""
     metrics = Metrics()
     metrics.decision_latency(0.01)
     text, text_type = metrics.page("*/*")
@@ -132,7 +127,7 @@ def test_the_format_follows_the_accept_header():
 
 
 def filled():
-    """Metrics with children of every shape, and values of every kind."""
+    """Return metrics with unusual labels and extreme values."""
     metrics = Metrics("1.2.3", "registration")
     metrics.answered('/v1/"odd"\\{x}\n', "GET", 200, 0.01)
     metrics.answered("/v1/events", "POST", 503, 123.0)
@@ -152,20 +147,19 @@ def filled():
         ("application/openmetrics-text;version=1.0.0", generate_openmetrics, parse_openmetrics),
     ],
 )
-def test_the_lines_are_what_the_library_would_write(accept, encode, parse):
-    """Family by family: the same names, types, meanings, labels and values, in both formats."""
+def test_output_matches_prometheus_client(accept, encode, parse):
     metrics = filled()
     registry = CollectorRegistry(auto_describe=False)
     registry.register(ByLibrary(metrics._families.values()))
-    theirs = list(parse(encode(registry).decode()))
+    expected_families = list(parse(encode(registry).decode()))
     page, _ = metrics.page(accept)
-    ours = {family.name: family for family in parse(page.decode())}
-    assert len(theirs) > 60
-    for family in theirs:
-        mine = ours[family.name]
-        assert (mine.type, mine.documentation) == (family.type, family.documentation)
-        assert {_key(each): repr(each.value) for each in mine.samples} == {
-            _key(each): repr(each.value) for each in family.samples
+    actual_families = {family.name: family for family in parse(page.decode())}
+    assert len(expected_families) > 60
+    for family in expected_families:
+        actual = actual_families[family.name]
+        assert (actual.type, actual.documentation) == (family.type, family.documentation)
+        assert {_key(sample): repr(sample.value) for sample in actual.samples} == {
+            _key(sample): repr(sample.value) for sample in family.samples
         }
 
 
@@ -175,52 +169,46 @@ def _key(sample):
 
 @given(st.lists(st.floats(0, 20), max_size=50))
 def test_histograms_count_every_value_once(observed):
-    """Buckets are cumulative and agree with counting by hand; the last one holds everything."""
     metrics = Metrics()
     for seconds in observed:
         metrics.decision_latency(seconds)
     page = samples(metrics)
     for bound in FINE_S:
-        found = page["veltrix_decision_seconds_bucket", (("le", repr(bound)),)]
-        assert found == sum(seconds <= bound for seconds in observed)
+        count = page["veltrix_decision_seconds_bucket", (("le", repr(bound)),)]
+        assert count == sum(seconds <= bound for seconds in observed)
     assert page["veltrix_decision_seconds_bucket", (("le", "+Inf"),)] == len(observed)
     assert page["veltrix_decision_seconds_count", ()] == len(observed)
     assert page["veltrix_decision_seconds_sum", ()] == pytest.approx(sum(observed))
 
 
-def test_strange_labels_stay_on_their_line():
-    """A label value with quotes or line breaks is escaped, not obeyed."""
+def test_quotes_and_newlines_in_labels_are_escaped():
     metrics = Metrics()
     metrics.turned_away('a"b\nc\\d')
     assert value(metrics, "veltrix_http_turned_away_total", reason='a"b\nc\\d') == 1
 
 
-def test_label_values_are_bounded(monkeypatch):
-    """A flood of new label values is counted together, so that memory stays bounded."""
+def test_excess_label_values_are_counted_as_other(monkeypatch):
     monkeypatch.setattr(instruments, "CHILDREN_MAX", 3)
     family = numbers(catalogue.NOTICES_PLANNED)
     for number in range(10):
         family.child(str(number)).add()
-    found = {labels: child.value for labels, child in family.items()}
-    assert found == {("0",): 1, ("1",): 1, ("2",): 1, ("(other)",): 7}
+    counts = {labels: child.value for labels, child in family.items()}
+    assert counts == {("0",): 1, ("1",): 1, ("2",): 1, ("(other)",): 7}
 
 
-def test_the_wrong_number_of_labels_is_a_programmers_error():
-    """Labels must be those of the metric."""
+def test_wrong_number_of_labels_raises():
     with pytest.raises(AssertionError):
         histograms(catalogue.REQUEST_SECONDS).child("only one")
 
 
-def test_processes_share_no_numbers():
-    """Two objects count apart: nothing is global."""
+def test_metrics_instances_are_independent():
     first, second = Metrics(), Metrics()
     first.fenced(0)
     assert value(first, "veltrix_fenced_total") == 1
     assert value(second, "veltrix_fenced_total") == 0
 
 
-def test_gauges_can_be_read_when_asked_for():
-    """A gauge that is read shows the value at the time of each page."""
+def test_callback_gauge_is_read_on_each_scrape():
     held = [3]
     metrics = Metrics()
     metrics.reads("held_requests", lambda: held[0])
@@ -229,8 +217,7 @@ def test_gauges_can_be_read_when_asked_for():
     assert value(metrics, "veltrix_http_held_requests") == 0
 
 
-def test_a_partition_that_is_given_up_is_told_by_its_next_owner():
-    """Lag and offset of a partition leave the page of who does not own it any more, and only those."""
+def test_released_partition_is_removed_from_the_page():
     metrics = Metrics()
     for partition in (0, 1):
         metrics.owned(partition, True)
@@ -238,32 +225,29 @@ def test_a_partition_that_is_given_up_is_told_by_its_next_owner():
         metrics.oldest_undecided(partition, 0.5)
         metrics.unpublished(partition, 1)
     metrics.owned(0, False)
-    left = {labels for name, labels in samples(metrics) if "partition" in dict(labels)}
-    assert left == {(("partition", "1"),)}
+    remaining = {labels for name, labels in samples(metrics) if "partition" in dict(labels)}
+    assert remaining == {(("partition", "1"),)}
 
 
 @pytest.mark.parametrize("service", list(catalogue.GROUPS_OF))
-def test_a_process_shows_what_it_can_tell(service):
-    """The page of one service has its own groups and those of every process, and nothing of the others':
-    what nobody can ever tell there would be 0 for ever."""
+def test_service_exposes_only_its_own_and_common_groups(service):
+    """Metrics of other services would always be 0."""
     groups = catalogue.GROUPS_OF[service] | catalogue.CLUSTER_GROUPS
     page, _ = Metrics(service=service, groups=groups).page()
-    found = {family.name for family in parse_text(page.decode())}
-    wanted = {metric.name for metric in CATALOGUE if metric.group in groups}
-    assert found - {metric.name for metric in catalogue.PROCESS_METRICS} == wanted - {
+    exposed = {family.name for family in parse_text(page.decode())}
+    expected = {metric.name for metric in CATALOGUE if metric.group in groups}
+    assert exposed - {metric.name for metric in catalogue.PROCESS_METRICS} == expected - {
         metric.name for metric in catalogue.PROCESS_METRICS
     }
 
 
-def test_every_group_is_somebodys():
-    """Each metric of the catalogue is shown by some process, embedded or in a cluster."""
-    of_services = frozenset().union(*catalogue.GROUPS_OF.values())
-    shown = of_services | catalogue.CLUSTER_GROUPS | catalogue.EMBEDDED_GROUPS
+def test_every_metric_group_is_exposed_by_some_process():
+    service_groups = frozenset().union(*catalogue.GROUPS_OF.values())
+    shown = service_groups | catalogue.CLUSTER_GROUPS | catalogue.EMBEDDED_GROUPS
     assert {metric.group for metric in CATALOGUE} == shown
 
 
-def test_what_can_be_read_no_more_is_not_shown():
-    """An engine or a file that is gone leaves the page, instead of standing there as it was."""
+def test_removed_engine_disappears_from_the_page():
     metrics, up = Metrics(), {"log": True, "ledger": True}
     metrics.engines_up(lambda: up)
     assert value(metrics, "veltrix_engine_up", engine="ledger") == 1
@@ -271,43 +255,42 @@ def test_what_can_be_read_no_more_is_not_shown():
     assert ("veltrix_engine_up", (("engine", "ledger"),)) not in samples(metrics)
 
 
-def test_a_page_is_whole_while_the_process_ends():
-    """What cannot be read any more keeps its last value; everything else on the page is there."""
-    metrics, gone = Metrics(), [False]
+def test_failing_callback_keeps_its_last_value():
+    metrics, closed = Metrics(), [False]
 
     def read() -> float:
-        if gone[0]:
+        if closed[0]:
             raise RuntimeError("it is closed")
         return 3.0
 
     def checks() -> dict[str, bool]:
-        if gone[0]:
+        if closed[0]:
             raise KeyError("started")
         return {"started": True}
 
     metrics.bound("things", read, 10)
     metrics.readiness(checks)
     assert value(metrics, "veltrix_bound_used", bound="things") == 3
-    gone[0] = True
+    closed[0] = True
     metrics.fenced(0)
     assert value(metrics, "veltrix_fenced_total") == 1
     assert value(metrics, "veltrix_bound_used", bound="things") == 3
     assert value(metrics, "veltrix_ready", check="started") == 1
 
 
-def test_hot_events_are_counted_where_they_are_decided():
-    """A process that decides counts decisions; one that only accepts counts what it appended. None twice."""
-    both = Metrics()
-    both.appended("register", 0.1, "evt_1")
-    both.decided("register", "accepted", "", "evt_1")
-    assert [row["commands"] for row in both.hot.top(5)] == [1]
-    edge = Metrics(groups=catalogue.GROUPS_OF["registration"])
-    edge.appended("register", 0.1, "evt_1")
-    assert [row["commands"] for row in edge.hot.top(5)] == [1]
+def test_hot_events_count_each_command_once():
+    """A process that decides commands counts decisions. Any other process counts appends."""
+    embedded_metrics = Metrics()
+    embedded_metrics.appended("register", 0.1, "evt_1")
+    embedded_metrics.decided("register", "accepted", "", "evt_1")
+    assert [row["commands"] for row in embedded_metrics.hot.top(5)] == [1]
+    registration_metrics = Metrics(groups=catalogue.GROUPS_OF["registration"])
+    registration_metrics.appended("register", 0.1, "evt_1")
+    assert [row["commands"] for row in registration_metrics.hot.top(5)] == [1]
 
 
 def protocols(tree):
-    """The classes in a file by which a service says what it wants to tell."""
+    """Return the metrics protocols that a parsed module defines."""
     return [
         node
         for node in tree.body
@@ -317,58 +300,53 @@ def protocols(tree):
     ]
 
 
-def test_metrics_fit_what_the_services_ask_for():
-    """Every protocol of the services' own is met, method by method, with the same arguments."""
-    found = 0
+def test_metrics_implements_every_service_protocol():
+    checked = 0
     for path in sorted((ROOT / "src/veltrix").rglob("*.py")):
         for protocol in protocols(ast.parse(path.read_text(encoding="utf-8"))):
             for method in protocol.body:
                 if isinstance(method, ast.FunctionDef):
-                    found += 1
-                    ours = list(inspect.signature(getattr(Metrics, method.name)).parameters)
-                    theirs = [argument.arg for argument in method.args.args]
-                    assert ours[: len(theirs)] == theirs, f"{path.name}: {method.name}"
-    assert found > 10
+                    checked += 1
+                    actual = list(inspect.signature(getattr(Metrics, method.name)).parameters)
+                    expected = [argument.arg for argument in method.args.args]
+                    assert actual[: len(expected)] == expected, f"{path.name}: {method.name}"
+    assert checked > 10
 
 
 async def test_event_loop_lag_is_measured():
-    """A loop that is blocked shows it; the watch ends when it is cancelled."""
-    seen: list[float] = []
+    lags_s: list[float] = []
     measured = asyncio.Event()
 
     def observe(seconds):
-        seen.append(seconds)
+        lags_s.append(seconds)
         measured.set()
 
-    watching = asyncio.create_task(watch_event_loop(observe, interval_s=0.001))
+    watcher = asyncio.create_task(watch_event_loop(observe, interval_s=0.001))
     await measured.wait()
     wall_clock.elapse(0.03)
     measured.clear()
     await measured.wait()
-    watching.cancel()
+    watcher.cancel()
     with pytest.raises(asyncio.CancelledError):
-        await watching
-    assert min(seen) >= 0
-    assert max(seen) > 0.02
+        await watcher
+    assert min(lags_s) >= 0
+    assert max(lags_s) > 0.02
 
 
-def test_bisecting_finds_the_bucket():
-    """A value on a bound belongs to that bound, as Prometheus defines it."""
-    spread = histograms(catalogue.DECISION_SECONDS).child()
-    spread.observe(0.001)
-    assert spread.counts[bisect_left(FINE_S, 0.001)] == 1
+def test_value_on_a_bucket_bound_falls_into_that_bucket():
+    histogram = histograms(catalogue.DECISION_SECONDS).child()
+    histogram.observe(0.001)
+    assert histogram.counts[bisect_left(FINE_S, 0.001)] == 1
 
 
-def test_where_nothing_is_decided_nobody_says_what_became_of_it():
-    """Registration tells how much is asked of an event, and not that nothing of it was accepted."""
-    edge = Metrics(groups=catalogue.GROUPS_OF["registration"])
-    edge.appended("register", 0.01, "evt_1")
-    assert edge.hot.top(1) == [{"event": "evt_1", "commands": 1, "per_second": 0.0}]
+def test_registration_service_reports_hot_events_without_outcomes():
+    registration_metrics = Metrics(groups=catalogue.GROUPS_OF["registration"])
+    registration_metrics.appended("register", 0.01, "evt_1")
+    assert registration_metrics.hot.top(1) == [{"event": "evt_1", "commands": 1, "per_second": 0.0}]
 
 
-def test_the_first_failure_is_a_rise():
-    """A route's errors and a channel's bad outcomes stand at 0 from the first answer or attempt: Prometheus
-    sees the first one as a rise, and not as a series that begins at 1."""
+def test_failure_series_start_at_zero_on_first_use():
+    """Prometheus sees no increase in a series that starts at 1."""
     metrics = Metrics()
     metrics.answered("/v1/events", "POST", 201, 0.01)
     metrics.attempted("webhook", "accepted", 0.1)
@@ -376,25 +354,24 @@ def test_the_first_failure_is_a_rise():
     assert value(metrics, "veltrix_notice_attempts_total", channel="webhook", outcome="unknown") == 0
 
 
-def test_the_page_of_several_processes_adds_up_and_no_counter_falls():
-    """Counters, histograms and gauges are sums; a platform is ready if all are; who ended still counts."""
-    ours, theirs = Metrics("1", "embedded"), Metrics("1", "embedded")
-    for metrics, held, ready in ((ours, 2, True), (theirs, 3, False)):
+def test_merged_page_sums_processes_and_keeps_counters_of_exited_ones():
+    local, worker = Metrics("1", "embedded"), Metrics("1", "embedded")
+    for metrics, held, ready in ((local, 2, True), (worker, 3, False)):
         metrics.appended("register", 0.01, "evt_1")
         metrics.gauge("held_requests", held)
         metrics.readiness(lambda ready=ready: {"started": ready})
-    page = MergedPage(ours, tuple)
+    page = MergedPage(local, tuple)
 
-    def shown(**others: Values) -> dict[str, str]:
+    def render(**others: Values) -> dict[str, str]:
         lines = page.render("", others)[0].decode().splitlines()
         return dict(line.rsplit(" ", 1) for line in lines if not line.startswith("#"))
 
-    both = shown(http=values_of(theirs.read()))
+    both = render(http=values_of(worker.read()))
     assert both['veltrix_commands_accepted_total{kind="register"}'] == "2.0"
     assert both["veltrix_log_append_seconds_count"] == "2.0"
     assert both["veltrix_http_held_requests"] == "5.0"
     assert both['veltrix_ready{check="started"}'] == "0.0"
-    alone = shown()
+    alone = render()
     assert alone['veltrix_commands_accepted_total{kind="register"}'] == "2.0"
     assert alone["veltrix_log_append_seconds_count"] == "2.0"
     assert alone["veltrix_http_held_requests"] == "2.0"

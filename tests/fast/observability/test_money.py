@@ -1,4 +1,4 @@
-"""Metrics, `top` and `doctor` see troubles with payments, refunds and jobs, and nothing in a healthy shop."""
+"""Metrics, `veltrix top` and `veltrix doctor` report problems with payments, refunds and jobs."""
 
 import json
 from contextlib import asynccontextmanager, closing
@@ -43,7 +43,7 @@ class Shop:
         return registration, await begun(self.house, link)
 
     async def pay(self, checkout):
-        """Returns the status code of the webhook."""
+        """Pay the checkout, deliver its webhook and return the response status."""
         assert self.stripe.pay(checkout["url"].rpartition("/")[2])
         _, headers, body = self.stripe.notices.pop()
         return (await self.house.public.post(WEBHOOK, headers=headers, content=body)).status_code
@@ -126,7 +126,7 @@ async def test_a_healthy_shop_has_no_problems():
 
 
 async def test_failed_refunds_count_once_and_stay_until_they_are_resolved():
-    """The gauge is read from the store, so a restart does not hide them."""
+    """The gauge is read from the store, so a restart does not hide failed refunds."""
     async with a_shop() as shop:
         shop.stripe.refuses_refunds = True
         with captured() as lines:
@@ -134,8 +134,8 @@ async def test_failed_refunds_count_once_and_stay_until_they_are_resolved():
             await shop.until_value(2, "refunds_unresolved", age="hour")
         assert [line["organizer"] for line in lines if line["message"] == "refund_failed"] == ["acme"] * 2
         assert await shop.top() == ["failed refunds are unresolved: 2"]
-        state, said = (await shop.doctor())["failed refunds of acme"]
-        assert state is State.WARNING and payments[0] in said and shop.event in said
+        state, message = (await shop.doctor())["failed refunds of acme"]
+        assert state is State.WARNING and payments[0] in message and shop.event in message
 
         path = f"/v1/events/{shop.event}/online-payment-problems/{payments[0]}/dismiss"
         assert (await shop.house.organizer.post(path, json={})).is_success
@@ -148,7 +148,6 @@ async def test_failed_refunds_count_once_and_stay_until_they_are_resolved():
 
 
 async def test_refused_webhooks_are_counted_and_logged_once():
-    """The organizer is named for some time."""
     async with a_shop() as shop:
         checkouts = [(await shop.checkout(name))[1] for name in ("Ada", "Bob", "Cy")]
         shop.stripe.signing_secret = "whsec_other"
@@ -165,7 +164,6 @@ async def test_refused_webhooks_are_counted_and_logged_once():
 
 
 async def test_the_warning_ends_once_a_new_signing_secret_is_accepted():
-    """Saving it proves nothing yet."""
     async with a_shop() as shop:
         refused, accepted = [(await shop.checkout(name))[1] for name in ("Ada", "Bob")]
         shop.stripe.signing_secret = "whsec_other"
@@ -177,8 +175,7 @@ async def test_the_warning_ends_once_a_new_signing_secret_is_accepted():
         assert list(await shop.doctor()) == []
 
 
-async def test_buyers_cannot_raise_the_alarm_with_their_payments_id():
-    """Neither before they pay, nor after the provider's webhook was accepted."""
+async def test_forged_webhook_with_a_real_payment_id_raises_no_alarm():
     async with a_shop() as shop:
         checkout = (await shop.checkout("Ada"))[1]
         (payment,) = (await shop.house.organizer.get(f"/v1/events/{shop.event}/online-payments")).json()[
@@ -191,8 +188,7 @@ async def test_buyers_cannot_raise_the_alarm_with_their_payments_id():
         assert list(await shop.doctor()) == []
 
 
-async def test_a_provider_that_is_down_is_a_problem_until_it_answers():
-    """Its failed requests are counted."""
+async def test_provider_outage_is_reported_until_recovery():
     async with a_shop() as shop:
         shop.stripe.is_down = True
         for name in ("Ada", "Bob", "Cy"):
@@ -205,7 +201,10 @@ async def test_a_provider_that_is_down_is_a_problem_until_it_answers():
 
 
 async def test_payments_of_a_replaced_account_stall_only_for_a_day():
-    """At first the key may only be revoked. If the provider never knows them again, their alert must end."""
+    """The key may only have been revoked, so the alert fires at first.
+
+    It must end if the provider never recognizes the payments again.
+    """
     async with a_shop() as shop:
         refunded = await shop.buy_and_refund("Ada")
         _, abandoned = await shop.checkout("Bob")
@@ -234,8 +233,8 @@ async def test_payments_of_a_replaced_account_stall_only_for_a_day():
         assert [await shop.value("oldest_due_seconds", kind=kind) for kind in ("payment", "refund")] == [0, 0]
 
 
-async def test_a_job_that_nobody_works_on_is_named():
-    """Such as one of a kind that only a newer release knows."""
+async def test_overdue_job_is_reported_as_stalled():
+    """A job stays overdue if, for example, only a newer release knows its kind."""
     async with a_shop() as shop:
         await shop.house.service.stop()
         due_ms = shop.house.clock.now_ms() - 600_000
@@ -248,7 +247,7 @@ async def test_a_job_that_nobody_works_on_is_named():
 
 
 async def test_a_refused_job_counts_as_failed_and_a_retried_one_as_stalled():
-    """Retries do not reset its age."""
+    """Retries do not reset a job's age."""
 
     async def refuse(_context):
         raise Problem("unknown_event")
@@ -272,8 +271,8 @@ async def test_a_refused_job_counts_as_failed_and_a_retried_one_as_stalled():
         assert await shop.value("jobs_failed_total") == 1
 
 
-def test_a_provider_without_further_requests_stops_failing():
-    """Another process may have seen it recover."""
+def test_provider_failing_gauge_expires_without_requests():
+    """Another process may have seen the provider recover."""
     clock = ManualClock()
     metrics = Metrics(monotonic_s=clock.monotonic_s)
     for _ in range(limits.PROVIDER_FAILING_AFTER):
@@ -294,8 +293,7 @@ def test_every_counter_starts_at_zero():
     assert len(counters) == 5 and all(values == {0} for values in counters.values())
 
 
-def test_processes_that_read_the_same_stores_are_not_added():
-    """Neither on the page of `veltrix serve`, nor in `top` for a cluster. Their counters are."""
+def test_store_gauges_are_not_summed_across_processes_but_counters_are():
     processes = {"first": Metrics(), "second": Metrics()}
     for metrics in processes.values():
         metrics.oldest_due("job", 100)

@@ -1,4 +1,4 @@
-"""W3C trace context, as the standard's own text and test suite have it."""
+"""Parsing and generation of W3C `traceparent` headers, with cases from the standard and its test suite."""
 
 import pytest
 from hypothesis import given
@@ -21,8 +21,7 @@ SPAN = "b7ad6b7169203331"
         (f"cc-{TRACE}-{SPAN}-01-what-the-future-will-be-like", True),
     ],
 )
-def test_valid_headers_are_read(header, sampled):
-    """Version 00, and as much of later versions as it knows, is read; only the sampled flag counts."""
+def test_valid_headers_of_any_version_are_parsed(header, sampled):
     assert parse(header) == Traceparent(TRACE, SPAN, sampled)
 
 
@@ -54,19 +53,16 @@ def test_valid_headers_are_read(header, sampled):
     ],
 )
 def test_invalid_headers_are_ignored(header):
-    """What the standard calls invalid is no trace at all."""
     assert parse(header) is None
 
 
 @given(st.binary(min_size=24, max_size=24), st.booleans())
-def test_what_is_made_can_be_read(entropy, sampled):
-    """Any 24 bytes, zeros too, make a valid header that reads as what was made."""
-    made = make(entropy, sampled)
-    assert parse(made.header) == made
+def test_generated_header_round_trips(entropy, sampled):
+    traceparent = make(entropy, sampled)
+    assert parse(traceparent.header) == traceparent
 
 
 @given(st.text(max_size=80))
-def test_no_header_breaks_the_reader(header):
-    """Any text is read or ignored."""
-    found = parse(header)
-    assert found is None or parse(found.header) == found
+def test_parser_never_raises_on_arbitrary_text(header):
+    traceparent = parse(header)
+    assert traceparent is None or parse(traceparent.header) == traceparent

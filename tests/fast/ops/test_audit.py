@@ -1,4 +1,6 @@
-"""The audit beside the ledger that it reads."""
+"""The audit, which replays the log and compares it with the ledger, releases its snapshot and reports
+progress.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +19,7 @@ from veltrix.ports.errors import Mismatch
 
 
 class Watched:
-    """A ledger that knows whether somebody still reads its snapshot."""
+    """A ledger wrapper that records whether its snapshot is still open."""
 
     def __init__(self, ledger: MemoryLedger, added: int) -> None:
         self.ledger = ledger
@@ -26,7 +28,7 @@ class Watched:
         self.open = False
 
     async def rows(self) -> AsyncGenerator[tuple[str, tuple[object, ...]], None]:
-        """The ledger's, each with something added to its end."""
+        """Yield the ledger's rows, with `added` extra columns to provoke a mismatch."""
         self.read = self.open = True
         try:
             async for table, row in self.ledger.rows():
@@ -35,14 +37,12 @@ class Watched:
             self.open = False
 
     async def quarantined(self, partition: int) -> dict[int, str]:
-        """As the ledger has it."""
         return await self.ledger.quarantined(partition)
 
 
 @pytest.mark.parametrize(("added", "lost"), [(0, 0), (1, 0), (0, 1)])
-async def test_the_snapshot_is_let_go_whatever_the_verdict(added: int, lost: int) -> None:
-    """The same, a difference, a log that is too short: nobody reads any more once the audit has ended. What
-    is left open holds up a server, and fails with a traceback when the event loop closes."""
+async def test_snapshot_is_closed_whether_the_audit_passes_or_fails(added: int, lost: int) -> None:
+    """An open snapshot holds up the server and causes a traceback when the event loop closes."""
     bench = Bench()
     bench.partition.create(event_spec())
     await bench.run_until_decided(await bench.processor(), await bench.append_asked())
@@ -54,20 +54,20 @@ async def test_the_snapshot_is_let_go_whatever_the_verdict(added: int, lost: int
     assert (ledger.read, ledger.open) == (True, False)
 
 
-async def test_replay_and_comparison_tell_how_far_they_are(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Both go up to a total that they know from the start: commands, then rows of the ledger. The garbage
-    collector, which leaves out what was replayed, searches everything again afterwards."""
+async def test_audit_reports_progress_and_restores_garbage_collection(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
     monkeypatch.setattr(audits, "_REPORTED_EVERY", 1)
     monkeypatch.setattr(audits, "_COLLECTED_EVERY", 1)
     bench = Bench()
     bench.partition.create(event_spec())
     await bench.run_until_decided(await bench.processor(), await bench.append_asked())
-    told: dict[str, list[tuple[int, int]]] = {}
+    progress: dict[str, list[tuple[int, int]]] = {}
     report = await audit(
-        bench.log, bench.ledger, lambda part, done, total: told.setdefault(part, []).append((done, total))
+        bench.log, bench.ledger, lambda part, done, total: progress.setdefault(part, []).append((done, total))
     )
     rows = sum(report.rows.values())
-    assert told["Replaying"][-1] == (report.commands, report.commands)
-    assert told["Comparing"] == [(done, rows) for done in range(report.partitions + 1, rows + 1)]
+    assert progress["Replaying"][-1] == (report.commands, report.commands)
+    assert progress["Comparing"] == [(done, rows) for done in range(report.partitions + 1, rows + 1)]
     assert gc.isenabled()
     assert any(tracked is bench for tracked in gc.get_objects()), "frozen objects are never collected"

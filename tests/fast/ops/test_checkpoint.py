@@ -1,4 +1,7 @@
-"""The audit of a ledger whose log replaced a lost one."""
+"""Auditing a ledger after its log was lost and replaced.
+
+The state at the replacement (the checkpoint) is rebuilt from the ledger's facts.
+"""
 
 from dataclasses import replace
 

@@ -1,4 +1,6 @@
-"""The audit finds what is planted in the journal, and the doctor names a pin."""
+"""The audit detects errors in the journal of money movements, and the doctor reports a pinned rules
+version.
+"""
 
 from dataclasses import replace
 
@@ -26,7 +28,7 @@ def paid():
 
 
 def half_rebooked():
-    """The old registration has left. Returns the sale, and the command with which the new one joins."""
+    """Return a sale in the middle of a rebooking, and the command that completes the rebooking."""
     sale, old = paid()
     new = sale.partition.registration(sale.register("std"))
     sale.ask(LeaveOccurrence(old, sale.partition.registration(old).person, new.id, (1,)), actor=Actor.SYSTEM)
@@ -40,7 +42,6 @@ async def problems_with(sale, documents):
 
 
 async def test_a_fact_without_its_entry_is_found():
-    """The audit fails, and names the registration."""
     sale, registration = paid()
     sale.ledger.all[-1].fact.entries = ()
     problems, report = await audit_problems(sale.ledger), AuditReport()
@@ -57,8 +58,7 @@ async def test_a_fact_without_its_entry_is_found():
         lambda rows: [replace(rows[0], row=replace_fields(rows[0].row, tax_bp=700)), rows[1]],
     ],
 )
-async def test_a_damaged_store_is_found(damage):
-    """A row is missing, added or changed."""
+async def test_missing_added_or_changed_row_is_detected(damage):
     (sale, registration), sound, damaged = paid(), MemoryJournal(), MemoryJournal()
     rows = await all_rows(a_journal(sale.ledger, sound))
     await damaged.append(0, Cursor(), (await sound.cursors())[0], JournalBatch(damage(rows)))
@@ -66,8 +66,8 @@ async def test_a_damaged_store_is_found(damage):
     assert problem.startswith(f"the stored rows of {registration} are not those of its facts")
 
 
-async def test_a_store_that_lags_or_awaits_its_rebuild_is_sound():
-    """The next start repairs both."""
+async def test_store_that_lags_or_awaits_a_rebuild_passes():
+    """The next start repairs both conditions."""
     (sale, registration), store = paid(), MemoryJournal()
     await all_rows(a_journal(sale.ledger, store))
     sale.pay(registration, 500)
@@ -94,7 +94,7 @@ async def test_money_in_transit_is_stuck_unless_a_job_is_at_work():
 
 
 async def test_a_rebooking_that_ends_during_the_audit_is_not_stuck():
-    """Its job is gone by the time that the audit looks for it."""
+    """The rebooking job has already finished when the audit looks for it."""
     sale, join = half_rebooked()
 
     class Finishing(MemoryDocuments):
@@ -105,8 +105,7 @@ async def test_a_rebooking_that_ends_during_the_audit_is_not_stuck():
     assert await problems_with(sale, Finishing()) == []
 
 
-def test_the_doctor_names_a_pin_and_what_it_holds_back():
-    """Without a pin, it names the partition that has not adopted the rules."""
+def test_doctor_reports_pinned_or_unadopted_rules_version():
     pinned = judge_rules(10, 10, clustered=True)
     assert pinned.state is State.WARNING
     assert pinned.said.startswith(

@@ -1,4 +1,7 @@
-"""The audit of the vault tells lost keys from erased ones, and only retained invoices are recovered."""
+"""The audit of the vault, which stores the keys of personal data, distinguishes lost keys from erased ones.
+
+Only keys of invoices within their retention period may be recovered from a backup.
+"""
 
 from copy import deepcopy
 from dataclasses import replace
@@ -23,8 +26,7 @@ async def with_invoice(house, event, name):
     return await house.ledger.registration(registration)
 
 
-async def test_erased_and_expired_data_is_no_loss_and_is_not_recovered():
-    """Both ends are in the log."""
+async def test_erased_and_expired_keys_are_neither_lost_nor_recoverable():
     async with a_business() as (house, event):
         ada, audit = await with_invoice(house, event, "Ada"), vault_audit(house)
         backup = deepcopy(house.vault)
@@ -39,7 +41,6 @@ async def test_erased_and_expired_data_is_no_loss_and_is_not_recovered():
 
 
 async def test_lost_keys_are_listed_and_only_those_of_retained_invoices_are_recoverable():
-    """Never a person's, none after the retention period, and none that does not fit."""
     async with a_business() as (house, event):
         await registered(house, event, "Ada")
         await erase(house, event, "ada@example.org")  # does not excuse the loss of her later data
@@ -57,8 +58,8 @@ async def test_lost_keys_are_listed_and_only_those_of_retained_invoices_are_reco
         assert await audit.recoverable_keys(backup, f"{year}-12-31", YEARS) == {}
 
 
-async def test_a_wrong_key_is_a_loss():
-    """An older vault gives the ids of newer keys away again, so a key's existence proves nothing."""
+async def test_wrong_key_is_reported_as_lost():
+    """A vault restored from an old backup reuses key ids, so a key's existence proves nothing."""
     async with a_business() as (house, event):
         ada = await with_invoice(house, event, "Ada")
         house.vault._keys[ada.box.key_id] = bytes(32)
@@ -74,7 +75,6 @@ async def with_records_under_an_old_key(house):
 
 
 async def test_lost_keys_of_records_and_events_are_listed():
-    """The registration itself is readable."""
     async with a_house() as house:
         ada = await with_records_under_an_old_key(house)
         await house.vault.destroy([ada.box.key_id, (await house.ledger.event(ada.event)).event.hash_key])
@@ -85,7 +85,7 @@ async def test_lost_keys_of_records_and_events_are_listed():
 
 
 async def test_records_that_an_earlier_release_deleted_with_the_answers_are_no_loss(monkeypatch):
-    """0.8.0 left them under the old key."""
+    """Release 0.8.0 left these records encrypted with the destroyed key."""
     monkeypatch.setattr(KeyRotation, "_move_records", AsyncMock())
     async with a_house() as house:
         await delete_answers(house, (await with_records_under_an_old_key(house)).event)
@@ -93,7 +93,7 @@ async def test_records_that_an_earlier_release_deleted_with_the_answers_are_no_l
 
 
 async def test_without_their_master_key_records_are_reported_as_unchecked():
-    """Registrations need none."""
+    """Registrations can be decrypted without the master key."""
     async with a_house() as house:
         await with_records_under_an_old_key(house)
         for signer in (None, Signer(b"x" * 32)):

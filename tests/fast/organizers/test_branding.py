@@ -20,23 +20,21 @@ BRANDING = {
 }
 
 
-async def test_old_logos_make_room_but_none_in_use():
-    """The number of images is bounded; the oldest that no branding uses goes first."""
+async def test_logo_limit_evicts_the_oldest_unused_images():
     async with a_house() as house:
         names = []
         for width in range(1, limits.LOGOS_PER_ORGANIZER_MAX + 3):
-            made = await house.organizer.post(
+            response = await house.organizer.post(
                 "/v1/images", content=image("PNG", (width, 9)), headers={"content-type": "image/png"}
             )
-            names.append(made.json()["id"])
+            names.append(response.json()["id"])
             if width == 1:
                 await house.organizer.put("/v1/branding", json={"logo": names[0]})
-        found = [(await house.public.get(f"/images/acme/{name}")).status_code for name in names]
-        assert found == [200, 404, 404, *[200] * (len(names) - 3)]
+        statuses = [(await house.public.get(f"/images/acme/{name}")).status_code for name in names]
+        assert statuses == [200, 404, 404, *[200] * (len(names) - 3)]
 
 
-async def test_every_public_page_shows_the_branding():
-    """Form, registration, its forms, the tickets' page and errors; texts stay texts. An event may differ."""
+async def test_public_pages_show_escaped_branding_with_event_overrides():
     async with a_house() as house:
         event = await house.open_event()
         uploaded = await house.organizer.post(
@@ -77,16 +75,15 @@ async def test_every_public_page_shows_the_branding():
         ("privacy", "//example.org"),
     ],
 )
-async def test_mistakes_name_their_field(field, value):
-    """Nothing that is no colour, image, address or link gets onto a page."""
+async def test_invalid_branding_is_refused_with_the_field_name(field, value):
     async with a_house() as house:
-        answer = await house.organizer.put("/v1/branding", json={field: value})
-        assert answer.status_code == 422
-        assert [each["field"] for each in answer.json()["errors"]] == [f"/{field}"]
+        response = await house.organizer.put("/v1/branding", json={field: value})
+        assert response.status_code == 422
+        assert [error["field"] for error in response.json()["errors"]] == [f"/{field}"]
 
 
-def test_every_colour_is_readable():
-    """By day and by night, as links on the pages and under the text of buttons."""
+def test_every_colour_has_enough_contrast_in_light_and_dark_mode():
+    """WCAG AA requires a contrast ratio of 4.5."""
     parts = ("00", "44", "88", "cc", "ff")
     for colour in (f"#{red}{green}{blue}" for red in parts for green in parts for blue in parts):
         light, light_ink, dark, dark_ink = shades_of(colour)
@@ -95,8 +92,7 @@ def test_every_colour_is_readable():
     assert shades_of("#3b3fb6").light == "#3b3fb6", "a colour that is readable stays"
 
 
-async def test_the_style_sheet_has_the_shades():
-    """One address for each colour, and none for anything else."""
+async def test_style_sheet_is_served_only_for_valid_colours():
     async with a_house() as house:
         sheet = await house.public.get("/colours/ffee00.css")
         assert sheet.headers["content-type"].startswith("text/css")

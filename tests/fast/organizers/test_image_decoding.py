@@ -1,4 +1,4 @@
-"""Images of phones and design programs look as they did."""
+"""Uploaded images keep their colours and orientation when they are re-encoded."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ def display_p3():
 
 
 def press_profile():
-    """A CMYK profile in which cyan only darkens: full cyan is the grey of lightness 50."""
+    """Return a CMYK profile that maps full cyan to a grey of lightness 50."""
     grid = b"".join(bytes((128 if corner & 8 else 255, 128, 128)) for corner in range(16))
     identity = struct.pack(">9i", *(65_536 * (cell % 4 == 0) for cell in range(9)))
     curve = bytes(range(256))
@@ -51,7 +51,6 @@ def press_profile():
 
 @pytest.mark.parametrize("image_format", ["JPEG", "PNG", "WEBP", "AVIF", "TIFF"])
 def test_colours_are_converted_and_the_location_is_removed(image_format):
-    """A photo in Display P3 keeps its red."""
     exif = Image.Exif()
     exif[0x8825] = {1: "N", 2: (52.0, 31.0, 0.0)}
     photo = Image.new("RGB", (64, 32), P3_RED)
@@ -65,7 +64,7 @@ def test_colours_are_converted_and_the_location_is_removed(image_format):
 
 
 def test_a_heic_photo_is_upright_and_keeps_its_colours():
-    """It names its colour space without a profile."""
+    """The HEIC file declares its colour space without an ICC profile."""
     picture = served(HEIC.read_bytes())
     assert picture.size == (32, 64)
     assert picture.getpixel((9, 9)) == pytest.approx(SRGB_RED, abs=8)
@@ -83,7 +82,6 @@ def test_cmyk_is_converted_with_its_profile(image_format):
 @pytest.mark.parametrize("image_format", ["JPEG", "PNG", "WEBP", "AVIF", "TIFF"])
 @pytest.mark.parametrize("orientation", range(1, 9))
 def test_every_orientation_is_applied_once(image_format, orientation):
-    """The marked corner is where viewers show it."""
     photo, exif = Image.new("L", (64, 32), 255), Image.Exif()
     photo.paste(0, (0, 0, 16, 16))
     exif[0x0112] = photo.getexif()[0x0112] = orientation
@@ -111,8 +109,8 @@ def test_every_orientation_is_applied_once(image_format, orientation):
     ],
     ids=lambda value: value if isinstance(value, str) else "",
 )
-def test_every_kind_of_pixel_keeps_its_colour(mode, colour, image_format, options, expected):
-    """Also with a video after the image, as in a motion photo."""
+def test_every_pixel_mode_keeps_its_colour(mode, colour, image_format, options, expected):
+    """The trailing bytes imitate the video in a motion photo."""
     content = saved(Image.new(mode, (2_601, 901), colour), image_format, **options) + b"\0\0\0\x18ftypmp42"
     logo = served(content, encode_logo).convert("RGBA")
     assert logo.size == (577, 200)

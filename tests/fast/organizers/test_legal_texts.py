@@ -1,4 +1,6 @@
-"""Legal texts that are typed in, and the seller's details that exist once."""
+"""Organizers' legal texts (imprint, terms, privacy), and the contact details shared by branding and
+invoices.
+"""
 
 from __future__ import annotations
 
@@ -11,7 +13,7 @@ PATH = "/v1/legal-texts"
 
 
 async def test_a_typed_text_has_a_page_to_which_pages_and_mails_link(tmp_path):
-    """It is Markdown without HTML, and survives a client that reads and saves the branding."""
+    """The text is Markdown without HTML. It must survive a client that reads and saves the branding."""
     async with a_post_office(tmp_path) as office:
         house, event = office.house, await office.house.open_event()
         typed = {
@@ -37,40 +39,37 @@ async def test_a_typed_text_has_a_page_to_which_pages_and_mails_link(tmp_path):
             assert (await house.public.get(f"/legal/{path}")).status_code == 404
 
 
-async def test_what_is_no_legal_text_is_refused():
-    """The longest text fits a request."""
+async def test_invalid_or_overlong_legal_text_is_refused():
     async with a_house() as house:
         longest = "x" * limits.LEGAL_TEXT_MAX_CHARS
         assert (await house.organizer.patch(PATH, json={"terms": {"text": longest}})).status_code == 200
-        for wrong in (
+        for invalid in (
             {"text": longest + "x"},
             {"url": "javascript:x"},
             {"text": "x", "url": "https://a.example"},
         ):
-            assert (await house.organizer.patch(PATH, json={"terms": wrong})).status_code == 422
+            assert (await house.organizer.patch(PATH, json={"terms": invalid})).status_code == 422
 
 
-async def test_contact_and_address_are_entered_once():
-    """A change under invoices or in the branding holds for both. A brand name stays, and so does a public
-    address that differs from the invoices'."""
+async def test_branding_and_invoice_details_share_contact_and_address():
+    """A brand name or public address that differs from the invoice details is kept."""
     async with a_house() as house:
         client, seller = house.organizer, SELLER | {"email": "one@example.org"}
 
-        async def public() -> tuple[str, str, str]:
+        async def public_details() -> tuple[str, str, str]:
             branding = await house.service.base.stores.brandings.find("acme")
             return branding.name, branding.contact, branding.address.partition(",")[0]
 
         await client.put("/v1/branding", json={"name": "Brand", "address": "Old Road 1"})
         await client.put("/v1/invoice-details", json=seller)
-        assert await public() == ("Brand", "one@example.org", "Old Road 1")
+        assert await public_details() == ("Brand", "one@example.org", "Old Road 1")
         await client.put("/v1/branding", json={"name": SELLER["name"], "contact": "two@example.org"})
         assert (await client.get("/v1/invoice-details")).json()["email"] == "two@example.org"
         await client.put("/v1/invoice-details", json=seller | {"name": "New Ltd", "street": "New Road 2"})
-        assert await public() == ("New Ltd", "one@example.org", "New Road 2")
+        assert await public_details() == ("New Ltd", "one@example.org", "New Road 2")
 
 
-async def test_only_who_may_change_invoices_changes_their_contact():
-    """The contact that a manager enters holds for pages and mails."""
+async def test_manager_changes_the_public_contact_but_not_the_invoice_contact():
     async with a_house() as house:
         await house.organizer.put("/v1/invoice-details", json=SELLER | {"email": "owner@example.org"})
         manager = house.client(await house.new_key("write"))
@@ -79,8 +78,8 @@ async def test_only_who_may_change_invoices_changes_their_contact():
         assert (await house.organizer.get("/v1/invoice-details")).json()["email"] == "owner@example.org"
 
 
-async def test_texts_are_only_linked_while_the_last_release_may_return(monkeypatch):
-    """It has no page for a typed text, so the imprint would be gone."""
+async def test_typed_texts_are_refused_while_a_rollback_is_possible(monkeypatch):
+    """The previous release cannot serve a typed text, so a rollback would remove the imprint."""
     monkeypatch.setattr(limits, "RULES_ADOPTION_WAIT_S", 0)
     async with a_house(rules_version=10) as house:
         typed = await house.organizer.patch(PATH, json={"imprint": {"text": "Us"}})

@@ -9,13 +9,11 @@ from tests.support.house import a_house, person, quick
 from veltrix.organizers.websites import origin_of
 
 
-def policy(answer) -> str:
-    """Who may frame a page."""
-    return answer.headers["content-security-policy"].partition("frame-ancestors ")[2]
+def policy(response) -> str:
+    return response.headers["content-security-policy"].partition("frame-ancestors ")[2]
 
 
-async def test_the_list_has_only_public_events():
-    """No drafts, nothing that was cancelled, none that the organizer keeps out, and nobody else's."""
+async def test_list_and_calendar_omit_draft_cancelled_and_unlisted_events():
     async with a_house() as house:
         shown = await house.open_event(
             title="Shown", starts_at="2031-05-02T10:00", ends_at="2031-05-02T12:00"
@@ -26,8 +24,8 @@ async def test_the_list_has_only_public_events():
         await house.organizer.post(f"/v1/events/{cancelled}/cancel")
         body = {"slug": "draft", "title": "Draft", "time_zone": "UTC"}
         times = {"starts_at": "2031-05-01T10:00", "ends_at": "2031-05-01T18:00"}
-        more = {"pools": [{"key": "a", "capacity": 3}], "categories": [{"key": "a", "title": "A"}]}
-        assert (await house.organizer.post("/v1/events", json=body | times | more)).status_code == 201
+        tickets = {"pools": [{"key": "a", "capacity": 3}], "categories": [{"key": "a", "title": "A"}]}
+        assert (await house.organizer.post("/v1/events", json=body | times | tickets)).status_code == 201
         await house.organizer.put("/v1/website", json={"unlisted": [hidden]})
         page = (await house.public.get("/e/acme")).text
         titles = ("Earlier", "Shown", "Hidden", "Cancelled", "Draft")
@@ -37,7 +35,7 @@ async def test_the_list_has_only_public_events():
         assert feed.headers["content-type"] == "text/calendar; charset=utf-8"
         calendar = icalendar.Calendar.from_ical(feed.content)
         entries = calendar.walk("VEVENT")
-        assert [str(each["summary"]) for each in entries] == ["Earlier", "Shown"]
+        assert [str(entry["summary"]) for entry in entries] == ["Earlier", "Shown"]
         assert str(entries[0]["description"]) == "With\nlines, and; signs"
         assert str(entries[1]["uid"]) == shown
         assert entries[1]["dtstart"].dt.isoformat() == "2031-05-02T08:00:00+00:00"
@@ -45,8 +43,7 @@ async def test_the_list_has_only_public_events():
             assert (await house.public.get(path)).status_code == 404
 
 
-async def test_only_forms_and_free_seats_can_be_framed():
-    """And only on the websites that the organizer lists. Everything else can be framed nowhere."""
+async def test_only_embed_pages_can_be_framed_and_only_by_listed_sites():
     async with a_house() as house:
         event = await house.open_event()
         link = (await house.register(event, person())).json()["link"]
@@ -58,13 +55,13 @@ async def test_only_forms_and_free_seats_can_be_framed():
         )
         assert saved.json()["sites"] == ["https://www.example.org", "http://localhost:8000"]
         for path in framed:
-            answer = await house.public.get(path)
-            assert policy(answer) == "https://www.example.org http://localhost:8000"
-            assert "x-frame-options" not in answer.headers
-            assert "set-cookie" not in answer.headers
+            response = await house.public.get(path)
+            assert policy(response) == "https://www.example.org http://localhost:8000"
+            assert "x-frame-options" not in response.headers
+            assert "set-cookie" not in response.headers
         for path in (f"/e/{event}", f"/r/{link}", "/e/acme", "/", f"/tickets/{event}"):
-            answer = await house.public.get(path)
-            assert (policy(answer), answer.headers["x-frame-options"]) == ("'none'", "DENY"), path
+            response = await house.public.get(path)
+            assert (policy(response), response.headers["x-frame-options"]) == ("'none'", "DENY"), path
 
 
 @pytest.mark.parametrize(
@@ -82,13 +79,13 @@ async def test_only_forms_and_free_seats_can_be_framed():
         ("", ""),
     ],
 )
-def test_a_website_is_one_origin(given, origin):
-    """Whatever else stands in the field cannot change the policy."""
+def test_website_is_reduced_to_its_origin_or_rejected(given, origin):
+    """The origin goes into the Content-Security-Policy header, so nothing else may pass."""
     assert origin_of(given) == origin
 
 
 async def test_a_form_without_script_leads_to_the_page_in_a_new_tab():
-    """The frame's own answer has a link, because the private page cannot be framed."""
+    """The framed response contains a link, because the private order page cannot be framed."""
     async with a_house(quick()) as house:
         event = await house.open_event()
         assert f'action="/embed/{event}"' in (await house.public.get(f"/embed/{event}?lang=en")).text
@@ -96,7 +93,7 @@ async def test_a_form_without_script_leads_to_the_page_in_a_new_tab():
         assert f'action="/e/{event}?lang=en" target="_blank"' in page
         assert f'formaction="/embed/{event}?lang=en" formtarget="_self"' in page
         fields = {"key": "k" * 32, "name": "Ada", "email": "ada@example.org", "s0.category": "std"}
-        answer = await house.public.post(f"/embed/{event}?lang=en", data=fields)
-        assert answer.status_code == 200
-        assert 'target="_blank" rel="noopener">Open your order</a>' in answer.text
-        assert "/r/r1" in answer.text
+        response = await house.public.post(f"/embed/{event}?lang=en", data=fields)
+        assert response.status_code == 200
+        assert 'target="_blank" rel="noopener">Open your order</a>' in response.text
+        assert "/r/r1" in response.text

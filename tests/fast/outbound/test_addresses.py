@@ -1,4 +1,4 @@
-"""Which addresses webhooks may go to, with the standard library's tables as a second opinion."""
+"""The filter for webhook destination addresses, cross-checked against the `ipaddress` module."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ NETWORKS = [
 
 @st.composite
 def near_borders(draw):
-    """Addresses at and beside the borders of every network that is set aside, and any others."""
+    """Draw addresses near the boundaries of each special-use network, and arbitrary ones."""
     network = draw(st.sampled_from(NETWORKS))
     top = 2**network.max_prefixlen - 1
     border = draw(st.sampled_from([int(network.network_address), int(network.broadcast_address)]))
@@ -34,8 +34,7 @@ def near_borders(draw):
 
 @given(near_borders())
 @example(ipaddress.ip_address("::ffff:10.0.0.1"))
-def test_nothing_that_the_standard_library_calls_special_is_public(address):
-    """An address of which ipaddress says that it is private, local, multicast or reserved is refused."""
+def test_addresses_that_ipaddress_considers_special_are_refused(address):
     plain = getattr(address, "ipv4_mapped", None) or address
     special = (
         plain.is_private, plain.is_loopback, plain.is_link_local, plain.is_multicast,
@@ -48,8 +47,7 @@ def test_nothing_that_the_standard_library_calls_special_is_public(address):
 @given(near_borders())
 @example(ipaddress.ip_address("2606:4700::1111"))
 @example(ipaddress.ip_address("::ffff:8.8.8.8"))
-def test_what_is_refused_is_refused_for_a_reason(address):
-    """An address that ipaddress calls global is refused only as one of the kinds that it does not know."""
+def test_global_address_is_refused_only_for_a_known_special_use(address):
     plain = getattr(address, "ipv4_mapped", None) or address
     refusal = PUBLIC.refusal(str(address))
     if plain.is_global and refusal is not None:
@@ -77,19 +75,16 @@ def test_what_is_refused_is_refused_for_a_reason(address):
         ("4000::1", "reserved"), ("5f00::1", "segment"), ("100::1", "discarded"),
     ],
 )  # fmt: skip
-def test_each_kind_is_refused_by_name(host, word):
-    """Each kind of special address is refused, and the text says which kind it is."""
+def test_refusal_names_the_kind_of_special_address(host, word):
     assert word in (PUBLIC.refusal(host) or "")
 
 
 @pytest.mark.parametrize("host", ["8.8.8.8", "93.184.216.34", "2606:4700::1111", "::ffff:8.8.8.8", "1.1.1.1"])
 def test_public_addresses_pass(host):
-    """Addresses of the public internet are not refused, written as IPv4 in IPv6 either."""
     assert PUBLIC.refusal(host) is None
 
 
-def test_an_operator_allows_networks_and_no_more():
-    """An allowed network is let through, also written as IPv6, and its neighbours stay refused."""
+def test_allow_list_admits_only_the_listed_networks():
     allowed = Allowed(["10.1.0.0/16", "fd00:1::/32"])
     assert allowed.refusal("10.1.255.255") is None
     assert allowed.refusal("::ffff:10.1.0.1") is None
@@ -100,8 +95,7 @@ def test_an_operator_allows_networks_and_no_more():
         assert allowed.refusal(host) is not None
 
 
-def test_allowing_a_translator_opens_nothing_behind_it():
-    """With NAT64's prefix allowed, public addresses behind it pass and private ones do not."""
+def test_allowing_nat64_does_not_admit_private_addresses_behind_it():
     allowed = Allowed(["64:ff9b::/96"])
     assert allowed.refusal("64:ff9b::808:808") is None
     assert "private" in (allowed.refusal("64:ff9b::a00:1") or "")
@@ -112,28 +106,24 @@ def test_allowing_a_translator_opens_nothing_behind_it():
     "host",
     ["127.0.0.1", "0x7f.1", "2130706433", "0177.1", "127.1", "0x7f000001", "017700000001", "127.0.0.1."],
 )
-def test_every_way_to_write_loopback_is_loopback(host):
-    """Whatever a resolver would take for 127.0.0.1 is read as that."""
+def test_every_loopback_notation_is_normalized(host):
     assert literal(host) == "127.0.0.1"
 
 
-@pytest.mark.parametrize(("host", "found"), [("[::ffff:127.0.0.1]", "::ffff:7f00:1"), ("::1", "::1")])
-def test_literals_of_ipv6_are_read(host, found):
-    """An IPv6 address is a literal, in brackets or without."""
-    assert ipaddress.ip_address(literal(host) or "") == ipaddress.ip_address(found)
+@pytest.mark.parametrize(("host", "expected"), [("[::ffff:127.0.0.1]", "::ffff:7f00:1"), ("::1", "::1")])
+def test_ipv6_literals_are_parsed_with_or_without_brackets(host, expected):
+    assert ipaddress.ip_address(literal(host) or "") == ipaddress.ip_address(expected)
 
 
 @pytest.mark.parametrize(
     "host", ["example.org", "1.example.org", "0x7f.example", "a1", "dead.beef", "x.1", ""]
 )
-def test_names_are_no_literals(host):
-    """A host that is a name is not taken for an address."""
+def test_host_names_are_not_address_literals(host):
     assert literal(host) is None
 
 
 @given(st.integers(0, 2**32 - 1), st.sampled_from(["{0}", "{0:#x}", "{1}.{2}", "0{1:o}.{2:#x}"]))
-def test_unusual_literals_are_what_the_system_connects_to(value, form):
-    """What is judged for an unusual literal is the address that the system's own resolver makes of it."""
+def test_unusual_literals_are_parsed_like_the_system_resolver(value, form):
     host = form.format(value, value >> 24, value & 0xFF_FFFF)
     try:
         resolved = socket.getaddrinfo(host, 0, family=socket.AF_INET, flags=socket.AI_NUMERICHOST)[0][4][0]
@@ -142,7 +132,6 @@ def test_unusual_literals_are_what_the_system_connects_to(value, form):
     assert literal(host) == resolved
 
 
-def test_special_use_reads_mapped_addresses():
-    """A mapped address is judged as the IPv4 address that it is."""
+def test_mapped_address_is_classified_as_ipv4():
     assert special_use(ipaddress.ip_address("::ffff:192.168.0.1")) == "private"
     assert special_use(ipaddress.ip_address("::ffff:8.8.4.4")) is None

@@ -1,6 +1,7 @@
-"""All outgoing requests share certificates and the proxy, and the address guard holds behind the proxy.
+"""All outgoing requests use the same trusted certificates and proxy, and the address filter also applies with
+a proxy.
 
-Names resolve only to loopback, and the proxy leads to the test's server whatever it is asked for.
+Names resolve only to loopback, and the fake proxy serves every tunnel itself.
 """
 
 import asyncio
@@ -32,17 +33,17 @@ async def network(tmp_path, monkeypatch):
     authority, tls = Authority(tmp_path), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     tls.load_cert_chain(*authority.issue("server", "hooks.example"))
     monkeypatch.setenv("SSL_CERT_FILE", str(authority.file))
-    seen = SimpleNamespace(requests=[], tunnels=[], refused=())
+    state = SimpleNamespace(requests=[], tunnels=[], refused=())
 
     async def serve(reader, writer):
         with closing(writer), suppress(asyncio.IncompleteReadError, OSError):
-            seen.requests.append(await reader.readuntil(b"\r\n\r\n"))
+            state.requests.append(await reader.readuntil(b"\r\n\r\n"))
             writer.write(b"HTTP/1.1 200 OK\r\nconnection: close\r\ncontent-length: 2\r\n\r\n{}")
 
     async def tunnel(reader, writer):
         with closing(writer), suppress(OSError):
-            seen.tunnels.append((await reader.readuntil(b"\r\n\r\n")).decode())
-            if any(address in seen.tunnels[-1] for address in seen.refused):
+            state.tunnels.append((await reader.readuntil(b"\r\n\r\n")).decode())
+            if any(address in state.tunnels[-1] for address in state.refused):
                 writer.write(b"HTTP/1.1 403 Forbidden\r\n\r\n")
                 return
             writer.write(b"HTTP/1.1 200 OK\r\n\r\n")
@@ -53,9 +54,9 @@ async def network(tmp_path, monkeypatch):
         closing(await asyncio.start_server(serve, "127.0.0.1", 0, ssl=tls)) as server,
         closing(await asyncio.start_server(tunnel, "127.0.0.1", 0)) as proxy,
     ):
-        seen.port = server.sockets[0].getsockname()[1]
-        seen.proxy = f"http://ada:p%40ss@127.0.0.1:{proxy.sockets[0].getsockname()[1]}"
-        yield seen
+        state.port = server.sockets[0].getsockname()[1]
+        state.proxy = f"http://ada:p%40ss@127.0.0.1:{proxy.sockets[0].getsockname()[1]}"
+        yield state
 
 
 @pytest.mark.parametrize(
@@ -65,7 +66,7 @@ async def network(tmp_path, monkeypatch):
 async def test_payments_webhooks_alerts_and_sign_in_take_the_same_route(
     network, tmp_path, has_proxy, direct, tunnels
 ):
-    """Each trusts `SSL_CERT_FILE`, and gives the proxy's password only to the proxy."""
+    """Every client trusts `SSL_CERT_FILE` and sends the proxy password only to the proxy."""
     url = f"https://127.0.0.1:{network.port}"
     settings = dict.fromkeys(("PAYMENTS_STRIPE_URL", "ALERTS_HEARTBEAT_URL", "OPENID_ISSUER"), url) | {
         "OPENID_CLIENT_ID": "veltrix",
@@ -109,8 +110,8 @@ async def test_a_private_address_is_refused_before_the_proxy_is_asked(network):
 async def test_the_proxy_gets_only_checked_addresses_and_never_the_name(network):
     """If the proxy cannot reach one allowed address, the next is tried."""
     network.refused = ["127.0.0.2"]
-    answer = await post_through_proxy(network, ["127.0.0.2/31"], "127.0.0.1", "127.0.0.2", "127.0.0.3")
-    assert answer.status == 200
+    response = await post_through_proxy(network, ["127.0.0.2/31"], "127.0.0.1", "127.0.0.2", "127.0.0.3")
+    assert response.status == 200
     assert [request.split()[1].split(":")[0] for request in network.tunnels] == ["127.0.0.2", "127.0.0.3"]
     assert "hooks.example" not in "".join(network.tunnels)
 
@@ -122,7 +123,6 @@ async def test_a_tunnel_checks_the_certificate_against_the_name(network):
 
 
 async def test_a_refusing_proxy_is_not_bypassed(network):
-    """The error has the proxy's status."""
     network.refused = ["127.0.0.1"]
     with pytest.raises(NotSent, match="the proxy answered 403"):
         await post_through_proxy(network, ["127.0.0.1/32"], "127.0.0.1")
@@ -133,12 +133,11 @@ async def test_a_refusing_proxy_is_not_bypassed(network):
     "url", ["socks5://a:hidden@proxy:1", "http://a:hidden@proxy/path", "http://a:hidden@"]
 )
 def test_an_unusable_proxy_is_refused_without_its_password(url, tmp_path):
-    """Errors of the configuration reach logs."""
+    """Configuration errors are logged."""
     with pytest.raises(Wrong) as refusal:
         ProxyUrl().parse(url, tmp_path)
     assert "hidden" not in str(refusal.value)
 
 
-def test_wallets_and_sign_in_have_20_seconds_for_each_step():
-    """Connecting is such a step."""
+def test_every_client_timeout_is_20_seconds():
     assert set(Route().client_options()["timeout"].as_dict().values()) == {20}

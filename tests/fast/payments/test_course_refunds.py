@@ -1,4 +1,7 @@
-"""Courses that have begun, and refunds outside Veltrix. It is 4 March."""
+"""Refunds for courses that have already begun, and for money handled outside Veltrix.
+
+Simulated time starts on 4 March 2031.
+"""
 
 import pytest
 
@@ -28,7 +31,7 @@ async def _ask_to_cancel(shop):
 @pytest.mark.parametrize(("choice", "refunds"), [("remaining", [4500]), ("1", [18000]), ("", [])])
 @in_simulated_time
 async def test_cancelling_a_begun_course_suggests_the_remaining_days(choice, refunds):
-    """After six of eight evenings. Deciding later offers the same, and nothing is refunded twice."""
+    """The course is cancelled after six of its eight evenings."""
     async with a_restored_shop(**COURSE) as shop:
         ada = await shop.buy("Ada")
         await let_review(43 * DAY)
@@ -47,8 +50,8 @@ async def test_cancelling_a_begun_course_suggests_the_remaining_days(choice, ref
 
 @pytest.mark.parametrize(("prorated", "price"), [(True, 9000), (False, 18000)])
 @in_simulated_time
-async def test_a_late_joiner_pays_and_gets_back_their_own_days(prorated, price):
-    """They join for four evenings, of which one is cancelled, and two more with the course."""
+async def test_late_joiner_is_refunded_in_proportion_to_their_own_days(prorated, price):
+    """Ada joins for four evenings. One is cancelled alone, and two more with the course."""
     async with a_restored_shop(**COURSE, prorated=prorated) as shop:
         await let_review(29 * DAY)
         assert f"€{price // 100}" in (await shop.house.public.get(f"/e/{shop.event}")).text
@@ -74,7 +77,6 @@ async def _paid_elsewhere(shop):
 
 @in_simulated_time
 async def test_each_refund_of_a_ticket_paid_elsewhere_is_a_task():
-    """First for a day, then for the rest, which the question before cancelling names."""
     async with a_restored_shop(**COURSE) as shop:
         order = (await _paid_elsewhere(shop))["registration"]["id"]
         await shop.post(f"/v1/events/{shop.event}/days/day-8/cancel", refund=True)
@@ -125,7 +127,6 @@ async def test_a_refund_in_the_dashboard_is_not_due_again(provider, amount, tota
 
 @in_simulated_time
 async def test_a_partial_payment_elsewhere_is_to_be_refunded_too():
-    """With the amount that the imported list had."""
     async with a_restored_shop(**COURSE) as shop:
         rows = "Name,Email,Ticket Type,Amount paid,Status\nAda,ada@example.org,Course,50.00,Partially paid\n"
         path = f"/v1/events/{shop.event}"
@@ -135,7 +136,6 @@ async def test_a_partial_payment_elsewhere_is_to_be_refunded_too():
 
 @in_simulated_time
 async def test_the_suggested_refund_leaves_out_disputed_money():
-    """As the full refund beside it does."""
     async with a_restored_shop(**COURSE) as shop:
         ada, bo = await shop.buy("Ada"), await shop.buy("Bo")
         await let_review(43 * DAY)
@@ -156,7 +156,7 @@ async def test_the_suggested_refund_leaves_out_disputed_money():
 
 @in_simulated_time
 async def test_a_lost_dispute_outlasts_the_cancellation_of_its_course():
-    """The dialog warns, and the task stays. If the money returns, the past days are not refunded unasked."""
+    """If the chargeback is reversed later, the organizer decides about the refund."""
     async with a_restored_shop("mollie", **COURSE) as shop:
         ada, _ = await shop.buy("Ada"), await shop.buy("Bo")
         await let_review(43 * DAY)
@@ -182,7 +182,6 @@ async def test_a_lost_dispute_outlasts_the_cancellation_of_its_course():
 
 @in_simulated_time
 async def test_a_chargeback_of_past_days_after_the_cancellation_is_a_task():
-    """Until the organizer marks it as resolved."""
     async with a_restored_shop("mollie", **COURSE) as shop:
         ada = await shop.buy("Ada")
         await let_review(43 * DAY)

@@ -1,4 +1,10 @@
-"""A few random stories about money. `make stories` plays many."""
+"""Randomized tests of money handling.
+
+A "story" is a seeded sequence of actions, such as orders, payments and refunds, and a "law" is an invariant
+that it must keep.
+
+This module runs a few seeds; `make stories` runs many.
+"""
 
 from dataclasses import replace
 
@@ -61,8 +67,7 @@ async def fail_cancellations(request, method, path, headers, body):
         *range(DAYS_EVERY, 5 * DAYS_EVERY, DAYS_EVERY),
     ],
 )
-def test_stories_keep_the_laws(seed):
-    """No law is broken, from the first order until everything is settled."""
+def test_random_story_violates_no_invariant(seed):
     story = run_in_process(seed, lambda transport: play(transport, seed))
     assert not story.violations, str(story)
 
@@ -74,8 +79,10 @@ def test_a_planted_bug_breaks_its_law(mutant):
     assert mutant.is_found_in(story), str(story)
 
 
-def test_a_visit_that_returns_when_its_ticket_is_rebooked_breaks_a_law():
-    """That takes two bugs: a transfer forgets the visit, and the pass does not follow the rebooking."""
+def test_pass_visit_returned_by_a_rebooking_is_detected():
+    """The violation needs two bugs: a transfer forgets the visit, and the pass does not follow the
+    rebooking.
+    """
     forgets = Patch("veltrix.domain.rules.transfers", "context.has(Fix.TRANSFER_KEEPS_VISIT)", "False")
     loses = Patch("veltrix.series.passes.visits", "ticket.account.rebooked.to if", "None if")
     mutant = MoneyMutant("a rebooking returns the visit", Law.VISITS, 65, loses)
@@ -85,12 +92,11 @@ def test_a_visit_that_returns_when_its_ticket_is_rebooked_breaks_a_law():
 
 
 def test_each_law_has_a_planted_bug():
-    """Failing requests are planted in the transport below."""
+    """`NO_ERRORS` is covered by the transport faults below."""
     assert {mutant.law for mutant in MUTANTS} == set(Law) - {Law.NO_ERRORS}
 
 
 def test_a_story_can_be_replayed():
-    """The recorded steps of a story give the same story again."""
     seed = SEEDS[0]
     story = run_in_process(seed, lambda transport: play(transport, seed))
     assert run_in_process(seed, lambda transport: play(transport, seed, story.steps)) == story
@@ -100,8 +106,7 @@ def test_a_story_can_be_replayed():
     ("fault", "law", "action"),
     [(drop_bank_statements, Law.ACCOUNTS, "pay_by_bank"), (fail_cancellations, Law.NO_ERRORS, "cancel")],
 )
-def test_a_fault_is_found_and_shrunk(fault, law, action):
-    """A story that meets a fault breaks a law, and shrinks to fewer steps that still meet it."""
+def test_transport_fault_is_detected_and_the_story_is_shrunk(fault, law, action):
 
     def play_faulty(seed, steps=None):
         return run_in_process(seed, lambda transport: play(Faulty(transport, fault), seed, steps))

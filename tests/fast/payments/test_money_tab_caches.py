@@ -1,4 +1,7 @@
-"""After each step of a random story, the Money tab has the same lists and sums as without its caches."""
+"""The console's Money tab shows the same data with and without its caches.
+
+This is checked after each step of a "story", a seeded random sequence of orders, payments and refunds.
+"""
 
 from contextlib import asynccontextmanager
 from unittest.mock import patch
@@ -24,7 +27,7 @@ STALE_CACHES = {
 
 @asynccontextmanager
 async def without_caches():
-    """Read from the ledger and the whole journal. The caches stay as they are, and so grow old."""
+    """Read directly from the ledger and the journal, leaving the caches untouched."""
     new_indexes, updated_index = {}, PeopleIndex._updated_index
 
     def from_new_index(index, event):
@@ -69,7 +72,6 @@ def play_and_compare(seed: int):
 
 @pytest.mark.parametrize("seed", SEEDS)
 def test_cached_money_tab_equals_the_uncached_one(seed):
-    """The stories have payments, refunds, chargebacks and cancellations."""
     story, tabs = play_and_compare(seed)
     assert not story.violations, str(story)
     assert any(uncached["payments"]["items"] for _, uncached in tabs)
@@ -79,6 +81,6 @@ def test_cached_money_tab_equals_the_uncached_one(seed):
 
 @pytest.mark.parametrize("cache", STALE_CACHES)
 def test_a_planted_bug_in_a_cache_causes_a_difference(cache):
-    """The stories reach each of the three caches."""
+    """This shows that the stories exercise each of the three caches."""
     with planted(STALE_CACHES[cache]):
         assert any(cached != uncached for seed in SEEDS for cached, uncached in play_and_compare(seed)[1])

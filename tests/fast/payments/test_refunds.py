@@ -1,4 +1,4 @@
-"""What comes back for tickets that are given back: by itself, as it was promised."""
+"""Refunds for cancelled tickets and events follow the refund terms shown at purchase."""
 
 import html
 import re
@@ -28,8 +28,7 @@ PRICED = {
 }
 
 
-async def test_half_the_price_comes_back_as_the_page_said():
-    """Buyers read it before they order, and before they give the ticket back. Nobody else does anything."""
+async def test_cancellation_automatically_refunds_the_advertised_share():
     async with a_shop(**STEPS) as (house, provider, event):
         for step in ("tickets", "details"):
             assert (await house.public.get(f"/e/{event}?step={step}")).text.count("50% refund until") == 1
@@ -38,21 +37,20 @@ async def test_half_the_price_comes_back_as_the_page_said():
         page = await read(house, f"/r/{link}/cancel")
         assert "You get €12.50 back To your card or online account." in page
         assert ("The cancellation fee is €12.50." in page, "50% refund until" in page) == (True, True)
-        found = (await give_back(house, link)).json()["registration"]
-        assert (found["payment"]["total_minor"], found["payment"]["due_minor"]) == (1250, -1250)
+        view = (await give_back(house, link)).json()["registration"]
+        assert (view["payment"]["total_minor"], view["payment"]["due_minor"]) == (1250, -1250)
         await gone_back(provider, payment, 1250)
 
         async def settled():
-            found = (await house.organizer.get(f"/v1/registrations/{registration}")).json()["registration"]
-            return found["payment"]["due_minor"] == 0
+            view = (await house.organizer.get(f"/v1/registrations/{registration}")).json()["registration"]
+            return view["payment"]["due_minor"] == 0
 
         await eventually(settled)
         page = (await house.public.get(f"/r/{link}?lang=en")).text
         assert sums(page) == {"Fee": "€12.50", "Paid": "€25.00", "Refunded": "€12.50"}
 
 
-async def test_what_was_promised_goes_back_before_the_organizer_decides_the_rest():
-    """After the organizer cancelled the ticket."""
+async def test_organizer_cancellation_refunds_the_promised_share_and_leaves_the_rest_open():
     async with a_shop(**STEPS) as (house, provider, event):
         registration, link, payment = await paid(house, provider, event)
         await house.organizer.post(f"/v1/registrations/{registration}/cancel")
@@ -66,8 +64,7 @@ async def test_what_was_promised_goes_back_before_the_organizer_decides_the_rest
         await gone_back(provider, payment, 2500)
 
 
-async def test_what_was_promised_is_named_until_it_is_sent():
-    """On the page of somebody who paid by transfer, after the organizer cancelled the ticket."""
+async def test_order_page_shows_a_promised_bank_refund_before_it_is_sent():
     async with a_house() as house:
         office = Office(house, await house.open_event(**TERMS, **STEPS))
         ada = await office.paid("Ada")
@@ -76,8 +73,7 @@ async def test_what_was_promised_is_named_until_it_is_sent():
         assert sums(page.text)["You get back"] == "€12.50"
 
 
-async def test_the_total_says_what_is_kept_of_a_ticket():
-    """Otherwise it would not fit the price of the ticket that is left."""
+async def test_order_total_includes_the_cancellation_fee():
     async with a_shop(**STEPS) as (house, provider, event):
         _, link, payment = await paid(house, provider, event, "Ada", 2)
         assert "kept of tickets" not in (await house.public.get(f"/r/{link}?lang=en")).text
@@ -88,8 +84,7 @@ async def test_the_total_says_what_is_kept_of_a_ticket():
         assert "Total €37.50" in await read(house, f"/r/{link}/details")
 
 
-async def test_later_changes_are_not_for_those_who_bought_before():
-    """The organizer takes the promise back; the page and the refund keep to it."""
+async def test_stricter_terms_do_not_apply_to_earlier_buyers():
     async with a_shop(**STEPS) as (house, provider, event):
         _, link, payment = await paid(house, provider, event)
         changed = await house.organizer.patch(
@@ -101,8 +96,8 @@ async def test_later_changes_are_not_for_those_who_bought_before():
         await gone_back(provider, payment, 1250)
 
 
-async def test_after_a_move_people_read_of_terms_that_last_longer():
-    """Else they would think that nothing comes back after two weeks."""
+async def test_page_shows_regular_terms_after_the_full_refund_period_of_a_move():
+    """Otherwise buyers would think that all refunds end with that two-week period."""
     async with a_shop(**STEPS) as (house, provider, event):
         _, link, _ = await paid(house, provider, event)
         await house.organizer.patch(f"/v1/events/{event}", json={"venue": "New Barn"})
@@ -110,68 +105,66 @@ async def test_after_a_move_people_read_of_terms_that_last_longer():
         assert re.search(r"you get a full refund until [^.]+\. 50% refund until", page)
 
 
-async def test_when_the_event_is_moved_everything_comes_back():
-    """For whoever bought before, for two weeks. A correction of the place can leave that out."""
+async def test_venue_change_grants_earlier_buyers_a_full_refund():
+    """The organizer can opt out with `full_refund_until=None`, for example to correct a typo."""
     async with a_shop(returning=False) as (house, provider, event):
         path = f"/v1/events/{event}"
-        made = await house.organizer.patch(path, json={"venue": "Barn"})
-        assert made.json()["full_refund_until"] is None, "there is nobody to promise it to"
+        response = await house.organizer.patch(path, json={"venue": "Barn"})
+        assert response.json()["full_refund_until"] is None, "there are no buyers yet"
         _, link, payment = await paid(house, provider, event)
-        made = await house.organizer.patch(path, json={"venue": "Old Barn", "full_refund_until": None})
-        assert made.json()["full_refund_until"] is None
+        response = await house.organizer.patch(path, json={"venue": "Old Barn", "full_refund_until": None})
+        assert response.json()["full_refund_until"] is None
         assert (await give_back(house, link)).status_code == 403
-        made = await house.organizer.patch(path, json={"venue": "New Barn"})
-        assert made.json()["full_refund_until"]
-        made = await house.organizer.patch(path, json={"seats_per_registration": 3})
-        assert made.json()["full_refund_until"]
+        response = await house.organizer.patch(path, json={"venue": "New Barn"})
+        assert response.json()["full_refund_until"]
+        response = await house.organizer.patch(path, json={"seats_per_registration": 3})
+        assert response.json()["full_refund_until"]
         page = (await house.public.get(f"/r/{link}/cancel?lang=en")).text
         assert ("you get a full refund" in page, "% refund" in page) == (True, False)
-        _, late, _ = await paid(house, provider, event, "Bo")
-        assert (await give_back(house, late)).status_code == 403
+        _, late_link, _ = await paid(house, provider, event, "Bo")
+        assert (await give_back(house, late_link)).status_code == 403
         assert (await give_back(house, link)).status_code == 200
         await gone_back(provider, payment, 2500)
 
 
 @pytest.mark.parametrize(("at_once", "result"), [(True, "done"), (False, "changed")])
-async def test_without_a_preview_money_goes_back_to_those_who_change_meanwhile(monkeypatch, at_once, result):
-    """Cancelling an event corrects invoices just while the job runs, and that must cost nobody their refund.
-    After a preview, only what it showed is done."""
+async def test_bulk_refund_skips_changed_registrations_only_after_a_preview(monkeypatch, at_once, result):
+    """Cancelling an event corrects invoices while the job runs, which must not prevent any refund."""
     async with a_house() as house:
         await house.adopted()
         event = await house.open_event(**PRICED)
-        made = (await house.register(event, person())).json()["registration"]["id"]
-        ada = f"/v1/registrations/{made}"
-        await house.organizer.post(f"{ada}/payments", json={"amount_minor": 500})
+        registration_id = (await house.register(event, person())).json()["registration"]["id"]
+        path = f"/v1/registrations/{registration_id}"
+        await house.organizer.post(f"{path}/payments", json={"amount_minor": 500})
         await house.organizer.post(f"/v1/events/{event}/cancel")
         plan = BulkActions._plan_chunk
 
         async def changed_before(self, running):
-            assert (await house.organizer.post(f"{ada}/payments", json={"amount_minor": 100})).is_success
+            assert (await house.organizer.post(f"{path}/payments", json={"amount_minor": 100})).is_success
             return await plan(self, running)
 
         monkeypatch.setattr(BulkActions, "_plan_chunk", changed_before)
-        order = {"action": "return_money", "at_once": at_once}
-        job = (await house.organizer.post(f"/v1/events/{event}/actions", json=order)).json()["id"]
+        action = {"action": "return_money", "at_once": at_once}
+        job = (await house.organizer.post(f"/v1/events/{event}/actions", json=action)).json()["id"]
         if not at_once:
             await house.organizer.post(f"/v1/jobs/{job}/begin", json={})
 
         async def counts():
-            found = (await house.organizer.get(f"/v1/jobs/{job}")).json()
-            return found["status"] == "done" and found["counts"]
+            view = (await house.organizer.get(f"/v1/jobs/{job}")).json()
+            return view["status"] == "done" and view["counts"]
 
         assert await eventually(counts) == {result: 1}
-        payment = (await house.organizer.get(ada)).json()["registration"]["payment"]
+        payment = (await house.organizer.get(path)).json()["registration"]["payment"]
         assert (payment["total_minor"] == 0) is at_once
 
 
-async def test_a_cancelled_event_gives_all_its_money_back():
-    """One job for everybody, with the sum before it begins. The provider's money goes back by itself, and a
-    transfer is owed until somebody says that it was made."""
+async def test_bulk_refund_of_a_cancelled_event_covers_online_and_bank_payments():
+    """Online payments are refunded automatically. A bank refund stays owed until it is recorded."""
     transfer = {"account_holder": "Acme", "iban": "DE89370400440532013000", "days": 14}
     async with a_shop(payment={"online": {}, "transfer": transfer}) as (house, provider, event):
         _, _, payment = await paid(house, provider, event)
-        made = (await house.register(event, person("Bo") | {"payment": "transfer"})).json()
-        bo = f"/v1/registrations/{made['registration']['id']}"
+        created = (await house.register(event, person("Bo") | {"payment": "transfer"})).json()
+        bo = f"/v1/registrations/{created['registration']['id']}"
         await house.organizer.post(f"{bo}/payments", json={"amount_minor": 2500, "source": "transfer"})
         await house.register(event, person("Cy") | {"payment": "transfer"})
 
@@ -180,8 +173,8 @@ async def test_a_cancelled_event_gives_all_its_money_back():
             assert job.status_code == 201, job.text
 
             async def ready():
-                found = (await house.organizer.get(f"/v1/jobs/{job.json()['id']}")).json()
-                return found["status"] == "preview" and found
+                view = (await house.organizer.get(f"/v1/jobs/{job.json()['id']}")).json()
+                return view["status"] == "preview" and view
 
             return await eventually(ready)
 
@@ -198,8 +191,8 @@ async def test_a_cancelled_event_gives_all_its_money_back():
         await house.organizer.post(f"/v1/jobs/{job['id']}/begin", json={})
 
         async def done():
-            found = (await house.organizer.get(f"/v1/jobs/{job['id']}")).json()
-            return found["status"] == "done" and found["counts"] == {"done": 2}
+            view = (await house.organizer.get(f"/v1/jobs/{job['id']}")).json()
+            return view["status"] == "done" and view["counts"] == {"done": 2}
 
         await eventually(done)
         await gone_back(provider, payment, 2500)
@@ -212,8 +205,7 @@ async def test_a_cancelled_event_gives_all_its_money_back():
         assert (await house.organizer.get(bo)).json()["registration"]["payment"]["due_minor"] == 0
 
 
-async def test_who_pays_for_a_cancelled_event_has_the_money_back():
-    """The payment page was open when the organizer called the event off."""
+async def test_payment_for_a_cancelled_event_is_refunded():
     async with a_shop() as (house, provider, event):
         _, link = await bought(house, event)
         payment = (await begun(house, link))["id"]
@@ -223,9 +215,8 @@ async def test_who_pays_for_a_cancelled_event_has_the_money_back():
         await gone_back(provider, payment, 2500)
 
 
-async def test_a_failed_refund_waits_until_the_money_went_back_otherwise():
-    """The organizer sees it until they say so, and then nothing is owed any more. It is not made again, also
-    if the registration has the money before the payment knows why."""
+async def test_failed_refund_stays_listed_until_returned_in_another_way():
+    """The refund must not be resent, even if a webhook arrives before the payment record has the failure."""
     async with a_shop(**STEPS) as (house, provider, event):
         registration, link, payment = await paid(house, provider, event)
         payments = house.service.features.online_payments
@@ -248,19 +239,19 @@ async def test_a_failed_refund_waits_until_the_money_went_back_otherwise():
             return (await house.organizer.get(path)).json()["items"]
 
         async def due_minor():
-            found = (await house.organizer.get(f"/v1/registrations/{registration}")).json()["registration"]
-            return found["payment"]["due_minor"]
+            view = (await house.organizer.get(f"/v1/registrations/{registration}")).json()["registration"]
+            return view["payment"]["due_minor"]
 
-        assert [each["state"] for each in problem["refunds"]] == ["failed"]
+        assert [refund["state"] for refund in problem["refunds"]] == ["failed"]
         assert await due_minor() == -1250
-        answer = await house.organizer.post(f"{path}/{payment}/dismiss", json={"returned": True})
-        assert answer.status_code == 200, answer.text
+        response = await house.organizer.post(f"{path}/{payment}/dismiss", json={"returned": True})
+        assert response.status_code == 200, response.text
         assert (await listed(), await due_minor()) == ([], 0)
 
 
 @pytest.mark.parametrize(("recorded", "returned"), [(False, True), (True, True), (True, False), (True, None)])
-async def test_money_that_went_back_otherwise_counts_once(recorded, returned):
-    """Wherever the organizer says so. What is promised for another ticket still goes back in full."""
+async def test_refund_returned_in_another_way_counts_once(recorded, returned):
+    """The organizer may record it, dismiss the problem, or both. Another ticket is still refunded in full."""
     async with a_shop(**STEPS) as (house, provider, event):
         registration, link, payment = await paid(house, provider, event, "Ada", 2)
         path = f"/v1/registrations/{registration}"
@@ -274,16 +265,15 @@ async def test_money_that_went_back_otherwise_counts_once(recorded, returned):
         if returned is not None:
             await house.organizer.post(f"{problems}/{payment}/dismiss", json={"returned": returned})
         assert (await house.organizer.get(problems)).json()["items"] == []
-        (shown,) = (await house.organizer.get(f"{path}/online-payments")).json()["items"]
-        assert not shown["refunds"][0]["owed"]
+        (view,) = (await house.organizer.get(f"{path}/online-payments")).json()["items"]
+        assert not view["refunds"][0]["owed"]
         assert (await house.organizer.get(path)).json()["registration"]["payment"]["paid_minor"] == 3750
         await give_back(house, link)
         await gone_back(provider, payment, 1250)
 
 
-@pytest.mark.parametrize("why", ["given back", "paid again by transfer"])
-async def test_a_refund_comes_although_its_process_dies(why):
-    """Nobody heard that there is too much money. The payment is looked at a minute later all the same."""
+@pytest.mark.parametrize("cause", ["given back", "paid again by transfer"])
+async def test_refund_is_scheduled_even_if_the_fact_listener_misses_it(cause):
     async with a_shop(**STEPS) as (house, provider, event):
         registration, link, payment = await paid(house, provider, event)
         records = house.service.features.online_payments.records
@@ -294,19 +284,19 @@ async def test_a_refund_comes_although_its_process_dies(why):
         await eventually(rests)
         follower, learn = house.service._facts, house.service.features.online_payments.learn
         assert learn in follower._on_fact
-        follower._on_fact = [each for each in follower._on_fact if each != learn]
-        if why == "given back":
-            answer = await give_back(house, link)
+        follower._on_fact = [listener for listener in follower._on_fact if listener != learn]
+        if cause == "given back":
+            response = await give_back(house, link)
         else:
             path = f"/v1/registrations/{registration}/payments"
-            answer = await house.organizer.post(path, json={"amount_minor": 2500})
-        assert answer.status_code == 200, answer.text
+            response = await house.organizer.post(path, json={"amount_minor": 2500})
+        assert response.status_code == 200, response.text
         record = await records.get("acme", payment)
         assert 0 < record.document.due_ms <= house.clock.now_ms() + 60_000
 
 
 async def test_pinned_rules_refuse_a_percentage_for_a_cancelled_event(monkeypatch):
-    """They would refund everything."""
+    """Rules version 11 would refund the full price."""
     async with a_shop(rules_version=11) as (house, provider, event):
         ada, _, payment = await paid(house, provider, event)
         await house.organizer.post(f"/v1/events/{event}/cancel")
@@ -320,22 +310,23 @@ async def test_pinned_rules_refuse_a_percentage_for_a_cancelled_event(monkeypatc
         await gone_back(provider, payment, 500)
 
 
-async def test_a_part_of_the_price_goes_back_while_tickets_stay_valid():
-    """For everybody who has paid, however they did. The tickets then cost less, so nothing is owed again."""
+async def test_partial_bulk_refund_lowers_the_price_and_keeps_tickets_valid():
     async with a_shop(payment={"online": {}, "at_door": True}) as (house, provider, event):
         ada, _, payment = await paid(house, provider, event)
-        made = (await house.register(event, person("Bo") | {"payment": "at_door"})).json()
-        bo = made["registration"]["id"]
+        created = (await house.register(event, person("Bo") | {"payment": "at_door"})).json()
+        bo = created["registration"]["id"]
         await house.organizer.post(f"/v1/registrations/{bo}/payments", json={"amount_minor": 2500})
         await house.register(event, person("Cy") | {"payment": "at_door"})
-        order = {"action": "return_part"}
-        missing = await house.organizer.post(f"/v1/events/{event}/actions", json=order)
+        action = {"action": "return_part"}
+        missing = await house.organizer.post(f"/v1/events/{event}/actions", json=action)
         assert missing.json()["errors"][0]["field"] == "/percent"
-        job = (await house.organizer.post(f"/v1/events/{event}/actions", json=order | {"percent": 20})).json()
+        job = (
+            await house.organizer.post(f"/v1/events/{event}/actions", json=action | {"percent": 20})
+        ).json()
 
         async def is_now(status):
-            found = (await house.organizer.get(f"/v1/jobs/{job['id']}")).json()
-            return found["status"] == status and found
+            view = (await house.organizer.get(f"/v1/jobs/{job['id']}")).json()
+            return view["status"] == status and view
 
         preview = await eventually(lambda: is_now("preview"))
         assert (preview["total"], preview["give_back_minor"]) == (2, 1000)
@@ -345,32 +336,30 @@ async def test_a_part_of_the_price_goes_back_while_tickets_stay_valid():
         for registration, due_minor in ((ada, 0), (bo, -500)):
 
             async def settled(path=f"/v1/registrations/{registration}", due_minor=due_minor):
-                found = (await house.organizer.get(path)).json()["registration"]
-                return (found["status"], found["payment"]["due_minor"]) == ("confirmed", due_minor)
+                view = (await house.organizer.get(path)).json()["registration"]
+                return (view["status"], view["payment"]["due_minor"]) == ("confirmed", due_minor)
 
             await eventually(settled)
 
 
-async def test_money_for_a_ticket_of_a_cancelled_event_goes_back_although_somebody_else_has_it():
-    """The buyer passed it on while their payment was on its way, and then the event was called off."""
+async def test_late_payment_for_a_cancelled_event_is_refunded_despite_a_transfer():
     async with a_shop() as (house, provider, event):
         buyer, link = await bought(house, event, seats=2)
         payment = (await begun(house, link))["id"]
         provider.pay(payment)
         seats = (await house.organizer.get(f"/v1/registrations/{buyer}")).json()["registration"]["seats"]
-        given = {"seat": seats[0]["number"], "contact": {"name": "Bo", "email": "bo@example.org"}}
-        passed = await house.organizer.post(f"/v1/registrations/{buyer}/transfer", json=given)
+        transfer = {"seat": seats[0]["number"], "contact": {"name": "Bo", "email": "bo@example.org"}}
+        passed = await house.organizer.post(f"/v1/registrations/{buyer}/transfer", json=transfer)
         assert passed.is_success, passed.text
         assert (await house.organizer.post(f"/v1/events/{event}/cancel")).status_code == 200
         await noticed(house, payment)
         await gone_back(provider, payment, 5000)
 
 
-async def test_practice_is_added_up_on_its_own():
-    """An organizer who sold in earnest practises again. Those sums are no money."""
+async def test_test_mode_payments_are_totalled_separately():
     async with a_shop() as (house, provider, event):
         await paid(house, provider, event)
         await house.organizer.put("/v1/payment-account", json={"provider": "practice"})
         await practised(house, event, "Bo")
         sums = (await house.organizer.get(f"/v1/events/{event}/payment-books")).json()["items"]
-        assert [(each.get("practice"), each["paid_minor"]) for each in sums] == [(None, 2500), (True, 2500)]
+        assert [(row.get("practice"), row["paid_minor"]) for row in sums] == [(None, 2500), (True, 2500)]

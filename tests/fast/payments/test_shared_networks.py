@@ -1,4 +1,7 @@
-"""A class behind one address buys all seats by confirming its mails; invented addresses cannot."""
+"""Once a network exceeds its allowance of unpaid seats, further orders must be confirmed by e-mail.
+
+A school class behind one IP address can thus buy all seats, but invented addresses cannot.
+"""
 
 from __future__ import annotations
 
@@ -24,7 +27,7 @@ async def let_brief_holds_end():
 
 
 async def mail_to(host, name, words):
-    """The text of the first mail with these words, once it has arrived."""
+    """Wait for the first mail to `name` that contains `words`, and return its text."""
 
     def texts():
         mails = [mail for mail in host.mailbox.sent.values() if mail.recipient == f"{name}@example.org"]
@@ -52,12 +55,12 @@ async def summary(house, event):
 
 @pytest.mark.parametrize(("method", "status"), [("transfer", "held"), ("at_door", "confirmed")])
 @in_simulated_time
-async def test_a_class_buys_all_seats(method, status):
-    """The first 18 notice nothing, and nobody looks suspicious."""
+async def test_class_on_one_network_buys_all_seats_by_confirming_mails(method, status):
+    """The first 18 orders are within the allowance of 30% and need no confirmation."""
     async with a_host(**CLASS) as host:
         for number in range(60):
-            made = (await order(host.house, host.event, f"S{number}", seats=1, payment=method)).json()
-            assert made["registration"].get("needs_mail_code", False) == (number >= 18)
+            created = (await order(host.house, host.event, f"S{number}", seats=1, payment=method)).json()
+            assert created["registration"].get("needs_mail_code", False) == (number >= 18)
             if number >= 18:
                 assert (await confirm(host, *await mailed_link(host, f"s{number}"))).is_success
         assert await mail_to(host, "s59", "DE89" if method == "transfer" else "T1")
@@ -68,19 +71,19 @@ async def test_a_class_buys_all_seats(method, status):
 
 @in_simulated_time
 async def test_invented_addresses_keep_only_the_allowance():
-    """Neither the order's link nor another order's code confirms. Opening the mail's link does nothing."""
+    """Neither the order link, another order's code, nor a GET of the mailed link confirms an order."""
     async with a_host(**CLASS) as host:
         house = host.house
-        made = [await order(house, host.event, f"G{n}", seats=3, payment="transfer") for n in range(11)]
-        assert [result(response) for response in made] == ["accepted"] * 10 + ["network_unpaid"]
+        responses = [await order(house, host.event, f"G{n}", seats=3, payment="transfer") for n in range(11)]
+        assert [result(response) for response in responses] == ["accepted"] * 10 + ["network_unpaid"]
         link, code = await mailed_link(host, "g9")
         assert "DE89" not in await mail_to(host, "g9", code)
         page = (await house.public.get(f"/r/{link}")).text
         assert "Please confirm your e-mail address" in page
-        assert not any(secret in page + made[9].text for secret in (code, "DE89 3704"))
+        assert not any(secret in page + responses[9].text for secret in (code, "DE89 3704"))
         assert code in (await house.public.get(f"/r/{link}?code={code}")).text
         assert result(await post(house, f"/v1/registrations/{link}/confirm", {})) == "organizer_must_confirm"
-        assert (await confirm(host, made[8].json()["link"], code)).status_code == 422
+        assert (await confirm(host, responses[8].json()["link"], code)).status_code == 422
         await let_brief_holds_end()
         assert result(await confirm(host, link, code)) == "not_held"
         assert await mail_to(host, "g9", "address wasn’t confirmed")
@@ -89,7 +92,6 @@ async def test_invented_addresses_keep_only_the_allowance():
 
 @in_simulated_time
 async def test_the_button_confirms_and_shows_the_account():
-    """Afterwards, the mail's link leads to the order."""
     async with a_host(**SMALL) as host:
         for name in ("Ada", "Bo"):
             await order(host.house, host.event, name, payment="transfer")
@@ -105,16 +107,19 @@ async def test_an_order_counts_for_the_mailbox_that_confirms_it():
     """Orders under invented addresses cannot be passed on to one real mailbox and confirmed there."""
     async with a_host(**SMALL) as host:
         await order(host.house, host.event, "Real", payment="at_door")
-        made = (await order(host.house, host.event, "Invented", payment="at_door")).json()
+        created = (await order(host.house, host.event, "Invented", payment="at_door")).json()
         contact = {"contact": {"name": "Real", "email": "real+2@example.org"}}
-        path = f"/v1/registrations/{made['registration']['id']}"
+        path = f"/v1/registrations/{created['registration']['id']}"
         assert (await host.house.organizer.post(f"{path}/transfer", json=contact)).is_success
         assert result(await confirm(host, *await mailed_link(host, "real+2"))) == "mailbox_unpaid"
 
 
 @in_simulated_time
-async def test_a_group_is_released_alone_and_told_why():
-    """The hoarder's mailbox is one group and the rest of the network another, without erased people."""
+async def test_releasing_one_suspicious_group_notifies_it_and_spares_others():
+    """The hoarder's mailbox forms one group, and the rest of the network another.
+
+    Erased people are excluded.
+    """
     async with a_host(**CLASS | {"unpaid_limit": {"network_percent": 50}}) as host:
         house = host.house
         for name, seats in [(f"greedy+{n}", 3) for n in range(3)] + [(f"S{n}", 1) for n in range(13)]:
@@ -131,8 +136,8 @@ async def test_a_group_is_released_alone_and_told_why():
         assert (await summary(house, host.event))["registrations"] == {"held": 13, "cancelled": 3}
 
 
-async def test_the_organizer_learns_who_was_turned_away():
-    """Without mail, nobody could confirm. The count survives a restart."""
+async def test_count_of_refused_orders_survives_a_restart():
+    """Without a mail server, orders beyond the allowance are refused."""
     async with a_console(NO_MAIL) as (house, _, browser):
         event, member = await house.open_event(**SMALL), await browser()
         for name in ("Ada", "Bo"):
@@ -144,7 +149,10 @@ async def test_the_organizer_learns_who_was_turned_away():
 
 
 async def a_class(host, method):
-    """Of 20 seats, the first six are not asked to confirm. Three more have not done so yet."""
+    """Place six orders within the allowance and three beyond.
+
+    Return the bulk action that asks the six to confirm.
+    """
     for number in range(9):
         await order(host.house, host.event, f"S{number}", seats=1, payment=method)
     (group,) = (await summary(host.house, host.event))["suspicious_groups"]
@@ -154,8 +162,8 @@ async def a_class(host, method):
 
 @pytest.mark.parametrize(("method", "status", "days"), [("transfer", "held", 4), ("at_door", "confirmed", 1)])
 @in_simulated_time
-async def test_a_network_is_asked_before_it_loses_orders(method, status, days):
-    """Buyers have a day, or as long as a transfer takes. Orders that were asked are not suspicious."""
+async def test_orders_asked_to_confirm_expire_unless_confirmed(method, status, days):
+    """Buyers have one day, or four if they pay by bank transfer."""
     async with a_host(**ROOM) as host:
         house, body = host.house, await a_class(host, method)
         await host.finished((await house.organizer.post(f"{host.base}/actions", json=body)).json()["id"])
@@ -191,14 +199,13 @@ async def test_a_buyer_who_has_transferred_is_warned_and_keeps_the_order():
 async def test_a_wrong_code_is_pointed_out():
     """Otherwise the page would only ask again to open the link."""
     async with a_host(**SMALL) as host:
-        made = [await order(host.house, host.event, name, payment="transfer") for name in ("Ada", "Bo")]
-        path, public = f"/r/{made[1].json()['link']}", host.house.public
+        responses = [await order(host.house, host.event, name, payment="transfer") for name in ("Ada", "Bo")]
+        path, public = f"/r/{responses[1].json()['link']}", host.house.public
         assert "link in the latest e-mail" in (await public.get(f"{path}?code=wrong")).text
         assert "link in the latest e-mail" not in (await public.get(path)).text
 
 
-async def test_the_list_offers_to_ask_a_network():
-    """It also marks the orders that wait for their confirmation."""
+async def test_console_marks_unconfirmed_orders_and_offers_to_request_confirmation():
     async with a_console() as (house, _, browser):
         event, member = await house.open_event(**ROOM), await browser()
         for number in range(7):
@@ -212,12 +219,12 @@ async def test_the_list_offers_to_ask_a_network():
         assert all(words in preview for words in ("within a day", "Record the transfers"))
 
 
-async def test_nobody_is_asked_without_mail():
-    """They could not answer. Nor can a buyer's link ask."""
+async def test_requesting_confirmation_needs_a_mail_account_and_an_organizer():
     async with a_console(NO_MAIL) as (house, _, _):
-        made = (await order(house, await house.open_event(**ROOM), "Ada")).json()
-        body, path = {"unless_confirmed": True}, f"/v1/registrations/{made['registration']['id']}/cancel"
+        created = (await order(house, await house.open_event(**ROOM), "Ada")).json()
+        body, path = {"unless_confirmed": True}, f"/v1/registrations/{created['registration']['id']}/cancel"
         assert result(await house.organizer.post(path, json=body)) == "no_mail_account"
         assert (
-            result(await post(house, f"/v1/registrations/{made['link']}/cancel", body)) == "organizers_only"
+            result(await post(house, f"/v1/registrations/{created['link']}/cancel", body))
+            == "organizers_only"
         )

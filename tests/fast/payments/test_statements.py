@@ -1,4 +1,4 @@
-"""What the API and the console say about money, to organizers and to holders."""
+"""The balances and payment lists that the API and the console show to organizers and ticket holders."""
 
 from datetime import timedelta
 
@@ -28,7 +28,7 @@ async def open_event(house, **changes):
 
 
 async def act(house, ref, action, **body):
-    """The registration after a request by the organizer or, with a link, by the holder."""
+    """Post an action as the organizer, or as the holder if `ref` is a link, and return the registration."""
     client = house.organizer if ref.startswith("reg_") else house.public
     response = await client.post(
         f"/v1/registrations/{ref}/{action}", json=body, headers={"idempotency-key": strong_key()}
@@ -38,7 +38,7 @@ async def act(house, ref, action, **body):
 
 
 async def order(house, event, seats=1, category="std", *, paid=True):
-    """The id and the link of Ada's new registration."""
+    """Register Ada and return the registration's id and link."""
     body = (await house.register(event, person("Ada", seats, category, payment="transfer"))).json()
     registration = body["registration"]
     if paid:
@@ -57,7 +57,7 @@ async def items(house, path):
 
 
 def amounts(registration):
-    """The amounts that are not 0, by their names without the unit."""
+    """Return the non-zero amounts by name, without the `_minor` suffix."""
     payment = registration["payment"]
     return {
         name.removesuffix("_minor"): minor
@@ -67,7 +67,7 @@ def amounts(registration):
 
 
 async def test_instalments_with_one_reference_are_listed_on_their_own_days():
-    """Each is a payment of its own, and without an id the newest is reversed."""
+    """A reversal without a payment id applies to the newest instalment."""
     async with a_house() as house:
         event = await open_event(house)
         ada, _ = await order(house, event, paid=False)
@@ -86,8 +86,10 @@ async def test_instalments_with_one_reference_are_listed_on_their_own_days():
         await act(house, ada, "payments", amount_minor=-2000, mistaken=True)
         assert [row["day"] for row in await items(house, f"/v1/events/{event}/payments")] == days[:1]
         history = await items(house, f"/v1/registrations/{ada}/history")
-        moved = [(entry.get("reason"), entry["amount_minor"]) for entry in history if "amount_minor" in entry]
-        assert moved == [("mistaken", -2000), (None, 2000), (None, 2000)]
+        movements = [
+            (entry.get("reason"), entry["amount_minor"]) for entry in history if "amount_minor" in entry
+        ]
+        assert movements == [("mistaken", -2000), (None, 2000), (None, 2000)]
 
 
 @pytest.mark.parametrize(
@@ -106,7 +108,7 @@ async def test_a_change_to_a_cheaper_ticket_follows_the_refund_terms(terms, expe
 
 
 @pytest.mark.parametrize(
-    ("action", "expected", "said"),
+    ("action", "expected", "texts"),
     [
         ("keep", {"total": 7000, "fee": 5000}, ("includes a fee of €50", "Kept as a fee: €50")),
         (
@@ -116,8 +118,7 @@ async def test_a_change_to_a_cheaper_ticket_follows_the_refund_terms(terms, expe
         ),
     ],
 )
-async def test_the_organizer_decides_about_the_difference(action, expected, said):
-    """The person's page offers both decisions, also for money that came by bank transfer."""
+async def test_organizer_keeps_or_refunds_the_price_difference(action, expected, texts):
     async with a_console() as (house, _, browser):
         event = await open_event(house)
         ada, link = await order(house, event, category="vip")
@@ -131,7 +132,7 @@ async def test_the_organizer_decides_about_the_difference(action, expected, said
         assert amounts(await read(house, link)) == expected | {"paid": 7000}
         await mail(house)
         text = await owner.open(path)
-        assert all(part in text for part in said)
+        assert all(part in text for part in texts)
 
 
 async def test_a_transferred_ticket_takes_only_its_own_money():
@@ -154,7 +155,6 @@ async def test_a_transferred_ticket_takes_only_its_own_money():
 
 
 async def test_a_new_holder_sees_nothing_of_the_buyers_fee_and_refund():
-    """The organizer sees all, and learns whose refund it is."""
     async with a_console() as (house, _, browser):
         event = await open_event(house, **HALF)
         ada, link = await order(house, event, 3)
@@ -162,9 +162,9 @@ async def test_a_new_holder_sees_nothing_of_the_buyers_fee_and_refund():
         await act(house, ada, "payments", amount_minor=-500, reference="to Ada")
         await act(house, link, "transfer", contact=BOB)
         bobs_link = house.service.base.signer.link(ada, 2)
-        seen = await read(house, bobs_link)
-        assert (amounts(seen), seen["external_ref"]) == ({"total": 8000, "paid": 8000}, None)
-        assert "order" not in seen
+        holder_view = await read(house, bobs_link)
+        assert (amounts(holder_view), holder_view["external_ref"]) == ({"total": 8000, "paid": 8000}, None)
+        assert "order" not in holder_view
         assert amounts(await read(house, ada)) == {
             "reversible": 11500,
             "total": 10_000, "fee": 2000, "paid": 11_500, "returned": 500, "due": -1500, "refund": 1500,
@@ -180,7 +180,6 @@ async def test_a_new_holder_sees_nothing_of_the_buyers_fee_and_refund():
 
 
 async def test_nothing_is_due_for_a_cancelled_event():
-    """Neither for the holder, nor in the organizer's list and totals."""
     async with a_house() as house:
         event = await open_event(house)
         ada, link = await order(house, event, paid=False)
@@ -196,8 +195,7 @@ async def test_nothing_is_due_for_a_cancelled_event():
         assert await due() == {0}
 
 
-async def test_money_that_is_being_sent_is_not_refunded_by_hand():
-    """The page does not ask for it, the API says why, and the history omits the bookkeeping."""
+async def test_refund_in_progress_cannot_also_be_recorded_manually():
     async with a_console() as (house, _, browser):
         event = await open_event(house)
         ada, _ = await order(house, event)
@@ -213,7 +211,6 @@ async def test_money_that_is_being_sent_is_not_refunded_by_hand():
 
 
 async def test_a_payment_stays_listed_once_after_a_rebooking():
-    """Its money counts for the new occurrence, and the history says that it moved."""
     async with a_house() as house:
         categories = [{"key": "std", "price": {"amount_minor": PRICES["std"]}}]
         _, events = await a_course(house, categories=categories, **TERMS)
@@ -224,13 +221,14 @@ async def test_a_payment_stays_listed_once_after_a_rebooking():
         summary = (await house.organizer.get(f"/v1/events/{events[1]}/summary")).json()
         assert summary["payments"]["paid_minor"] == 4000
         history = await items(house, f"/v1/registrations/{ada}/history")
-        moved = [(entry.get("reason"), entry["amount_minor"]) for entry in history if "amount_minor" in entry]
-        assert moved == [("date_changed", -4000), (None, 4000)]
+        movements = [
+            (entry.get("reason"), entry["amount_minor"]) for entry in history if "amount_minor" in entry
+        ]
+        assert movements == [("date_changed", -4000), (None, 4000)]
 
 
 @pytest.mark.parametrize("rules_version", [10, NEWEST_RULES])
-async def test_refunds_and_reversals_work_alike_while_old_rules_are_pinned(rules_version):
-    """By hand and at the door. A walk-in that is undone leaves no money and no debt."""
+async def test_manual_and_door_reversals_work_under_old_and_new_rules(rules_version):
     async with a_house(rules_version=rules_version) as house:
         event = await open_event(house)
         ada, _ = await order(house, event)

@@ -1,4 +1,8 @@
-"""One visitor cannot hold a sale's seats without paying, and the organizer can release suspicious ones."""
+"""Limits on unpaid seats per network and per mailbox prevent hoarding, and the organizer can release
+suspicious orders.
+
+Also covers the limit on provider polls that buyers trigger.
+"""
 
 from __future__ import annotations
 
@@ -36,7 +40,7 @@ async def pay(house, response):
     ],
 )
 async def test_one_network_cannot_hold_most_seats(method, addresses, accepted, refusal):
-    """Fifty orders race for 200 seats, and get half of them for a while. Others still buy."""
+    """Fifty concurrent orders from one network get only half of the 200 seats."""
     async with a_shop(**SALE | {"payment": SALE["payment"] | {"online": {}}}) as (house, _, event):
         orders = [order(house, event, f"G{n}", addresses.format(n + 1), payment=method) for n in range(50)]
         results = Counter(map(result, await asyncio.gather(*orders)))
@@ -44,8 +48,7 @@ async def test_one_network_cannot_hold_most_seats(method, addresses, accepted, r
         assert (await order(house, event, "Ada", "198.51.100.1", payment=method)).is_success
 
 
-async def test_a_mailbox_counts_with_its_variants_and_networks():
-    """Also after a restart. Paying makes room."""
+async def test_mailbox_limit_spans_plus_addresses_networks_and_restarts():
     async with a_house() as house:
         event = await house.open_event(**SALE)
         first = await order(house, event, "g+1")
@@ -57,8 +60,7 @@ async def test_a_mailbox_counts_with_its_variants_and_networks():
         assert (await order(house, event, "g+4", "203.0.113.1")).is_success
 
 
-async def test_a_campus_gets_all_seats_if_it_pays():
-    """Free tickets and the organizer's own additions neither count nor are refused."""
+async def test_paid_free_and_organizer_orders_do_not_count_towards_the_limit():
     async with a_house(NO_MAIL) as house:
         event = await house.open_event(**SMALL)
         await pay(house, await order(house, event, "Ada"))
@@ -76,12 +78,11 @@ async def test_a_campus_gets_all_seats_if_it_pays():
         ).is_success
 
 
-async def test_the_network_is_the_one_that_a_trusted_proxy_names_and_differs_by_event():
-    """Anybody else's header is ignored."""
+async def test_network_hash_differs_by_event_and_honours_only_trusted_proxies():
     async with a_house(replace(NO_MAIL, trusted_proxies=("10.0.0.1",))) as house:
         events = [await house.open_event(slug=slug, **SMALL) for slug in ("one", "two")]
         ids = [(await order(house, event, "Ada")).json()["registration"]["id"] for event in events]
-        origins = [(await house.ledger.registration(made)).origin for made in ids]
+        origins = [(await house.ledger.registration(registration_id)).origin for registration_id in ids]
         assert origins[0].network != origins[1].network
         assert origins[0].mailbox != origins[1].mailbox
         path, header = f"/v1/events/{events[0]}/registrations", {"x-forwarded-for": "198.51.100.1"}
@@ -89,8 +90,7 @@ async def test_the_network_is_the_one_that_a_trusted_proxy_names_and_differs_by_
         assert result(await post(house, path, person("Bo", 4), "10.0.0.1", **header)) == "accepted"
 
 
-async def test_the_form_keeps_what_was_typed():
-    """It says what helps."""
+async def test_refused_form_keeps_its_input_and_gives_advice():
     async with a_house(NO_MAIL) as house:
         event = await house.open_event(**SMALL)
         await house.register(event, person("Bo", 4))
@@ -100,8 +100,8 @@ async def test_the_form_keeps_what_was_typed():
         assert all(words in page.text for words in ("mobile data", "Cy Young", "cy@example.org"))
 
 
-async def test_a_full_mailbox_is_led_to_its_orders():
-    """Somebody else may have made them, under a `+` variant."""
+async def test_mailbox_refusal_links_to_the_existing_orders():
+    """Someone else may have placed those orders with a `+` variant of the address."""
     async with a_house() as house:
         event = await house.open_event(**SALE | {"unpaid_limit": {"mailbox_seats": 4}})
         await order(house, event, "cy")
@@ -115,7 +115,7 @@ async def test_a_full_mailbox_is_led_to_its_orders():
 
 
 async def test_refused_bookings_and_rebookings_name_the_limit():
-    """Their problems do not come straight from a decision."""
+    """These endpoints build their errors separately from those of plain registrations."""
     async with a_house() as house:
         _, events = await a_course(house, **SALE | {"unpaid_limit": {"mailbox_seats": 4}})
         orders = [await order(house, events[n], f"Cy+{n}", payment="at_door") for n in range(2)]
@@ -127,8 +127,8 @@ async def test_refused_bookings_and_rebookings_name_the_limit():
 
 
 @pytest.mark.parametrize(("seats", "percent"), [("20", 100), ("60", 67), ("500", 30)])
-async def test_a_class_fits_where_people_pay_only_at_the_door(seats, percent):
-    """It orders with one address, from one network."""
+async def test_default_limits_of_a_pay_at_door_event_fit_a_school_class(seats, percent):
+    """A class orders with one e-mail address from one network."""
     async with a_console() as (house, _, browser):
         member = await browser()
         await member.open("/console/events/new")
@@ -139,7 +139,7 @@ async def test_a_class_fits_where_people_pay_only_at_the_door(seats, percent):
 
 
 async def test_bookings_and_rebooking_count_at_each_date():
-    """Unpaid tickets cannot be collected at one date from the others."""
+    """Otherwise rebooking could move any number of unpaid tickets to one date."""
     async with a_house(NO_MAIL) as house:
         _, events = await a_course(house, **SMALL)
         dates = [{"event": event, "seats": [{"category": "std"}] * 4} for event in events[:2]]
@@ -155,7 +155,7 @@ async def test_bookings_and_rebooking_count_at_each_date():
 
 @pytest.mark.parametrize(("limit", "names", "orders"), [({}, "G{}", 12), (None, "g+{}", 4)])
 async def test_suspicious_holds_are_released_unless_paid_meanwhile(limit, names, orders):
-    """Those of one network; without a limit, those of one mailbox."""
+    """Orders are grouped by network, or by mailbox if the event has no limit."""
     async with a_console() as (house, _, browser):
         event, member = await house.open_event(**SALE | {"unpaid_limit": limit}), await browser()
         honest = await order(house, event, "Ada", "198.51.100.1")
@@ -171,7 +171,8 @@ async def test_suspicious_holds_are_released_unless_paid_meanwhile(limit, names,
         await member.send({"action": "begin"})
         await finished(member)
         stored = [
-            await house.ledger.registration(made.json()["registration"]["id"]) for made in (honest, *held)
+            await house.ledger.registration(response.json()["registration"]["id"])
+            for response in (honest, *held)
         ]
         assert [registration.status for registration in stored] == [
             "held",
@@ -180,7 +181,7 @@ async def test_suspicious_holds_are_released_unless_paid_meanwhile(limit, names,
         ]
         await house.public.post(f"/v1/registrations/{honest.json()['link']}/cancel")
         withdrawn, released = [
-            await house.public.get(f"/r/{made.json()['link']}") for made in (honest, held[1])
+            await house.public.get(f"/r/{response.json()['link']}") for response in (honest, held[1])
         ]
         for words in ("many unpaid orders", "Order again"):
             assert words in released.text and words not in withdrawn.text
@@ -188,7 +189,7 @@ async def test_suspicious_holds_are_released_unless_paid_meanwhile(limit, names,
 
 @pytest.mark.parametrize("rules", [limits.NEWEST_RULES, 10])
 async def test_the_console_creates_events_with_the_limit(rules, monkeypatch):
-    """Settings change it. Under pinned rules, events are made without it."""
+    """Under rules version 10, events are created without the limit."""
     async with a_console(rules_version=rules) as (house, _, browser):
         await house.adopted()
         monkeypatch.setattr(limits, "RULES_ADOPTION_WAIT_S", 0)
@@ -217,11 +218,11 @@ async def test_reloading_the_return_page_asks_the_provider_once(monkeypatch):
     async with a_shop() as (house, provider, event):
         _, link = await bought(house, event)
         payment, polls, look = (await begun(house, link))["id"], [], provider.look
-        answer = asyncio.Event()
+        may_respond = asyncio.Event()
 
         async def slow_look(*arguments):
             polls.append(arguments)
-            await answer.wait()
+            await may_respond.wait()
             return await look(*arguments)
 
         arrived, poll = asyncio.Queue(), RequestedPolls.poll
@@ -236,7 +237,7 @@ async def test_reloading_the_return_page_asks_the_provider_once(monkeypatch):
         for _ in range(50):
             await arrived.get()
         assert (await begun(house, (await bought(house, event, "Bo"))[1]))["url"]
-        answer.set()
+        may_respond.set()
         await reloads
         assert len(polls) == 1
         provider.pay(payment)

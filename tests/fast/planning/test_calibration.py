@@ -1,4 +1,6 @@
-"""Measuring keeps away from a rush, and the published recovery times are those of the manual."""
+"""The server benchmark (calibration) does not run during a rush of traffic, and the planner's recovery
+times match the manual.
+"""
 
 import asyncio
 import re
@@ -14,9 +16,9 @@ from veltrix.planning.inputs import Recovery
 CALM, ORDERS, PAGES = (3, 0.05), (500, 0.0), (0, 0.9)
 
 
-def platform(*seconds):
-    """Reads a platform that takes so many commands and so much CPU time in each second, and then rests."""
-    totals, upcoming = [Activity(0, 0, 0)], [(0, 0), *seconds]
+def platform(*samples):
+    """Return a reader that reports one (commands, CPU seconds) sample per call, and then `CALM`."""
+    totals, upcoming = [Activity(0, 0, 0)], [(0, 0), *samples]
 
     async def read():
         commands, cpu_s = upcoming.pop(0) if upcoming else CALM
@@ -28,24 +30,22 @@ def platform(*seconds):
 
 @pytest.mark.parametrize("rush", [ORDERS, PAGES])
 @pytest.mark.parametrize(("calm_s", "expected"), [(0, []), (3, ["began", "ended"])])
-async def test_a_rush_prevents_or_ends_the_work(rush, calm_s, expected):
-    """Also one of people who only read pages."""
-    happened = []
+async def test_rush_of_orders_or_page_views_prevents_or_cancels_the_work(rush, calm_s, expected):
+    steps = []
 
     async def work():
-        happened.append("began")
+        steps.append("began")
         try:
             await asyncio.Event().wait()
         finally:
-            happened.append("ended")
+            steps.append("ended")
 
     with pytest.raises(RushError):
         await unless_rush(platform(*[CALM] * calm_s, rush), work, every_s=0.001)
-    assert happened == expected
+    assert steps == expected
 
 
-async def test_everyday_use_does_not_prevent_it():
-    """The result is the work's."""
+async def test_work_completes_under_normal_load():
     assert await unless_rush(platform(), lambda: asyncio.sleep(0.005, "costs"), every_s=0.001) == "costs"
 
 

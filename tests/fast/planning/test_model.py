@@ -1,4 +1,8 @@
-"""The model of an on-sale: cases that can be worked out by hand, and properties of seeded random ones."""
+"""The capacity model of a ticket sale, tested with cases that can be computed by hand and with properties of
+seeded random cases.
+
+The "decider" is the process that handles an event's orders sequentially.
+"""
 
 from __future__ import annotations
 
@@ -19,9 +23,9 @@ PLAIN = replace(SETUP, tls=Tls.NONE, cores=8)
 
 
 def only(**costs):
-    """Costs in which nothing else takes time."""
-    nothing = {field.name: Cost() for field in fields(Costs) if field.type == "Cost"}
-    return replace(COSTS, **nothing | {"mail_s": 0.0} | costs)
+    """Return costs that are zero except for the given ones."""
+    zero_costs = {field.name: Cost() for field in fields(Costs) if field.type == "Cost"}
+    return replace(COSTS, **zero_costs | {"mail_s": 0.0} | costs)
 
 
 def drawn(seed):
@@ -70,9 +74,9 @@ def test_people_are_conserved(seed):
 
 @pytest.mark.parametrize("seed", SEEDS)
 def test_more_capacity_is_never_slower(seed):
-    """Within a step. For the same requests: if seats run out, faster pages let more people order in vain.
+    """The tolerance is one simulation step, and for mails one step per request before the order.
 
-    Mails may shift by a step for each request before the order.
+    Seats are plentiful or absent, because near a sell-out faster pages cause more refused orders.
     """
     situation, setup = drawn(seed)
     situation = replace(situation, seats=3 * situation.people if seed % 4 else 0, waitlist=0)
@@ -91,15 +95,15 @@ def test_more_capacity_is_never_slower(seed):
 
 @pytest.mark.parametrize("seed", SEEDS)
 def test_more_people_are_never_faster(seed):
-    """Within a step."""
+    """The tolerance is one simulation step."""
     situation, setup = drawn(seed)
-    more = simulate(replace(situation, people=2 * situation.people), setup, COSTS)
-    assert more.all_answered_s + more.step_s >= simulate(situation, setup, COSTS).all_answered_s
+    doubled = simulate(replace(situation, people=2 * situation.people), setup, COSTS)
+    assert doubled.all_answered_s + doubled.step_s >= simulate(situation, setup, COSTS).all_answered_s
 
 
 @pytest.mark.parametrize("seed", SEEDS[:30])
-def test_predictions_keep_their_laws(seed):
-    """No time is before the arrivals that it needs, and no advice makes the verdict worse."""
+def test_predictions_are_consistent(seed):
+    """No predicted time precedes the arrivals that it depends on, and no suggestion worsens the verdict."""
     situation, setup = drawn(seed)
     prediction = predict(situation, CALIBRATION, replace(setup, memory_bytes=2**30))
     for time_s, people in (
@@ -120,8 +124,7 @@ def test_predictions_keep_their_laws(seed):
 
 
 @pytest.mark.parametrize("http_processes", [0, 1, 2])
-def test_orders_and_mails_do_not_wait_for_a_crowd_that_is_served_as_it_comes(http_processes):
-    """The first 1,000 orders take a few seconds."""
+def test_early_orders_and_mails_finish_quickly_if_there_is_no_queue(http_processes):
     situation = Situation(people=100_000, seats=2_000, arrival=Arrival(120))
     outcome = simulate(situation, replace(SETUP, http_processes=http_processes), COSTS)
     assert outcome.sold_out_s <= outcome.mailed_s < 6
@@ -129,7 +132,10 @@ def test_orders_and_mails_do_not_wait_for_a_crowd_that_is_served_as_it_comes(htt
 
 @pytest.mark.parametrize(("typing_s", "sold_out_s", "answered_s"), [(0, 0.2, 10), (30, 30.2, 40)])
 def test_visits_that_have_begun_go_before_new_ones(typing_s, sold_out_s, answered_s):
-    """Pages take 10 s. Only people who need time for the form all get it, and order in vain."""
+    """Serving all pages takes 10 s.
+
+    With typing time, everyone gets the form before the sell-out and submits an order.
+    """
     situation = Situation(people=10_000, seats=200, typing_s=typing_s)
     outcome = simulate(
         situation, PLAIN, only(page=Cost(0.001), sold_out_page=Cost(0.001), refusal=Cost(0.001))
@@ -139,7 +145,7 @@ def test_visits_that_have_begun_go_before_new_ones(typing_s, sold_out_s, answere
 
 @pytest.mark.parametrize(("events", "partitions", "expected_s"), [(1, 12, 10), (11, 12, 14), (11, 1, 10)])
 def test_partitions_split_the_batches(events, partitions, expected_s):
-    """Ten more batches for every 50 orders."""
+    """Eleven partitions need ten extra batches for every 50 orders."""
     situation, costs = (
         Situation(people=10_000, seats=10**6, events=events),
         only(free_order=Cost(0.001), batch=Cost(0.002)),
@@ -150,7 +156,7 @@ def test_partitions_split_the_batches(events, partitions, expected_s):
 
 @pytest.mark.parametrize(("events", "expected_s"), [(1, 100), (100, 25)])
 def test_all_deciders_share_one_database(events, expected_s):
-    """It has four cores, and one event uses one of them."""
+    """The database has four cores, and one event uses only one of them."""
     cluster = replace(PLAIN, is_cluster=True, cores=1_000, deciders=100)
     situation, costs = (
         Situation(people=100_000, seats=10**6, events=events),
@@ -162,15 +168,14 @@ def test_all_deciders_share_one_database(events, expected_s):
 @pytest.mark.parametrize(
     ("people", "is_cluster", "expected_s"), [(1_000, False, 10), (9_000, False, 30), (9_000, True, 0)]
 )
-def test_one_machine_delays_mails_during_a_rush(people, is_cluster, expected_s):
-    """For 30 s at most."""
+def test_single_machine_delays_mails_up_to_30_seconds_during_a_rush(people, is_cluster, expected_s):
     costs = only(page=Cost(0.01), sold_out_page=Cost(0.01))
     outcome = simulate(Situation(people=people, seats=2), replace(PLAIN, is_cluster=is_cluster), costs)
     assert outcome.mailed_s == pytest.approx(expected_s, abs=1)
 
 
-def test_orders_pass_those_who_wait_for_the_second_step():
-    """So few order a paid ticket in vain, even if mails would keep the decider busy."""
+def test_orders_take_priority_over_requests_for_the_form():
+    """As a result, few paid orders are refused, even if mails would keep the decider busy."""
     situation = Situation(people=10_000, seats=2_000, payment=Payment.LATER)
     costs = only(form=Cost(0.001), paid_order=Cost(decider_s=1e-4), refusal=Cost(0.001), mail_s=0.1)
     outcome = simulate(situation, PLAIN, costs)
@@ -181,23 +186,22 @@ def test_orders_pass_those_who_wait_for_the_second_step():
     ("events", "has_cache", "expected_s"), [(1, False, 0.5), (8, False, 4), (1_000, False, 20), (8, True, 0)]
 )
 def test_each_process_renders_the_forms_of_each_paid_event(events, has_cache, expected_s):
-    """Few people ask for only some of them."""
+    """With few visitors per event, only some of the forms are rendered."""
     situation = Situation(people=20_000, seats=2_000, events=events, payment=Payment.LATER)
     setup = replace(PLAIN, http_processes=2, has_cache=has_cache)
     outcome = simulate(situation, setup, only(renderings=Cost(0.5)))
     assert outcome.all_answered_s == pytest.approx(expected_s)
 
 
-def test_one_busy_process_is_a_division():
-    """10,000 orders of a millisecond; the first 1,000 take the 2,000 seats."""
+def test_time_of_one_busy_process_is_orders_times_cost():
+    """There are 10,000 orders of 1 ms each, and the first 1,000 take the 2,000 seats."""
     order = Cost(decider_s=0.001)
     outcome = simulate(Situation(people=10_000, seats=2_000), PLAIN, only(free_order=order, refusal=order))
     assert (outcome.sold_out_s, outcome.all_answered_s) == pytest.approx((1, 10))
     assert outcome.busy[Resource.DECIDER] == pytest.approx(1)
 
 
-def test_an_event_has_one_decider():
-    """More of them help only with several events."""
+def test_more_deciders_help_only_with_several_events():
     costs, cluster = only(free_order=Cost(decider_s=0.001)), replace(PLAIN, is_cluster=True, deciders=4)
     times_s = [
         simulate(Situation(people=12_000, seats=10**6, events=events), cluster, costs).all_answered_s
@@ -207,7 +211,7 @@ def test_an_event_has_one_decider():
 
 
 def test_latecomers_read_sold_out_and_do_not_order():
-    """Refusing them all would take five minutes."""
+    """Refusing an order from every latecomer would take five minutes."""
     situation = Situation(people=6_000, seats=200, arrival=Arrival(60))
     outcome = simulate(situation, PLAIN, only(refusal=Cost(decider_s=0.05)))
     assert (outcome.sold_out_s, outcome.all_answered_s) == pytest.approx((1, 60))
@@ -218,11 +222,11 @@ def test_pages_do_not_wait_for_the_decider():
     order, situation = Cost(decider_s=0.01), Situation(people=4_000, seats=2_000, arrival=Arrival(20))
     outcome = simulate(situation, PLAIN, only(free_order=order, refusal=order * 2))
     assert outcome.sold_out_s == pytest.approx(10)
-    assert 26 - 1e-6 <= outcome.all_answered_s <= 30  # those of the tenth second may read "sold out"
+    assert 26 - 1e-6 <= outcome.all_answered_s <= 30  # arrivals in second 10 may see "sold out"
 
 
 def test_payments_and_mails_keep_to_their_limits():
-    """1,000 orders; a mail follows its payment."""
+    """There are 1,000 orders, and each mail follows its payment."""
     situation, setup = Situation(people=1_000, seats=2_000), replace(PLAIN, mails_per_s=2, payments_per_s=10)
     online = replace(situation, payment=Payment.ONLINE)
     free, paid = (simulate(sale, setup, only()) for sale in (situation, online))
@@ -233,18 +237,18 @@ def test_payments_and_mails_keep_to_their_limits():
 
 @pytest.mark.parametrize("within_s", [0, 600, limits.PLAN_DURATION_MAX_S])
 @pytest.mark.parametrize("bandwidth_mbit", [1, 1_000])
-def test_ten_million_people_take_few_steps(within_s, bandwidth_mbit):
-    """Steps get longer instead."""
+def test_step_count_stays_bounded_for_the_largest_crowd(within_s, bandwidth_mbit):
     situation = Situation(people=limits.PLAN_PEOPLE_MAX, seats=10**6, arrival=Arrival(within_s), typing_s=60)
     outcome = simulate(situation, replace(SETUP, bandwidth_mbit=bandwidth_mbit), COSTS)
     assert len(outcome.waiting) <= 2 * limits.PLAN_STEPS
 
 
-@pytest.mark.parametrize("wrong", [{"people": 0}, {"seats": -1}, {"reloads": 2}, {"typing_s": float("nan")}])
-def test_impossible_numbers_are_named(wrong):
-    """The error begins with the field."""
-    with pytest.raises(ValueError, match=f"^{next(iter(wrong))} is "):
-        Situation(**{"people": 1, "seats": 1} | wrong)
+@pytest.mark.parametrize(
+    "invalid", [{"people": 0}, {"seats": -1}, {"reloads": 2}, {"typing_s": float("nan")}]
+)
+def test_invalid_situation_raises_with_the_field_name(invalid):
+    with pytest.raises(ValueError, match=f"^{next(iter(invalid))} is "):
+        Situation(**{"people": 1, "seats": 1} | invalid)
 
 
 def test_only_a_very_slow_disk_limits_payments():

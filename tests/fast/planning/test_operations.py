@@ -1,4 +1,6 @@
-"""Predictions and measurements through the API."""
+"""The capacity planning API: predictions for a sale, and the server measurement (calibration) that they
+need.
+"""
 
 import asyncio
 from dataclasses import replace
@@ -17,8 +19,7 @@ from veltrix.ports.isolation import Limit, TaskFailed
 SEATS = {"pools": [{"key": "main", "capacity": 2_000}]}
 
 
-async def test_a_plan_is_about_the_free_seats_and_the_way_people_come():
-    """At once they queue; within an hour, or as few at a time as at an earlier event, they do not."""
+async def test_plan_depends_on_free_seats_and_arrival_pattern():
     async with a_house() as house:
         await save_calibration(house.documents, CALIBRATION)
         event, earlier = await house.open_event(**SEATS), await house.open_event(slug="earlier")
@@ -59,8 +60,8 @@ async def test_a_plan_is_about_the_free_seats_and_the_way_people_come():
         ("like={event}&within_s=5", "like"),
     ],
 )
-async def test_bad_parameters_are_named(query, field):
-    """An event without registrations says nothing about how people come."""
+async def test_invalid_parameter_is_refused_with_its_name(query, field):
+    """`like` must name an event with registrations, which supply the arrival pattern."""
     async with a_house() as house:
         event = await house.open_event()
         response = await house.organizer.get(f"/v1/events/{event}/plan?{query.format(event=event)}")
@@ -68,28 +69,26 @@ async def test_bad_parameters_are_named(query, field):
         assert [error["field"] for error in response.json()["errors"]] == [f"query:{field}"]
 
 
-async def test_other_organizers_events_are_as_unknown_ones():
-    """Neither as the event, nor as the example of how people come."""
+async def test_other_organizers_events_are_treated_as_unknown():
     async with a_house() as house:
-        theirs = await house.open_event()
-        await house.register(theirs, person("Ada"))
+        foreign_event = await house.open_event()
+        await house.register(foreign_event, person("Ada"))
         house.organizer = house.client(await house.new_key("write", organizer="other"))
-        ours = await house.open_event()
-        assert (await house.organizer.get(f"/v1/events/{theirs}/plan")).status_code == 404
-        foreign = await house.organizer.get(f"/v1/events/{ours}/plan?like={theirs}")
-        unknown = await house.organizer.get(f"/v1/events/{ours}/plan?like=none")
+        own_event = await house.open_event()
+        assert (await house.organizer.get(f"/v1/events/{foreign_event}/plan")).status_code == 404
+        foreign = await house.organizer.get(f"/v1/events/{own_event}/plan?like={foreign_event}")
+        unknown = await house.organizer.get(f"/v1/events/{own_event}/plan?like=none")
         assert foreign.status_code == 400
         assert foreign.json()["errors"] == unknown.json()["errors"]
 
 
-async def test_a_prediction_that_fails_is_unavailable():
-    """The model runs apart from the event loop."""
+async def test_failed_prediction_task_returns_503():
 
-    class Failing:
+    class FailingIsolation:
         async def run(self, *_):
             raise TaskFailed(Limit.TIME)
 
-    async with a_house(isolation=Failing()) as house:
+    async with a_house(isolation=FailingIsolation()) as house:
         await save_calibration(house.documents, CALIBRATION)
         assert (await house.organizer.get(f"/v1/events/{await house.open_event()}/plan")).status_code == 503
 
@@ -107,7 +106,6 @@ async def _start(house):
 
 @in_simulated_time
 async def test_the_server_is_measured_once_for_each_version():
-    """Reading starts nothing, and neither do further requests."""
     calibrator = HeldCalibrator()
     async with a_simulated_house(calibrator=calibrator) as house:
         await save_calibration(house.documents, replace(CALIBRATION, version="0.1.0"))
@@ -122,8 +120,7 @@ async def test_the_server_is_measured_once_for_each_version():
 
 @pytest.mark.parametrize("hangs", [False, True])
 @in_simulated_time
-async def test_after_a_failed_measurement_only_the_operator_measures_for_a_while(hangs):
-    """One that hangs is ended."""
+async def test_failed_or_hung_measurement_blocks_new_ones_for_a_while(hangs):
     calibrator = HeldCalibrator()
     async with a_simulated_house(calibrator=calibrator) as house:
         event = await house.open_event()
@@ -136,7 +133,7 @@ async def test_after_a_failed_measurement_only_the_operator_measures_for_a_while
 
 
 async def test_nothing_is_measured_in_a_rush_or_by_a_second_process():
-    """Without a calibrator, as in a cluster, it is left to the operator."""
+    """Without a calibrator, as in a cluster, the operator must measure manually."""
     async with a_house() as house:
         assert await _start(house) == "manual"
         calibrator = HeldCalibrator()
@@ -156,8 +153,8 @@ async def test_nothing_is_measured_in_a_rush_or_by_a_second_process():
 
 
 @pytest.mark.parametrize(("running", "expected"), [(3, 3), (0, 0), (None, CALIBRATION.setup.http_processes)])
-async def test_plans_are_for_the_processes_that_run(running, expected):
-    """The command may have had other settings. A cluster's size stays the kept one."""
+async def test_plan_uses_the_number_of_running_http_processes(running, expected):
+    """The calibration may have run with other settings. A cluster (`None`) keeps the stored number."""
     async with a_house() as house:
         await save_calibration(house.documents, CALIBRATION)
         calibration = await Measurements(house.documents, house.clock, None, bool, running).calibration()

@@ -1,4 +1,7 @@
-"""Ranges, bottlenecks, trouble and suggestions; the pattern of an earlier sale; the kept calibration."""
+"""Capacity predictions for a sale: ranges, bottlenecks, verdicts and suggested changes.
+
+Also covers arrival patterns and storage of the calibration (the server's measured costs).
+"""
 
 from __future__ import annotations
 
@@ -19,7 +22,6 @@ RUSH = Situation(people=100_000, seats=2_000)
 
 
 def test_a_quiet_sale_has_no_bottleneck_and_needs_no_change():
-    """The last answer comes when the last person does."""
     prediction = predict(Situation(people=300, seats=1_000, arrival=Arrival(60)), CALIBRATION)
     assert (prediction.holds, prediction.bottleneck, prediction.changes) == (True, None, ())
     assert (prediction.sold_out_s, prediction.all_answered_s.likely) == (None, 60)
@@ -37,7 +39,7 @@ def test_a_quiet_sale_has_no_bottleneck_and_needs_no_change():
     ],
 )
 def test_a_bottleneck_comes_with_its_remedy(setup, bottleneck, change):
-    """A suggestion's effect is what the prediction with it would say."""
+    """The stated effect of a suggestion must equal the prediction with that change applied."""
     prediction = predict(RUSH, CALIBRATION, setup)
     assert prediction.bottleneck is bottleneck
     assert change in [change.kind for change in prediction.changes]
@@ -47,7 +49,7 @@ def test_a_bottleneck_comes_with_its_remedy(setup, bottleneck, change):
 
 
 def test_another_machine_is_extrapolated_and_has_a_wider_range():
-    """What is in front of the machine is no extrapolation."""
+    """Adding a cache in front of the measured machine is not an extrapolation."""
     sold_out = replace(RUSH, seats=0)  # the same requests at any speed
     here, larger = (
         predict(sold_out, CALIBRATION, setup)
@@ -58,7 +60,7 @@ def test_another_machine_is_extrapolated_and_has_a_wider_range():
     assert widths == pytest.approx([SLOWEST - FASTEST, SLOWEST - FASTEST + 0.1], abs=0.03)
 
 
-def test_too_little_memory_does_not_hold_until_the_suggested_memory_is_there():
+def test_memory_shortage_is_fixed_by_the_suggested_amount():
     """4 GiB hold about 204,000 connections of 20 KB."""
     crowd = replace(RUSH, people=400_000)
     prediction = predict(crowd, CALIBRATION)
@@ -70,7 +72,7 @@ def test_too_little_memory_does_not_hold_until_the_suggested_memory_is_there():
 
 
 def test_people_beyond_the_connections_take_no_memory_but_may_give_up():
-    """They get a page that tries again, for a quarter of an hour."""
+    """Visitors beyond the connection limit get a page that retries for 15 minutes."""
     setup = replace(SETUP, connections=10_000)
     assert predict(replace(RUSH, people=400_000), CALIBRATION, setup).verdict is Verdict.SLOW
     prediction = predict(replace(RUSH, people=2_000_000), CALIBRATION, setup)
@@ -86,7 +88,7 @@ def test_people_beyond_the_connections_take_no_memory_but_may_give_up():
     ],
 )
 def test_the_mail_budget_counts_for_the_verdict(budget, verdict):
-    """1,000 tickets, which leave five of a day's mails for urgent ones."""
+    """The sale needs 1,000 mails, and five of the daily budget are reserved for urgent ones."""
     prediction = predict(
         Situation(people=1_000, seats=2_000), CALIBRATION, replace(SETUP, mail_budget=budget)
     )
@@ -96,14 +98,16 @@ def test_the_mail_budget_counts_for_the_verdict(budget, verdict):
     )
 
 
-@pytest.mark.parametrize(("kept", "expected"), [(10, 40), (3, 3)])
-def test_the_providers_limit_follows_the_settings_unless_another_was_kept(kept, expected):
-    """0.8.0 stored its constant of 10."""
-    assert replace(SETUP, payments_per_s=kept).with_provider(20).with_provider(40).payments_per_s == expected
+@pytest.mark.parametrize(("stored", "expected"), [(10, 40), (3, 3)])
+def test_payment_rate_follows_the_settings_unless_a_custom_rate_is_stored(stored, expected):
+    """Release 0.8.0 stored its default of 10."""
+    assert (
+        replace(SETUP, payments_per_s=stored).with_provider(20).with_provider(40).payments_per_s == expected
+    )
 
 
 def test_a_low_mail_limit_is_pointed_out():
-    """1,000 mails at one a second."""
+    """Raising the rate from 1 to 10 per second saves 900 s on 1,000 mails."""
     change = predict(RUSH, CALIBRATION, replace(SETUP, mails_per_s=1)).changes[-1]
     assert (change.kind, change.value) == (ChangeKind.MAIL_LIMIT, 10)
     assert change.before_s - change.after_s == pytest.approx(900, abs=2)
@@ -117,21 +121,20 @@ def test_a_low_mail_limit_is_pointed_out():
     ],
 )
 def test_payments_and_mails_count_for_the_verdict(limit, kind, remedy):
-    """1,000 orders take hours."""
+    """At these rates, 1,000 orders take hours."""
     prediction = predict(replace(RUSH, payment=Payment.ONLINE), CALIBRATION, replace(SETUP, **limit))
     assert (prediction.verdict, prediction.trouble.kind) == (Verdict.FAILS, kind)
     assert (prediction.changes[0].kind, prediction.changes[0].verdict) == (remedy, Verdict.HOLDS)
 
 
 @pytest.mark.parametrize("share", [0.9, 1.1])
-def test_a_limit_inside_the_range_is_close(share):
-    """On either side of the likely value."""
+def test_limit_inside_the_predicted_range_gives_a_close_verdict(share):
     memory = round(predict(RUSH, CALIBRATION).memory_bytes.likely * share)
     assert predict(RUSH, CALIBRATION, replace(SETUP, memory_bytes=memory)).verdict is Verdict.CLOSE
 
 
 def test_ranges_are_wide_near_saturation():
-    """People come about as fast as they are served. Without seats, they make the same requests either way."""
+    """People arrive about as fast as they are served. With no seats, the requests do not depend on speed."""
     sold_out = replace(RUSH, seats=0)
     at_once = predict(sold_out, CALIBRATION)
     steady = predict(replace(sold_out, arrival=Arrival(at_once.all_answered_s.likely)), CALIBRATION)
@@ -150,7 +153,7 @@ def test_ranges_are_wide_near_saturation():
     ],
 )
 def test_a_draw_is_suggested_only_for_a_race_that_most_people_lose(change):
-    """It must be possible, and have room for everybody."""
+    """A draw must also be possible and have room for all entrants."""
     assert predict(replace(RUSH, **change), CALIBRATION).with_draw is None
 
 
@@ -164,11 +167,10 @@ def test_the_effect_of_a_draw_is_the_prediction_for_entering_it_over_a_day():
 
 
 def test_only_a_cluster_survives_a_node():
-    """One machine has its measured restart."""
-    alone, cluster = (
+    single, cluster = (
         predict(RUSH, CALIBRATION, replace(SETUP, is_cluster=flag)).failure for flag in (False, True)
     )
-    assert (alone.process_s, alone.node_s, alone.waiting) == (3.0, None, 100_000)
+    assert (single.process_s, single.node_s, single.waiting) == (3.0, None, 100_000)
     assert (cluster.process_s, cluster.node_s) == (4.1, 27.1)
 
 
@@ -179,8 +181,7 @@ def test_the_pattern_of_an_earlier_sale_is_that_of_its_busiest_hour():
     assert (arrival_of([5]), arrival_of([])) == (Arrival(), None)
 
 
-async def test_the_newest_calibration_is_kept():
-    """One in another format counts as none."""
+async def test_latest_calibration_is_loaded_and_an_unknown_format_is_ignored():
     documents, newer = MemoryDocuments(), replace(CALIBRATION, machine="another")
     assert await load_calibration(documents) is None
     for calibration in (CALIBRATION, newer):

@@ -16,6 +16,5 @@ from veltrix.printing.typesetting import without_emoji
         ("ශ්\u200dරී ★ B♭ ©", "ශ්\u200dරී ★ B♭ ©"),
     ],
 )
-def test_emoji_leave_no_trace(name, printed):
-    """Signs, and the joiners that scripts need, stay."""
+def test_emoji_are_removed_but_symbols_and_script_joiners_stay(name, printed):
     assert without_emoji(f'["{name}"]') == f'["{printed}"]'

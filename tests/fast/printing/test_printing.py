@@ -1,4 +1,4 @@
-"""Badges and lists as PDF: what is on them, and where."""
+"""Content and layout of the PDFs for badges, attendance lists and certificates."""
 
 from __future__ import annotations
 
@@ -15,20 +15,19 @@ CSV = {"content-type": "text/csv"}
 
 
 def glyphs_of(page):
-    """Each letter or ligature on a page, with where its ink is: left, bottom, right, top."""
+    """Return each letter or ligature on a page with its bounding box (left, bottom, right, top)."""
     text = page.get_textpage()
     letters = text.get_text_range()
-    places = [text.get_charbox(at) for at in range(text.count_chars())]
-    found = {box: letter for letter, box in zip(letters, places, strict=False) if letter.isalnum()}
-    return [(letter, box) for box, letter in found.items()]
+    boxes = [text.get_charbox(index) for index in range(text.count_chars())]
+    letter_by_box = {box: letter for letter, box in zip(letters, boxes, strict=False) if letter.isalnum()}
+    return [(letter, box) for box, letter in letter_by_box.items()]
 
 
-async def test_one_badge_at_the_door():
-    """Who may only check in prints the badge of the scanned ticket, and of no other event's."""
+async def test_check_in_key_prints_a_badge_only_for_the_tickets_event():
     async with a_house() as house:
         event, other = [await house.open_event() for _ in range(2)]
-        made = (await house.register(event, person("Ada"))).json()
-        ticket = made["registration"]["seats"][0]["ticket"]
+        created = (await house.register(event, person("Ada"))).json()
+        ticket = created["registration"]["seats"][0]["ticket"]
         door = house.client(await house.new_key("check-in"))
         (page,) = pages_of(await door.get(f"/v1/events/{event}/badge?ticket={ticket.lower()}&labels=90x55"))
         assert "Ada" in text_of(page)
@@ -37,8 +36,7 @@ async def test_one_badge_at_the_door():
         assert refused.json()["type"].endswith("invalid_ticket")
 
 
-async def test_the_attendance_list_has_a_group_by_name():
-    """Confirmed people, or those whom the parameters choose; wrong parameters are named."""
+async def test_attendance_list_is_sorted_filtered_and_validates_parameters():
     async with a_house() as house:
         event = await house.open_event(pools=[{"key": "main", "capacity": 9}])
         for name, email in (("Émile", "emile"), ("Zora", "zora"), ("Eva", "eva")):
@@ -50,44 +48,45 @@ async def test_the_attendance_list_has_a_group_by_name():
         assert text.index("Émile") < text.index("Eva") < text.index("Zora")
         assert "Extras" in text
         assert "Zora" not in text_of(pages_of(await house.organizer.get(f"{path}?q=eva"))[0])
-        for wrong in (
+        for invalid_path in (
             "attendance-list?paper=a9",
             "badges?labels=900x900",
             "badges?skip=-1",
             "badges?codes=1",
         ):
-            refused = await house.organizer.get(f"/v1/events/{event}/{wrong}")
-            assert refused.json()["type"].endswith("invalid_query"), wrong
+            refused = await house.organizer.get(f"/v1/events/{event}/{invalid_path}")
+            assert refused.json()["type"].endswith("invalid_query"), invalid_path
 
 
 async def test_a_large_event_is_printed_in_one_file(monkeypatch):
-    """Badges and lists that are too many to set at once are set in parts, and nobody notices: one PDF has all
-    by name, the used labels stay free, and pages are counted through."""
+    """Large jobs are typeset in parts.
+
+    Sorting, skipped labels and page numbers must hold across the parts.
+    """
     monkeypatch.setattr(limits, "BADGES_TOGETHER", 11)  # two sheets of ten
     monkeypatch.setattr(limits, "LISTED_TOGETHER", 15)
     async with a_house() as house:
         event = await house.open_event(pools=[{"key": "main", "capacity": 90}])
         names = [f"Person {letter}{number} 5 0 R)" for letter in "ABCDE" for number in range(9)]
         rows = "".join(f"{name},{number}@example.org,std\n" for number, name in enumerate(names))
-        sent = await house.organizer.post(
+        imported = await house.organizer.post(
             f"/v1/events/{event}/imports", content=f"name,email,categories\n{rows}", headers=CSV
         )
-        assert sent.json is not None and '"accepted":45' in sent.text, sent.text
+        assert imported.json is not None and '"accepted":45' in imported.text, imported.text
         pages = pages_of(await house.organizer.get(f"/v1/events/{event}/badges?codes=true&skip=3"))
         assert len(pages) == 5
-        on_pages = [text_of(page) for page in pages]
-        assert [text.count("Person") for text in on_pages] == [7, 10, 10, 10, 8]
-        assert all(name in " ".join(on_pages) for name in names)
-        assert on_pages == sorted(on_pages, key=lambda text: text[text.index("Person") :])
-        codes = [each.text for each in zxingcpp.read_barcodes(pages[4].render(scale=3).to_pil())]
+        page_texts = [text_of(page) for page in pages]
+        assert [text.count("Person") for text in page_texts] == [7, 10, 10, 10, 8]
+        assert all(name in " ".join(page_texts) for name in names)
+        assert page_texts == sorted(page_texts, key=lambda text: text[text.index("Person") :])
+        codes = [barcode.text for barcode in zxingcpp.read_barcodes(pages[4].render(scale=3).to_pil())]
         assert len(set(codes)) == 8
         pages = pages_of(await house.organizer.get(f"/v1/events/{event}/attendance-list"))
         assert [text_of(page).split()[-1] for page in pages] == ["1", "2", "3"]
         assert [text_of(page).count("Person") for page in pages] == [15] * 3
 
 
-async def test_nobody_prints_without_end(monkeypatch):
-    """The limit is named."""
+async def test_printing_beyond_the_limit_is_refused(monkeypatch):
     monkeypatch.setattr(limits, "PRINTED_MAX", 1)
     async with a_house() as house:
         event = await house.open_event()
@@ -106,8 +105,7 @@ NARROW = "Nguyễn Thị Ánh Tuyết Ấ Ǻ"
 LONG = "Wolfeschlegelsteinhausenbergerdorff-Schwarzenbergstein Maximiliane"
 
 
-async def test_a_badge_has_what_its_design_says():
-    """The company, the ticket on its colour, and the logo of the organizer's pages; sorted by last name."""
+async def test_badges_follow_the_design_and_are_sorted_by_last_name():
     async with a_house() as house:
         event = await house.open_event(**PRINTED)
         await house.register(event, person("Ada", answers={"company": "Löwen GmbH"}))
@@ -123,12 +121,11 @@ async def test_a_badge_has_what_its_design_says():
         order = [text.index(name) for name in ("Ada", "Zoë", "Ludwig", "Wolf")]
         assert order == sorted(order)
         colours = page.render(scale=1).to_pil().convert("RGB").getcolors(1 << 20)
-        assert max(colours, key=lambda each: each[0] * (each[1] == (194, 65, 12)))[0] > 1000
+        assert max(colours, key=lambda entry: entry[0] * (entry[1] == (194, 65, 12)))[0] > 1000
 
 
 @pytest.mark.parametrize("labels", ["L4785", "L7160", "90x55", "74x105"])
 async def test_long_names_and_accents_never_collide(labels):
-    """Nothing leaves its own part of the badge, whatever the size."""
     async with a_house() as house:
         event = await house.open_event(**PRINTED)
         for number, name in enumerate((NARROW, LONG)):
@@ -139,18 +136,21 @@ async def test_long_names_and_accents_never_collide(labels):
         await house.organizer.put(f"/v1/events/{event}/print-design", json=design)
         pages = pages_of(await house.organizer.get(f"/v1/events/{event}/badges"))
         assert "Maximiliane" in text_of(pages[-1])
-        for (one, this), (other, that) in chain(*(combinations(glyphs_of(page), 2) for page in pages)):
-            wide = min(this[2], that[2]) - max(this[0], that[0])
-            high = min(this[3], that[3]) - max(this[1], that[1])
-            assert min(wide, high) < 0.7, (one, other)
+        for (letter, box), (other_letter, other_box) in chain(
+            *(combinations(glyphs_of(page), 2) for page in pages)
+        ):
+            overlap_x = min(box[2], other_box[2]) - max(box[0], other_box[0])
+            overlap_y = min(box[3], other_box[3]) - max(box[1], other_box[1])
+            assert min(overlap_x, overlap_y) < 0.7, (letter, other_letter)
 
 
-async def test_who_came_gets_a_certificate():
-    """With the name at its place in the text, and nobody else."""
+async def test_only_checked_in_attendees_get_a_certificate():
     async with a_house() as house:
         event = await house.open_event(**PRINTED)
-        made = [(await house.register(event, person(name))).json()["registration"] for name in ("Ada", "Bob")]
-        scan = {"ticket": made[0]["seats"][0]["ticket"], "scan_id": "one"}
+        registrations = [
+            (await house.register(event, person(name))).json()["registration"] for name in ("Ada", "Bob")
+        ]
+        scan = {"ticket": registrations[0]["seats"][0]["ticket"], "scan_id": "one"}
         await house.organizer.post(f"/v1/events/{event}/check-ins", json=scan)
         path = f"/v1/events/{event}/certificates"
         (page,) = pages_of(await house.organizer.get(path))
@@ -159,14 +159,13 @@ async def test_who_came_gets_a_certificate():
         await house.organizer.put(f"/v1/events/{event}/print-design", json=design)
         text = text_of(pages_of(await house.organizer.get(path))[0])
         assert "To Ada for Party" in text and "The board" in text
-        wrong = await house.organizer.put(
+        refused = await house.organizer.put(
             f"/v1/events/{event}/print-design", json={"certificates": {"text": "For you"}}
         )
-        assert wrong.json()["errors"][0]["field"] == "/certificates/text"
+        assert refused.json()["errors"][0]["field"] == "/certificates/text"
 
 
-async def test_events_look_as_their_organizer_wants():
-    """Unless they have a design of their own; a preview needs none that is saved."""
+async def test_event_inherits_the_organizers_design_unless_it_has_its_own():
     async with a_house() as house:
         first, second = [await house.open_event(**PRINTED, slug=slug) for slug in ("one", "two")]
         await house.organizer.put("/v1/print-design", json={"lists": {"signature": True}})
@@ -174,7 +173,7 @@ async def test_events_look_as_their_organizer_wants():
         lists = [
             await house.organizer.get(f"/v1/events/{event}/attendance-list") for event in (first, second)
         ]
-        assert ["Signature" in text_of(pages_of(each)[0]) for each in lists] == [True, False]
+        assert ["Signature" in text_of(pages_of(response)[0]) for response in lists] == [True, False]
         for kind in ("badges", "certificates", "lists"):
-            shown = await house.organizer.post(f"/v1/events/{first}/print-preview", json={"kind": kind})
-            assert shown.content.startswith(b"\x89PNG"), shown.text
+            preview = await house.organizer.post(f"/v1/events/{first}/print-preview", json={"kind": kind})
+            assert preview.content.startswith(b"\x89PNG"), preview.text

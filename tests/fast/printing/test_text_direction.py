@@ -8,7 +8,7 @@ from tests.support.printing import pages_of
 
 @pytest.mark.parametrize("language", ["ar", "en"])
 async def test_a_latin_address_begins_with_its_house_number(language):
-    """Without isolation, an Arabic ticket has the number to the right of the street."""
+    """Without bidi isolation, an Arabic ticket shows the number to the right of the street."""
     async with a_house() as house:
         event = await house.open_event(venue="987 Quay St.", languages=[language])
         link = (await house.register(event)).json()["link"]

@@ -7,5 +7,5 @@ from veltrix.domain import limits
 
 @pytest.fixture(autouse=True)
 def _short_reads(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A processor looks whether it is to stop after each read; here it need not be patient."""
+    """Shorten log reads, because a processor checks for a stop request only between reads."""
     monkeypatch.setattr(limits, "READ_WAIT_S", 0.01)

@@ -1,4 +1,7 @@
-"""The same log leads to the same ledger, however it is divided into batches."""
+"""Deciding commands in batches: the same log produces the same ledger, however it is divided.
+
+A "continuation" is a system command that resumes waitlist promotions that did not fit into one decision.
+"""
 
 from __future__ import annotations
 
@@ -29,8 +32,7 @@ sizes = st.lists(st.integers(1, 30), max_size=30)
 
 
 @given(seed=seeds, sizes=sizes, cached=st.sampled_from([0, 1, 1_000]))
-async def test_batches_do_not_show(seed: int, sizes: list[int], cached: int):
-    """One record at a time, all at once, or any cut between, with few events cached or many: one ledger."""
+async def test_ledger_is_independent_of_batch_and_cache_sizes(seed: int, sizes: list[int], cached: int):
     records = any_log(Random(seed), 60)
     one_by_one = await replayed(records)
     assert await replayed(records, [len(records)]) == one_by_one
@@ -38,13 +40,12 @@ async def test_batches_do_not_show(seed: int, sizes: list[int], cached: int):
 
 
 @given(seed=seeds, sizes=sizes)
-async def test_batches_decide_what_judge_decides(seed: int, sizes: list[int]):
-    """A batch loads all that its decisions need: each comes out as on a partition that is loaded whole."""
+async def test_batch_decisions_match_a_fully_loaded_partition(seed: int, sizes: list[int]):
     records = any_log(Random(seed), 60)
     replay, partition = Replay(), Partition()
     outcomes = [outcome for batch in (records[:9], records[9:]) for outcome in await replay.decide(batch)]
     decisions = iter(decision for outcome in outcomes for decision in outcome.changes.decisions)
-    for entry in (entry for each in records for entry in read_entries([each])):
+    for entry in (entry for log_record in records for entry in read_entries([log_record])):
         decision = next(decisions)
         if isinstance(entry.said, Envelope):
             partition.now_ms = entry.record.append_ms
@@ -57,17 +58,16 @@ async def test_batches_decide_what_judge_decides(seed: int, sizes: list[int]):
 
 @pytest.fixture
 def partition() -> Partition:
-    """Where commands are made up; the ledger's own decisions come from the batches."""
+    """Return an in-memory partition that is used only to build commands."""
     return Partition()
 
 
 def asked(partition: Partition) -> list[LogRecord]:
-    """All that was asked of the partition, as records."""
+    """Return the commands submitted to the partition as log records."""
     return records_of(partition.log)
 
 
-async def test_a_duplicate_inside_one_batch_is_a_duplicate(partition: Partition):
-    """A command that stands twice in one batch has one decision; the second names the first."""
+async def test_duplicate_within_a_batch_refers_to_the_original(partition: Partition):
     event = partition.create(event_spec())
     partition.register(event)
     envelope, _ = partition.log[-1]
@@ -83,19 +83,20 @@ async def test_a_duplicate_inside_one_batch_is_a_duplicate(partition: Partition)
     assert len(outcome.changes.facts) == 3
 
 
-async def test_a_duplicate_in_a_later_batch_is_a_duplicate(partition: Partition):
-    """The ledger remembers what was decided."""
+async def test_duplicate_in_a_later_batch_refers_to_the_original(partition: Partition):
     event = partition.create(event_spec())
     partition.register(event)
     envelope, _ = partition.log[-1]
     replay = Replay()
     await replay.decide(asked(partition))
     [outcome] = await replay.decide([record(3, envelope)])
-    assert [(each.outcome, each.original) for each in outcome.changes.decisions] == [(Outcome.DUPLICATE, 2)]
+    assert [(decision.outcome, decision.original) for decision in outcome.changes.decisions] == [
+        (Outcome.DUPLICATE, 2)
+    ]
 
 
 async def test_a_record_that_was_appended_twice_keeps_its_key(partition: Partition):
-    """A duplicate under the key of its original does not offer that key to be destroyed as unused."""
+    """A duplicate shares its original's encryption key, which must not be swept as unused."""
     event = partition.create(event_spec())
     partition.register(event)
     envelope, _ = partition.log[-1]
@@ -119,8 +120,7 @@ HOSTILE: dict[str, tuple[bytes, Refusal]] = {
 
 
 @pytest.mark.parametrize("name", HOSTILE)
-async def test_what_is_no_command_is_refused_and_the_partition_goes_on(partition: Partition, name: str):
-    """Garbage, an unknown version and an oversized record each have a refused decision with its reason."""
+async def test_invalid_record_is_refused_and_processing_continues(partition: Partition, name: str):
     value, refusal = HOSTILE[name]
     event = partition.create(event_spec())
     partition.register(event)
@@ -128,8 +128,8 @@ async def test_what_is_no_command_is_refused_and_the_partition_goes_on(partition
     values: list[tuple[Any, int]] = [create, (value, NOW_MS), opened, (value, NOW_MS), register]
     [outcome] = await Replay().decide(records_of(values))
     decisions = outcome.changes.decisions
-    assert [each.refusal for each in decisions] == [None, refusal, None, refusal, None]
-    assert [each.offset for each in decisions] == [0, 1, 2, 3, 4]
+    assert [decision.refusal for decision in decisions] == [None, refusal, None, refusal, None]
+    assert [decision.offset for decision in decisions] == [0, 1, 2, 3, 4]
     bad = decisions[1]
     assert bad.outcome is Outcome.REFUSED
     assert bad.detail
@@ -138,22 +138,21 @@ async def test_what_is_no_command_is_refused_and_the_partition_goes_on(partition
 
 
 def poison(monkeypatch: pytest.MonkeyPatch, person: str) -> None:
-    """Let the decision about one person raise, after it has changed some of the state."""
-    honest = decider.RULES[1].steps[ask.Register]
+    """Make the decision for one person raise after it has modified the state."""
+    original_step = decider.RULES[1].steps[ask.Register]
 
     def step(context: Any, body: Any) -> Any:
         if body.person == person:
             context.event.pools["main"].taken += 1
             raise ZeroDivisionError("a defect")
-        return honest(context, body)
+        return original_step(context, body)
 
     monkeypatch.setitem(decider.RULES[1].steps, ask.Register, step)
 
 
-async def test_a_decision_that_raises_is_told_with_its_index(
+async def test_raising_decision_aborts_the_batch_with_its_index(
     partition: Partition, monkeypatch: pytest.MonkeyPatch
 ):
-    """The batch stops at the culprit; nothing of it is committed."""
     event = partition.create(event_spec())
     partition.register(event, person="ann")
     partition.register(event, person="bob")
@@ -166,30 +165,30 @@ async def test_a_decision_that_raises_is_told_with_its_index(
 async def test_replay_with_the_quarantine_list_makes_the_same_ledger(
     partition: Partition, monkeypatch: pytest.MonkeyPatch
 ):
-    """A quarantined record is an entry that replay takes as input, also once the defect is mended."""
+    """Replay takes the quarantine list as input, so the result is the same after the defect is fixed."""
     event = partition.create(event_spec())
     for person in ("ann", "bob", "cyd"):
         partition.register(event, person=person)
     partition.judge(partition.log[3][0])  # bob tries again
-    records, listed = asked(partition), {3: "ZeroDivisionError: a defect"}
+    records, quarantined = asked(partition), {3: "ZeroDivisionError: a defect"}
     poison(monkeypatch, "bob")
-    live = Replay(listed)
-    for each in records:
-        await live.decide([each])
+    live = Replay(quarantined)
+    for log_record in records:
+        await live.decide([log_record])
     monkeypatch.undo()
     rows = await live.rows()
-    assert rows == await replayed(records, [len(records)], listed)
+    assert rows == await replayed(records, [len(records)], quarantined)
     assert rows == await replayed(records, [2, 2, 2], await live.ledger.quarantined(0))
     decisions = [(await live.ledger.decision(envelope.id)) for envelope, _ in partition.log]
-    outcome, again = decisions[3], live.ledger
+    outcome, ledger = decisions[3], live.ledger
     assert outcome is not None
-    assert (outcome[0].outcome, outcome[0].detail) == (Outcome.QUARANTINED, listed[3])
+    assert (outcome[0].outcome, outcome[0].detail) == (Outcome.QUARANTINED, quarantined[3])
     assert outcome[0].key_id is not None
-    assert (await again.head(0)).next_offset == 6  # type: ignore[union-attr]  # the partition exists
+    assert (await ledger.head(0)).next_offset == 6  # type: ignore[union-attr]  # the partition exists
 
 
-async def test_only_the_first_change_of_an_event_shares_a_batch(partition: Partition):
-    """A change of an event stands at the head of its batch, so that the ledger sees each ceiling."""
+async def test_event_change_starts_a_new_batch(partition: Partition):
+    """The ledger must see every intermediate capacity limit."""
     event = partition.create(event_spec(3))
     for version, capacity in ((2, 1), (3, 5)):
         partition.ask(
@@ -206,27 +205,28 @@ async def test_an_event_of_another_partition_is_unknown(partition: Partition):
     event = partition.create(event_spec())
     partition.register(event)
     await replay.decide(asked(partition))
-    astray = Replay(partition=1)
-    astray.ledger = replay.ledger
-    astray.log = replace(LOG, partitions=2)
+    other_partition = Replay(partition=1)
+    other_partition.ledger = replay.ledger
+    other_partition.log = replace(LOG, partitions=2)
     envelope = partition.envelope(ask.CloseEvent(), event)
-    [outcome] = await astray.decide([record(0, envelope)])
+    [outcome] = await other_partition.decide([record(0, envelope)])
     assert outcome.changes.decisions[0].refusal is Refusal.UNKNOWN_EVENT
 
 
-async def test_replies_carry_the_fact_that_answers(partition: Partition):
-    """Each record with an address has its reply, in order, with its own fact and not a promotion."""
+async def test_each_reply_carries_its_commands_own_fact(partition: Partition):
     event = partition.create(event_spec(1, waitlist=Waitlist(5)))
     first = partition.registered(event)
     partition.register(event)
     partition.ask(ask.Cancel(first), event)
     partition.judge(partition.log[-1][0])
-    records = [replace(each, reply_to="me" if each.offset else "") for each in asked(partition)]
+    records = [
+        replace(log_record, reply_to="me" if log_record.offset else "") for log_record in asked(partition)
+    ]
     [outcome] = await Replay().decide(records)
     replies = outcome.replies["me"]
     assert [reply.decision.offset for reply in replies] == [1, 2, 3, 4, 5]
-    own = [reply.own.fact.kind if reply.own is not None else None for reply in replies]
-    assert own == [
+    kinds = [reply.own.fact.kind if reply.own is not None else None for reply in replies]
+    assert kinds == [
         FactKind.EVENT_OPENED,
         FactKind.REGISTRATION_CONFIRMED,
         FactKind.REGISTRATION_WAITLISTED,
@@ -237,23 +237,22 @@ async def test_replies_carry_the_fact_that_answers(partition: Partition):
 
 
 async def test_facts_are_numbered_without_a_gap(partition: Partition):
-    """Sequence numbers go on over batches and partitions' refusals, and name their cause."""
     event = partition.create(event_spec(2, waitlist=Waitlist(5)))
     holders = [partition.registered(event) for _ in range(4)]
     partition.ask(ask.Cancel(holders[0]), event)
     replay = Replay()
-    outcomes = [outcome for each in asked(partition) for outcome in await replay.decide([each])]
+    outcomes = [outcome for log_record in asked(partition) for outcome in await replay.decide([log_record])]
     facts = [fact for outcome in outcomes for fact in outcome.changes.facts]
     assert [fact.seq for fact in facts] == list(range(1, len(facts) + 1))
     for outcome in outcomes:
         for decision in outcome.changes.decisions:
-            of_it = [fact.seq for fact in facts if fact.offset == decision.offset]
-            assert len(of_it) == decision.facts
-            assert of_it[:1] == ([decision.first_seq] if of_it else [])
+            decision_seqs = [fact.seq for fact in facts if fact.offset == decision.offset]
+            assert len(decision_seqs) == decision.facts
+            assert decision_seqs[:1] == ([decision.first_seq] if decision_seqs else [])
 
 
 async def raised(partition: Partition, waiting: int, capacity: int) -> tuple[Replay, str]:
-    """An event with so many who wait, whose capacity was just raised."""
+    """Create an event with `waiting` people on its waitlist, then raise its capacity."""
     event = partition.create(event_spec(1, waitlist=Waitlist(2 * waiting)))
     for _ in range(1 + waiting):
         partition.register(event)
@@ -264,7 +263,7 @@ async def raised(partition: Partition, waiting: int, capacity: int) -> tuple[Rep
 
 
 async def drain(replay: Replay, partition: Partition) -> list[int]:
-    """Feed each continuation back as the processor does; the number of facts of each decision."""
+    """Decide continuations until none is left, and return the number of facts of each."""
     counts: list[int] = []
     while replay.continuations:
         [due] = replay.continuations
@@ -278,14 +277,13 @@ async def drain(replay: Replay, partition: Partition) -> list[int]:
     return counts
 
 
-async def test_promotions_beyond_one_decision_go_on_by_continuations(partition: Partition):
-    """Capacity raised for 1,000 who wait: each decision promotes its share, continuations drain the rest."""
+async def test_continuations_promote_a_long_waitlist_in_order(partition: Partition):
     replay, event = await raised(partition, 1_000, 2_000)
     assert [due.event for due in replay.continuations] == [event]
     counts = await drain(replay, partition)
-    most = limits.PROMOTIONS_PER_DECISION
-    left = 1_000 - most
-    assert counts == [most] * (left // most) + [left % most]
+    per_decision = limits.PROMOTIONS_PER_DECISION
+    remaining = 1_000 - per_decision
+    assert counts == [per_decision] * (remaining // per_decision) + [remaining % per_decision]
     arrivals = [
         fact.fact.registration.arrival
         for fact in await replay.ledger.facts(0, 0, 10_000)
@@ -295,8 +293,7 @@ async def test_promotions_beyond_one_decision_go_on_by_continuations(partition: 
     assert arrivals == sorted(arrivals)
 
 
-async def test_a_command_in_between_comes_after_the_promotions_that_are_due(partition: Partition):
-    """Whoever registers before the continuation waits behind those who waited, and seats stay in order."""
+async def test_new_registration_does_not_overtake_pending_promotions(partition: Partition):
     replay, event = await raised(partition, 200, 201)
     latecomer = partition.envelope(ask.OpenEvent(), event, actor=Actor.REGISTRANT)
     partition.register(event)
@@ -317,32 +314,28 @@ async def test_a_command_in_between_comes_after_the_promotions_that_are_due(part
     assert (view.waiting, view.pools[0].free) == (1, 0)
 
 
-async def test_an_event_asks_for_one_continuation_a_batch(partition: Partition):
-    """However many decisions of a batch leave promotions due, one command goes on; none if none is left."""
+async def test_batch_requests_at_most_one_continuation_per_event(partition: Partition):
     replay, event = await raised(partition, 300, 1_000)
     replay.continuations = []
     start = len(partition.log)
     for _ in range(3):
         partition.ask(ask.ContinuePromotions(), event)
-    partition.judge(
-        partition.log[start][0]
-    )  # comes again, and decides nothing about the event; so does the next
+    partition.judge(partition.log[start][0])  # this duplicate and the next command do not affect the event
     partition.ask(ask.ContinuePromotions(), event, organizer="org_2")
     [outcome] = await replay.decide(
-        [record(start + n, each[0]) for n, each in enumerate(partition.log[start:])]
+        [record(start + n, entry[0]) for n, entry in enumerate(partition.log[start:])]
     )
     assert [(due.event, due.offset) for due in outcome.continuations] == [(event, start + 2)]
     start = len(partition.log)
     for _ in range(3):
         partition.ask(ask.ContinuePromotions(), event)
     [outcome] = await replay.decide(
-        [record(start + n, each[0]) for n, each in enumerate(partition.log[start:])]
+        [record(start + n, entry[0]) for n, entry in enumerate(partition.log[start:])]
     )
     assert outcome.continuations == []
 
 
-async def test_nothing_of_a_failed_batch_is_left(partition: Partition):
-    """Deciding changes the state it is given and nothing else: the ledger's rows are copies."""
+async def test_uncommitted_batch_does_not_modify_the_ledger(partition: Partition):
     event = partition.create(event_spec(waitlist=Waitlist(5)))
     partition.register(event)
     replay = Replay()
@@ -360,8 +353,7 @@ async def test_nothing_of_a_failed_batch_is_left(partition: Partition):
     assert await replay.rows() == before
 
 
-async def test_a_batch_leaves_the_waiting_line_alone(partition: Partition):
-    """Nothing else that it loaded or changed is kept for the next one, and not what it asked for in vain."""
+async def test_only_the_waitlist_stays_cached_after_a_batch(partition: Partition):
     event = partition.create(event_spec(1, waitlist=Waitlist(5), one_per_email=True))
     seated, _, waiting = [partition.registered(event, person=name) for name in ("a", "b", "c")]
     replay = Replay()
@@ -369,16 +361,15 @@ async def test_a_batch_leaves_the_waiting_line_alone(partition: Partition):
     start = len(partition.log)
     partition.ask(ask.Cancel(seated), event)
     partition.ask(ask.Cancel("reg_" + "0" * 32), "evt_" + "0" * 32)
-    await replay.decide([record(start + n, each[0]) for n, each in enumerate(partition.log[start:])])
+    await replay.decide([record(start + n, entry[0]) for n, entry in enumerate(partition.log[start:])])
     assert list(replay.state.events) == [event]
-    kept = replay.state.events[event]
-    assert kept is not None
-    assert list(kept.registrations) == [waiting]
-    assert (kept.people, kept.seat_owners, kept.whole) == ({}, {}, False)
+    cached_event = replay.state.events[event]
+    assert cached_event is not None
+    assert list(cached_event.registrations) == [waiting]
+    assert (cached_event.people, cached_event.seat_owners, cached_event.whole) == ({}, {}, False)
 
 
-async def test_events_are_forgotten_but_for_the_latest(partition: Partition):
-    """A cache of so many events keeps those that were loaded last; their waiting lines stay whole."""
+async def test_cache_keeps_the_most_recent_events_with_their_waitlists(partition: Partition):
     events = [partition.create(event_spec(0, slug=f"conf-{n}", waitlist=Waitlist(5))) for n in range(3)]
     for event in events:
         partition.ask(ask.ChangeEvent(with_capacity(partition.event(event).spec, main=1), 2), event)
@@ -387,11 +378,11 @@ async def test_events_are_forgotten_but_for_the_latest(partition: Partition):
     partition.ask(ask.ContinuePromotions(), events[0])
     replay = Replay()
     replay.events_cached = 2
-    for each in asked(partition):
-        await replay.decide([each])
+    for log_record in asked(partition):
+        await replay.decide([log_record])
     assert set(replay.state.events) == {events[0], events[2]}
-    kept = replay.state.events[events[2]]
-    assert kept is not None
-    assert len(kept.waiting) == len(kept.registrations) == 1
-    assert kept.people == {}
+    cached_event = replay.state.events[events[2]]
+    assert cached_event is not None
+    assert len(cached_event.waiting) == len(cached_event.registrations) == 1
+    assert cached_event.people == {}
     assert replay.state.decided == {}

@@ -1,4 +1,6 @@
-"""No key is destroyed while stored data uses it, and abandoned keys still are."""
+"""An encryption key is never destroyed while stored data uses it, but the unused keys of refused commands
+are.
+"""
 
 from dataclasses import replace
 
@@ -30,29 +32,32 @@ async def refusal_of(house, event, command, version=None):
 
 
 async def ordered_with_invoice(house, event):
-    """The stored registration. A receipt stays requested until it is paid."""
+    """Order with an invoice address and return the stored registration.
+
+    A receipt is issued only on payment.
+    """
     response = await house.register(event, person("Ada", invoice=ADDRESS))
     return await house.ledger.registration(response.json()["registration"]["id"])
 
 
-async def transfer(house, registration, **more):
+async def transfer(house, registration, **overrides):
     path = f"/v1/registrations/{registration}/transfer"
-    assert (await house.organizer.post(path, json={"contact": BOB, **more})).is_success
+    assert (await house.organizer.post(path, json={"contact": BOB, **overrides})).is_success
 
 
 @pytest.mark.parametrize("details", [SELLER, RECEIPTS], ids=["issued", "requested"])
 @pytest.mark.parametrize("rules_version", [10, 11])
-async def test_a_version_conflict_destroys_only_a_key_of_its_own(details, rules_version):
+async def test_version_conflict_destroys_a_new_key_but_not_a_shared_one(details, rules_version):
     """An automatic correction reuses the invoice's key, and a buyer's request has a new one."""
     async with a_business(details, rules_version) as (house, event):
         stored = await ordered_with_invoice(house, event)
         shared = (stored.invoice_wish or stored.invoices[0]).box
-        [(own, _)] = await house.vault.reserve(1)
-        for box in (shared, replace(shared, key_id=own)):
+        [(new_key, _)] = await house.vault.reserve(1)
+        for box in (shared, replace(shared, key_id=new_key)):
             command = IssueInvoice(stored.id, "PARTY-", "en", box)
             assert await refusal_of(house, event, command, stored.version + 1) is Refusal.VERSION_CONFLICT
-        assert await house.vault.existing([shared.key_id, own]) == {shared.key_id}
-        assert [key_id for _, key_id in await swept_keys(house.ledger)] == [own]
+        assert await house.vault.existing([shared.key_id, new_key]) == {shared.key_id}
+        assert [key_id for _, key_id in await swept_keys(house.ledger)] == [new_key]
 
 
 async def test_the_sweep_keeps_the_key_of_a_correction_with_another_refusal():
@@ -66,7 +71,7 @@ async def test_the_sweep_keeps_the_key_of_a_correction_with_another_refusal():
 
 
 async def test_a_quarantined_record_abandons_only_keys_that_cannot_be_in_use():
-    """A correction and the copy of a decided command name keys of stored data."""
+    """An invoice correction and a duplicate command both refer to keys that stored data uses."""
     async with a_business() as (house, event):
         stored = await ordered_with_invoice(house, event)
         register = decode_command((await house.log.read(0, stored.arrival, 1, 0))[0].value)
@@ -83,7 +88,7 @@ async def test_a_quarantined_record_abandons_only_keys_that_cannot_be_in_use():
 
 @pytest.mark.parametrize(("erased", "is_kept"), [("bob", True), ("ada", False)])
 async def test_a_requested_invoice_belongs_to_the_buyer_after_a_transfer(erased, is_kept):
-    """Its address is deleted with the buyer, and not with the new holder."""
+    """The invoice address is erased with the buyer, not with the new holder."""
     async with a_business(RECEIPTS) as (house, event):
         stored = await ordered_with_invoice(house, event)
         await transfer(house, stored.id)
@@ -103,8 +108,7 @@ async def run_retention(house, event):
     return bool(await house.vault.existing([record.id]))
 
 
-async def test_a_requested_invoice_follows_a_postponed_event():
-    """Its key lasts until some months after the new date."""
+async def test_key_of_a_requested_invoice_is_kept_longer_for_a_postponed_event():
     async with a_business(RECEIPTS) as (house, event):
         await ordered_with_invoice(house, event)
         year = int((await house.ledger.event(event)).event.spec.starts_local[:4]) + 2
@@ -115,7 +119,7 @@ async def test_a_requested_invoice_follows_a_postponed_event():
 
 
 async def test_an_invoice_key_lasts_for_the_credit_note_of_a_transferred_ticket():
-    """Rules 10 store it in another registration, here a year later."""
+    """Rules 10 store the credit note in the recipient's registration, here a year later."""
     async with a_business(rules_version=10) as (house, event):
         registration, link = await registered(house, event, seats=2)
         await invoiced(house, link)

@@ -1,4 +1,4 @@
-"""The service owns its partitions again after an interruption."""
+"""The processing service retries acquiring its partitions, and can be stopped at any time."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from veltrix.processing.service import ProcessingService
 
 
 class Moody(MemoryCoordinator):
-    """A coordinator that fails when it is first asked, as one does whose disk is full."""
+    """A coordinator whose first two acquisitions fail."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -38,7 +38,6 @@ class Moody(MemoryCoordinator):
 
 
 def service(log: MemoryLog, coordinator: MemoryCoordinator) -> ProcessingService:
-    """A service on memory."""
     return ProcessingService(
         log,
         MemoryLedger(),
@@ -51,22 +50,20 @@ def service(log: MemoryLog, coordinator: MemoryCoordinator) -> ProcessingService
     )
 
 
-async def test_a_coordinator_that_fails_is_asked_again() -> None:
-    """A partition whose owner could not be settled once is decided as soon as it can be."""
+async def test_failed_acquisition_is_retried() -> None:
     log, coordinator = MemoryLog(), Moody()
-    it = service(log, coordinator)
-    await it.start()
+    processing = service(log, coordinator)
+    await processing.start()
     await coordinator.failed.wait()
     await log.append(0, Record(b"garbage"))
     async with asyncio.timeout(10):
-        while (head := await it.ledger.head(0)) is None or head.next_offset < 1:  # noqa: ASYNC110 - a ledger gives no signal
+        while (head := await processing.ledger.head(0)) is None or head.next_offset < 1:  # noqa: ASYNC110 - a ledger gives no signal
             await asyncio.sleep(0.01)
-    await it.stop()
+    await processing.stop()
 
 
-async def test_it_stops_twice_and_while_starting() -> None:
-    """Stopping is safe at any time and any number of times."""
-    it = service(MemoryLog(), MemoryCoordinator())
-    await it.start()
-    await it.stop()
-    await it.stop()
+async def test_stop_is_safe_during_startup_and_idempotent() -> None:
+    processing = service(MemoryLog(), MemoryCoordinator())
+    await processing.start()
+    await processing.stop()
+    await processing.stop()

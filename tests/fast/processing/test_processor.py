@@ -1,4 +1,10 @@
-"""The processor reads, decides, commits and replies, and recovers from failures of each step."""
+"""The partition processor reads commands from the log, decides them, commits to the ledger and replies.
+
+These tests inject a failure at each step.
+
+An owner is "fenced" when a successor with a higher term takes over. A record is "quarantined" when it is
+skipped because it cannot be decided or stored.
+"""
 
 from __future__ import annotations
 
@@ -30,12 +36,12 @@ from veltrix.ports.log import LogIdentity, LogRecord, Record
 
 @pytest.fixture
 def bench() -> Bench:
-    """Processing on memory."""
+    """Return a processing setup with in-memory adapters."""
     return Bench()
 
 
 async def opened(bench: Bench, registrations: int = 3) -> tuple[str, int]:
-    """An event with registrations, on the log; its id and the last offset."""
+    """Append an event with registrations to the log. Return its id and the last offset."""
     event = bench.partition.create(event_spec(waitlist=Waitlist(5)))
     for _ in range(registrations):
         bench.partition.register(event)
@@ -43,12 +49,11 @@ async def opened(bench: Bench, registrations: int = 3) -> tuple[str, int]:
 
 
 async def rows_of(bench: Bench) -> list[Any]:
-    """What the ledger holds."""
     return [row async for row in bench.ledger.rows()]
 
 
 async def expected_rows(bench: Bench, quarantined: dict[int, str] | None = None) -> list[Any]:
-    """What a plain replay of the log makes of it."""
+    """Return the ledger rows that a plain replay of the log produces."""
     _, high = await bench.log.bounds(0)
     replay = Replay(quarantined)
     replay.log = bench.log.identity
@@ -56,8 +61,7 @@ async def expected_rows(bench: Bench, quarantined: dict[int, str] | None = None)
     return await replay.rows()
 
 
-async def test_what_is_asked_is_decided_and_answered(bench: Bench):
-    """Every record is decided in order, and whoever waits for it gets a reply with the fact that answers."""
+async def test_every_command_is_decided_in_order_and_gets_a_reply(bench: Bench):
     _, last = await opened(bench)
     await bench.run_until_decided(await bench.processor(), last)
     assert await rows_of(bench) == await expected_rows(bench)
@@ -65,8 +69,7 @@ async def test_what_is_asked_is_decided_and_answered(bench: Bench):
     assert all(reply.own is not None for reply in bench.answers)
 
 
-async def test_takeover_goes_on_where_the_last_owner_stopped(bench: Bench):
-    """A successor starts at the ledger's offset, time and sequence; nothing is decided twice."""
+async def test_successor_resumes_at_the_ledgers_offset(bench: Bench):
     event, last = await opened(bench)
     first = await bench.processor()
     await bench.run_until_decided(first, last)
@@ -80,8 +83,7 @@ async def test_takeover_goes_on_where_the_last_owner_stopped(bench: Bench):
     assert bench.signals.of("decided").count(("register", "accepted", "")) == 4
 
 
-async def test_an_owner_that_is_fenced_steps_down(bench: Bench):
-    """Once a newer term has taken the partition, the older owner's commit changes nothing and it ends."""
+async def test_fenced_owner_stops_without_committing(bench: Bench):
     event, last = await opened(bench)
     old = await bench.processor()
     running = asyncio.create_task(old.run())
@@ -96,8 +98,7 @@ async def test_an_owner_that_is_fenced_steps_down(bench: Bench):
     assert len(bench.answers) == last + 1, "nothing of an uncommitted batch leaves the process"
 
 
-async def test_an_owner_whose_term_is_old_cannot_begin(bench: Bench):
-    """A takeover under a term below the ledger's is refused."""
+async def test_owner_with_an_old_term_cannot_start(bench: Bench):
     await opened(bench)
     await bench.ledger.take_over(0, Term(9, 9), "successor", bench.log.identity)
     with pytest.raises(Fenced):
@@ -105,8 +106,9 @@ async def test_an_owner_whose_term_is_old_cannot_begin(bench: Bench):
 
 
 @pytest.mark.parametrize(("when", "starts"), [("before", [0, 0, 3]), ("after", [0, 3])])
-async def test_an_unknown_outcome_is_read_back_through_the_fence(bench: Bench, when: str, starts: list[int]):
-    """Whether the batch was committed or not, it is in the ledger once: the fence was taken anew."""
+async def test_batch_with_an_unknown_commit_outcome_is_stored_once(
+    bench: Bench, when: str, starts: list[int]
+):
     _, last = await opened(bench)
     bench.ledger.script.append((when, OutcomeUnknown("the connection broke")))
     processor = await bench.processor()
@@ -116,8 +118,7 @@ async def test_an_unknown_outcome_is_read_back_through_the_fence(bench: Bench, w
     assert [start for start, _ in bench.ledger.tries] == starts
 
 
-async def test_an_unknown_outcome_after_a_successor_ends_ownership(bench: Bench):
-    """If another owner took over meanwhile, reading back through the fence tells: step down."""
+async def test_unknown_commit_outcome_after_a_takeover_raises_fenced(bench: Bench):
     _, _ = await opened(bench)
     processor = await bench.processor()
 
@@ -133,8 +134,7 @@ async def test_an_unknown_outcome_after_a_successor_ends_ownership(bench: Bench)
     assert await bench.next_offset() == 0
 
 
-async def test_a_ledger_that_is_away_ends_ownership(bench: Bench):
-    """Unavailable: nothing was written; the service backs off and comes again."""
+async def test_unavailable_ledger_stops_the_processor(bench: Bench):
     await opened(bench)
     bench.ledger.script.append(("before", Unavailable("no primary")))
     with pytest.raises(Unavailable):
@@ -143,13 +143,13 @@ async def test_a_ledger_that_is_away_ends_ownership(bench: Bench):
 
 
 def poison(monkeypatch: pytest.MonkeyPatch, *persons: str) -> None:
-    """Let decisions about these people raise."""
-    honest = decider.RULES[1].steps[ask.Register]
+    """Make the decisions for these people raise."""
+    original_step = decider.RULES[1].steps[ask.Register]
 
     def step(context: Any, body: Any) -> Any:
         if body.person in persons:
             raise ZeroDivisionError("a defect")
-        return honest(context, body)
+        return original_step(context, body)
 
     monkeypatch.setitem(decider.RULES[1].steps, ask.Register, step)
 
@@ -157,7 +157,6 @@ def poison(monkeypatch: pytest.MonkeyPatch, *persons: str) -> None:
 async def test_a_decision_that_raises_is_tried_alone_and_quarantined(
     bench: Bench, monkeypatch: pytest.MonkeyPatch
 ):
-    """The culprits are set aside with their reason, all others decided; replay with the list agrees."""
     event = bench.partition.create(event_spec())
     people = ["ann", "bob", "cyd", "dan", "eva"]
     for person in people:
@@ -169,7 +168,7 @@ async def test_a_decision_that_raises_is_tried_alone_and_quarantined(
     assert quarantined == {3: "ZeroDivisionError: a defect", 6: "ZeroDivisionError: a defect"}
     assert await rows_of(bench) == await expected_rows(bench, quarantined)
     assert [size for (size,) in bench.signals.of("batch")] == [3, 1, 2, 1], (
-        "what stands before goes first, whole"
+        "records before a failing one form one batch"
     )
     outcomes = {reply.decision.offset: reply.decision.outcome for reply in bench.answers}
     assert outcomes[3] is outcomes[6] is Outcome.QUARANTINED
@@ -179,16 +178,16 @@ async def test_a_decision_that_raises_is_tried_alone_and_quarantined(
 
 
 async def test_a_decision_that_raises_once_is_not_quarantined(bench: Bench, monkeypatch: pytest.MonkeyPatch):
-    """Alone on freshly loaded state it may succeed: then nothing is set aside."""
+    """The record is retried alone on freshly loaded state."""
     _, last = await opened(bench)
-    honest = decider.RULES[1].steps[ask.Register]
+    original_step = decider.RULES[1].steps[ask.Register]
     raised: list[int] = []
 
     def step(context: Any, body: Any) -> Any:
         if not raised:
             raised.append(context.arrival)
             raise ZeroDivisionError("a passing defect")
-        return honest(context, body)
+        return original_step(context, body)
 
     monkeypatch.setitem(decider.RULES[1].steps, ask.Register, step)
     await bench.run_until_decided(await bench.processor(), last)
@@ -198,13 +197,14 @@ async def test_a_decision_that_raises_once_is_not_quarantined(bench: Bench, monk
 
 
 @pytest.mark.parametrize("culprit", [0, 3, 6])
-async def test_a_batch_that_the_ledger_rejects_is_halved_down_to_the_culprit(bench: Bench, culprit: int):
-    """A constraint that one decision violates costs that record alone, wherever it stands in its batch."""
+async def test_rejected_batch_is_bisected_to_the_offending_record(bench: Bench, culprit: int):
     _, last = await opened(bench, 5)
 
     def constraint(changes: Changes) -> Exception | None:
         broken = [
-            d for d in changes.decisions if d.offset == culprit and d.outcome is not Outcome.QUARANTINED
+            decision
+            for decision in changes.decisions
+            if decision.offset == culprit and decision.outcome is not Outcome.QUARANTINED
         ]
         return Rejected("CHECK taken <= ceiling") if broken else None
 
@@ -213,11 +213,10 @@ async def test_a_batch_that_the_ledger_rejects_is_halved_down_to_the_culprit(ben
     quarantined = await bench.ledger.quarantined(0)
     assert quarantined == {culprit: "CHECK taken <= ceiling"}
     assert await rows_of(bench) == await expected_rows(bench, quarantined)
-    assert len(bench.ledger.tries) <= 12, "halving, not one by one"
+    assert len(bench.ledger.tries) <= 12, "the batch must be bisected"
 
 
-async def test_a_record_whose_texts_the_ledger_refuses_is_set_aside_without_them(bench: Bench):
-    """The quarantine itself succeeds, is logged once it did, and a replay makes the same decision."""
+async def test_record_with_oversized_texts_is_quarantined_without_them(bench: Bench):
     event = bench.partition.create(event_spec())
     bench.partition.register(event, person="x" * 6_000)
     bench.partition.register(event, person="bob")
@@ -234,11 +233,10 @@ async def test_a_record_whose_texts_the_ledger_refuses_is_set_aside_without_them
     assert quarantined == {2: "stored without its long texts: the row is too large for an index"}
     assert await rows_of(bench) == await expected_rows(bench, quarantined)
     assert [line["offset"] for line in lines if line["message"] == "quarantined"] == [2]
-    assert [each.decision.outcome for each in bench.answers[-2:]] == [Outcome.QUARANTINED, Outcome.ACCEPTED]
+    assert [reply.decision.outcome for reply in bench.answers[-2:]] == [Outcome.QUARANTINED, Outcome.ACCEPTED]
 
 
-async def test_what_the_ledger_never_accepts_is_not_called_quarantined(bench: Bench):
-    """If it refuses even a decision without texts, the record is not the cause: it is tried again later."""
+async def test_nothing_is_quarantined_if_the_ledger_rejects_everything(bench: Bench):
     await opened(bench)
     bench.ledger.refuse = lambda _: Rejected("nothing is good enough")
     with captured() as lines, pytest.raises(Unavailable, match="cannot even be set aside"):
@@ -250,10 +248,9 @@ async def test_what_the_ledger_never_accepts_is_not_called_quarantined(bench: Be
 @pytest.mark.parametrize(
     "error", [MemoryError(), OSError(errno.EMFILE, "Too many open files"), ZoneInfoNotFoundError("no zones")]
 )
-async def test_trouble_of_the_machine_quarantines_nothing(
+async def test_errors_of_the_environment_quarantine_nothing(
     bench: Bench, monkeypatch: pytest.MonkeyPatch, error: Exception
 ):
-    """Without memory, files or time zones no record is to blame: it waits until they are back."""
     _, last = await opened(bench)
 
     def step(context: Any, body: Any) -> Any:
@@ -268,9 +265,8 @@ async def test_trouble_of_the_machine_quarantines_nothing(
     assert await rows_of(bench) == await expected_rows(bench)
 
 
-async def test_a_commit_that_stays_unknown_ends_in_a_pause(bench: Bench):
-    """A record that breaks the connection each time is a failure that the service counts, not an endless
-    loop."""
+async def test_repeated_unknown_commit_outcome_raises_unavailable(bench: Bench):
+    """A record that always breaks the connection must not cause an endless loop."""
     await opened(bench)
     bench.ledger.refuse = lambda _: OutcomeUnknown("the server crashed")
     with pytest.raises(Unavailable, match="the commit of record 0 fails"):
@@ -278,8 +274,8 @@ async def test_a_commit_that_stays_unknown_ends_in_a_pause(bench: Bench):
     assert len(bench.ledger.tries) == 2
 
 
-async def test_unknown_rules_that_only_a_record_asks_for_are_set_aside(bench: Bench):
-    """A foreign `adopt_rules` does not take the partition from those who can decide it."""
+async def test_adoption_of_unknown_rules_is_quarantined(bench: Bench):
+    """Otherwise a stray `adopt_rules` would leave the partition without a capable owner."""
     event, _ = await opened(bench)
     unknown = bench.partition.envelope(ask.AdoptRules(99), actor=Actor.SYSTEM)
     bench.partition.register(event)
@@ -292,8 +288,8 @@ async def test_unknown_rules_that_only_a_record_asks_for_are_set_aside(bench: Be
     assert bench.answers[-1].decision.outcome is Outcome.ACCEPTED
 
 
-async def test_rules_never_go_back(bench: Bench):
-    """Otherwise a foreign `adopt_rules` could switch off what newer rules check."""
+async def test_rules_version_cannot_be_lowered(bench: Bench):
+    """Otherwise a stray `adopt_rules` could disable the checks of newer rules."""
     partition = bench.partition
     for version in (3, 3, 2):
         partition.ask(ask.AdoptRules(version), actor=Actor.SYSTEM)
@@ -305,7 +301,6 @@ async def test_rules_never_go_back(bench: Bench):
 
 
 async def test_garbage_does_not_stop_the_partition(bench: Bench):
-    """Each record that is no command is refused with its reason, and the next is decided."""
     event, _ = await opened(bench)
     await bench.append(b"garbage", b'{"v":99}')
     bench.partition.register(event)
@@ -315,8 +310,7 @@ async def test_garbage_does_not_stop_the_partition(bench: Bench):
     assert refusals[-3:] == [Refusal.MALFORMED, Refusal.UNKNOWN_VERSION, None]
 
 
-async def test_a_shorter_log_is_refused_with_the_remedy(bench: Bench):
-    """A ledger that decided more than the log holds stops, and says what to do."""
+async def test_log_shorter_than_the_ledger_raises_mismatch(bench: Bench):
     _, last = await opened(bench)
     await bench.run_until_decided(await bench.processor(), last)
     bench.log._records[0].pop()
@@ -324,20 +318,16 @@ async def test_a_shorter_log_is_refused_with_the_remedy(bench: Bench):
         await (await bench.processor("partition/0b")).run()
 
 
-async def test_facts_that_the_ledger_lacks_are_refused_with_the_remedy(
-    bench: Bench, monkeypatch: pytest.MonkeyPatch
-):
-    """A ledger that knows less than was published is older than it was."""
+async def test_feed_ahead_of_the_ledger_raises_mismatch(bench: Bench, monkeypatch: pytest.MonkeyPatch):
     await opened(bench)
     monkeypatch.setattr(bench.feed, "last_seq", returning(lambda: 99))
     with pytest.raises(Mismatch, match="veltrix restore"):
         await (await bench.processor()).run()
 
 
-async def test_what_a_successor_published_is_no_sign_of_an_older_ledger(
+async def test_feed_advanced_by_a_successor_raises_fenced_instead_of_mismatch(
     bench: Bench, monkeypatch: pytest.MonkeyPatch
 ):
-    """An owner that hears late how far facts are published, by its successor, is fenced and not stopped."""
     await opened(bench)
 
     def overtaken() -> int:
@@ -350,19 +340,18 @@ async def test_what_a_successor_published_is_no_sign_of_an_older_ledger(
         await (await bench.processor()).run()
 
 
-def returning(answer: Callable[[], int]) -> Callable[[int], Coroutine[Any, Any, int]]:
-    """A question that is answered after what was asked beside it."""
+def returning(get_seq: Callable[[], int]) -> Callable[[int], Coroutine[Any, Any, int]]:
+    """Return a `last_seq` stub that completes after concurrent calls."""
 
     async def late(_: int) -> int:
         for _ in range(10):
             await asyncio.sleep(0)
-        return answer()
+        return get_seq()
 
     return late
 
 
-async def test_another_record_in_the_last_place_is_refused_with_the_remedy(bench: Bench):
-    """A log whose last decided record is another one belongs to another ledger."""
+async def test_changed_last_record_raises_mismatch(bench: Bench):
     _, last = await opened(bench)
     await bench.run_until_decided(await bench.processor(), last)
     records = bench.log._records[0]
@@ -371,21 +360,19 @@ async def test_another_record_in_the_last_place_is_refused_with_the_remedy(bench
         await (await bench.processor("partition/0b")).run()
 
 
-async def test_a_log_that_cannot_be_read_back_is_not_trusted(bench: Bench, monkeypatch: pytest.MonkeyPatch):
-    """If the last decided record does not come in time, the owner does not go on as if it had matched."""
+async def test_unreadable_last_record_raises_unavailable(bench: Bench, monkeypatch: pytest.MonkeyPatch):
     _, last = await opened(bench)
     await bench.run_until_decided(await bench.processor(), last)
 
-    async def nothing(*_: object) -> list[LogRecord]:
+    async def read_nothing(*_: object) -> list[LogRecord]:
         return []
 
-    monkeypatch.setattr(bench.log, "read", nothing)
+    monkeypatch.setattr(bench.log, "read", read_nothing)
     with pytest.raises(Unavailable):
         await (await bench.processor("partition/0b")).run()
 
 
 async def test_a_log_of_another_topic_is_refused(bench: Bench):
-    """The ledger knows the log it was made from."""
     _, last = await opened(bench)
     await bench.run_until_decided(await bench.processor(), last)
     bench.log._identity = LogIdentity("another", 1, 0)
@@ -393,8 +380,7 @@ async def test_a_log_of_another_topic_is_refused(bench: Bench):
         await (await bench.processor("partition/0b")).run()
 
 
-async def test_rules_that_this_code_lacks_are_not_taken(bench: Bench):
-    """A partition under a rules version that is unknown here stays with whoever has it: no new term."""
+async def test_partition_with_unknown_rules_is_not_taken_over(bench: Bench):
     _, last = await opened(bench)
     first = await bench.processor()
     await bench.run_until_decided(first, last)
@@ -406,26 +392,25 @@ async def test_rules_that_this_code_lacks_are_not_taken(bench: Bench):
 
 
 async def test_continuations_drain_a_long_waitlist(bench: Bench):
-    """Capacity raised for 300 who wait: the processor appends what is needed to seat them all."""
     event = bench.partition.create(event_spec(0, waitlist=Waitlist(1_000)))
     spec = bench.partition.event(event).spec
     bench.partition.ask(ask.ChangeEvent(with_capacity(spec, main=1), 2), event)
     for _ in range(301):
         bench.partition.register(event)
     bench.partition.ask(ask.ChangeEvent(with_capacity(spec, main=500), 3), event)
-    asked = await bench.append_asked()
+    last = await bench.append_asked()
     processor = await bench.processor()
     running = asyncio.create_task(processor.run())
-    more = -(-300 // limits.PROMOTIONS_PER_DECISION) - 1
-    await bench.decided(asked + more)
+    continuations = -(-300 // limits.PROMOTIONS_PER_DECISION) - 1
+    await bench.decided(last + continuations)
     processor.stopping = True
     await running
     view = await bench.ledger.event(event)
     assert view is not None
     assert (view.waiting, view.pools[0].taken) == (0, 301)
-    added = await bench.log.read(0, asked + 1, 100, 0)
-    assert len(added) == more
-    assert {decode_command(each.value).kind for each in added} == {"continue_promotions"}
+    added = await bench.log.read(0, last + 1, 100, 0)
+    assert len(added) == continuations
+    assert {decode_command(record.value).kind for record in added} == {"continue_promotions"}
     facts = await bench.ledger.facts(0, 0, 10_000)
     arrivals = [
         fact.fact.registration.arrival
@@ -435,24 +420,22 @@ async def test_continuations_drain_a_long_waitlist(bench: Bench):
     assert arrivals == sorted(arrivals)
 
 
-async def test_it_stops_after_the_batch_at_hand(bench: Bench):
-    """Asked to stop, it commits what it has begun and reads no more."""
+async def test_stop_request_takes_effect_after_the_current_batch(bench: Bench):
     _, last = await opened(bench)
     processor = await bench.processor()
     processor.batch_max = 2
 
-    def told_to_stop(_: Changes) -> None:
+    def request_stop(_: Changes) -> None:
         processor.stopping = True
 
-    bench.ledger.refuse = told_to_stop
+    bench.ledger.refuse = request_stop
     await processor.run()
     assert await bench.next_offset() == 2
     assert len(bench.answers) == 2
     assert last > 2
 
 
-async def test_it_ends_when_its_grant_is_lost(bench: Bench):
-    """A grant that is known to be lost is not worked on."""
+async def test_processor_exits_when_its_grant_is_lost(bench: Bench):
     _, last = await opened(bench)
     processor = await bench.processor()
     running = asyncio.create_task(processor.run())
@@ -461,8 +444,7 @@ async def test_it_ends_when_its_grant_is_lost(bench: Bench):
     await asyncio.wait_for(running, 20)
 
 
-async def test_a_batch_is_bounded(bench: Bench):
-    """However long the log, a batch holds at most so many records."""
+async def test_batch_size_is_limited(bench: Bench):
     event, _ = await opened(bench, 20)
     last = await bench.append(*records_values(bench, event))
     processor = await bench.processor()
@@ -473,15 +455,14 @@ async def test_a_batch_is_bounded(bench: Bench):
 
 
 def records_values(bench: Bench, event: str) -> list[bytes]:
-    """Some more records for an event."""
+    """Return five more encoded registration commands for the event."""
     start = len(bench.partition.log)
     for _ in range(5):
         bench.partition.register(event)
     return [record.value for record in records_of(bench.partition.log[start:])]
 
 
-async def test_a_record_without_an_address_gets_no_reply(bench: Bench):
-    """Whoever does not wait is not told."""
+async def test_record_without_a_reply_address_gets_no_reply(bench: Bench):
     bench.partition.create(event_spec())
     for record in records_of(bench.partition.log):
         await bench.log.append(0, Record(record.value))

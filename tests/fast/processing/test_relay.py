@@ -1,4 +1,8 @@
-"""Facts are published in order and at least once despite failures, and erased keys are destroyed."""
+"""The relay publishes committed facts from the ledger to the feed, in order and at least once, and then marks
+its position in the ledger.
+
+It also destroys the keys of erased people.
+"""
 
 from __future__ import annotations
 
@@ -28,13 +32,12 @@ AWAY = Unavailable("no broker")
 
 @pytest.fixture(autouse=True)
 def _at_once(monkeypatch: pytest.MonkeyPatch) -> None:
-    """No waiting between tries."""
     monkeypatch.setattr(limits, "BACKOFF_MIN_S", 0.0)
     monkeypatch.setattr(limits, "BACKOFF_MAX_S", 0.0)
 
 
 async def decided(bench: Bench, registrations: int = 5) -> Processor:
-    """A processor that has decided some registrations; its relay has not run yet."""
+    """Decide some registrations and return the processor, whose relay has not run yet."""
     start = len(bench.partition.log)
     if not start:
         bench.partition.create(event_spec(1_000))
@@ -48,20 +51,19 @@ async def decided(bench: Bench, registrations: int = 5) -> Processor:
 
 
 async def drained(relay: Relay) -> None:
-    """Let a relay publish everything, and end."""
+    """Run the relay until it has published everything."""
     relay.stop()
     await asyncio.wait_for(relay.run(), 20)
 
 
 async def relayed_seq(bench: Bench) -> int:
-    """The relay's position in the ledger."""
+    """Return the relay's position as stored in the ledger."""
     head = await bench.ledger.head(0)
     assert head is not None
     return head.relayed_seq
 
 
-async def test_facts_go_out_in_sequence():
-    """All committed facts, once, in order; then the ledger knows that they are out."""
+async def test_facts_are_published_in_order_and_the_position_is_stored():
     bench = Bench()
     processor = await decided(bench)
     await drained(processor.relay)
@@ -71,38 +73,35 @@ async def test_facts_go_out_in_sequence():
 
 
 @given(script=st.lists(st.sampled_from([None, "before", "after"]), max_size=12), marks=st.integers(0, 3))
-async def test_nothing_is_skipped_whatever_fails(script: list[str | None], marks: int):
-    """With the feed failing before or after it published, and marks failing: every fact is out, in order."""
+async def test_no_fact_is_skipped_if_publishing_or_marking_fails(script: list[str | None], marks: int):
     bench = Bench()
     processor = await decided(bench)
     bench.feed.script.extend((when, AWAY) if when else None for when in script)
     bench.ledger.mark_errors.extend([OutcomeUnknown("broken")] * marks)
     await drained(processor.relay)
-    firsts = list(dict.fromkeys(bench.feed.out))
-    assert firsts == list(range(1, 8))
+    unique_seqs = list(dict.fromkeys(bench.feed.out))
+    assert unique_seqs == list(range(1, 8))
     assert await relayed_seq(bench) == 7
 
 
-async def test_the_position_moves_only_past_what_was_acknowledged():
-    """While the feed refuses, the ledger's position stands still."""
+async def test_position_advances_only_after_the_feed_acknowledges():
     bench = Bench()
     processor = await decided(bench)
     bench.feed.script.extend([("before", AWAY)] * 5)
     positions: list[int] = []
-    honest = bench.feed.publish
+    original = bench.feed.publish
 
-    async def watched(*arguments: Any) -> None:
+    async def recording_publish(*arguments: Any) -> None:
         positions.append(await relayed_seq(bench))
-        await honest(*arguments)
+        await original(*arguments)
 
-    bench.feed.publish = watched  # type: ignore[assignment, method-assign] # a witness around the method
+    bench.feed.publish = recording_publish  # type: ignore[assignment, method-assign] # test spy
     await drained(processor.relay)
     assert positions == [0] * 6
     assert await relayed_seq(bench) == 7
 
 
-async def test_a_successor_publishes_what_was_left():
-    """Facts that were committed and not yet relayed go out under the next owner, from the ledger."""
+async def test_successor_publishes_the_remaining_facts():
     bench = Bench()
     first = await decided(bench)
     await bench.coordinator.release(first.grant)
@@ -111,8 +110,7 @@ async def test_a_successor_publishes_what_was_left():
     assert bench.feed.out == list(range(1, 10))
 
 
-async def test_a_relay_whose_term_is_over_ends():
-    """The ledger refuses its mark: it must not go on."""
+async def test_relay_with_an_old_term_raises_fenced():
     bench = Bench()
     processor = await decided(bench)
     await bench.ledger.take_over(0, Term(9, 9), "successor", bench.log.identity)
@@ -123,7 +121,6 @@ async def test_a_relay_whose_term_is_over_ends():
 
 
 async def test_more_facts_than_fit_in_memory_are_read_from_the_ledger(monkeypatch: pytest.MonkeyPatch):
-    """A relay that lags keeps a bounded buffer; what did not fit comes from the ledger, in pages."""
     monkeypatch.setattr(limits, "RELAY_BUFFER_MAX", 3)
     monkeypatch.setattr(limits, "RELAY_PAGE", 4)
     bench = Bench()
@@ -132,42 +129,40 @@ async def test_more_facts_than_fit_in_memory_are_read_from_the_ledger(monkeypatc
     assert bench.feed.out == list(range(1, 23))
 
 
-@pytest.mark.parametrize(("most", "expected"), [(10, [0, 10, 20]), (2, [0, 20, 20])])
-async def test_the_ledger_learns_when_facts_went_out(
-    monkeypatch: pytest.MonkeyPatch, most: int, expected: list[int]
+@pytest.mark.parametrize(("times_max", "expected"), [(10, [0, 10, 20]), (2, [0, 20, 20])])
+async def test_ledger_stores_a_bounded_number_of_publication_times(
+    monkeypatch: pytest.MonkeyPatch, times_max: int, expected: list[int]
 ):
-    """With the mark it gets each time that some did, a bounded number; what goes out again, because the mark
-    failed and the partition was taken over again, went out when it first did."""
+    """A fact that is republished after a failed mark keeps its first publication time."""
     monkeypatch.setattr(limits, "RELAY_BUFFER_MAX", 0)
     monkeypatch.setattr(limits, "RELAY_PAGE", 3)
-    monkeypatch.setattr(limits, "RELAY_TIMES_MAX", most)
+    monkeypatch.setattr(limits, "RELAY_TIMES_MAX", times_max)
     bench = Bench()
     processor = await decided(bench)
     began_ms = bench.clock.ms
     publish, relayed = bench.feed.publish, bench.ledger.relayed
 
-    async def slowly(*arguments: Any) -> None:
+    async def publish_slowly(*arguments: Any) -> None:
         await publish(*arguments)
         bench.clock.ms += 10
 
     async def taken_over_again(*_: Any) -> None:
-        bench.ledger.relayed = relayed  # type: ignore[method-assign] # once
+        bench.ledger.relayed = relayed  # type: ignore[method-assign] # fail only once
         head = await bench.ledger.head(0)
         assert head is not None
         processor.relay.resume(head)
         raise Unavailable("the ledger is away")
 
-    bench.feed.publish = slowly  # type: ignore[assignment, method-assign] # it takes its time
-    bench.ledger.relayed = taken_over_again  # type: ignore[assignment, method-assign] # instead of the first mark
+    bench.feed.publish = publish_slowly  # type: ignore[assignment, method-assign] # test stub
+    bench.ledger.relayed = taken_over_again  # type: ignore[assignment, method-assign] # test stub
     await drained(processor.relay)
     assert bench.feed.out == [*range(1, 8), *range(1, 8)]
     times = [(await bench.ledger.times(0, 0, seq))[1] for seq in (3, 6, 7)]
-    assert times == [began_ms + each for each in expected]
+    assert times == [began_ms + offset_ms for offset_ms in expected]
 
 
-async def test_what_has_no_acknowledged_commit_is_not_published():
-    """Facts that stand in the ledger behind what this owner knows to be committed stay there: a failover may
-    still lose them."""
+async def test_facts_without_an_acknowledged_commit_are_not_published():
+    """A failover could still lose such facts."""
     bench = Bench()
     processor = await decided(bench)
     head = await bench.ledger.head(0)
@@ -178,7 +173,7 @@ async def test_what_has_no_acknowledged_commit_is_not_published():
 
 
 async def test_taking_over_again_publishes_from_the_ledgers_position():
-    """After an unknown outcome the relay starts again from the ledger: twice is allowed, a gap is not."""
+    """Duplicates are allowed, but gaps are not."""
     bench = Bench()
     processor = await decided(bench)
     head = await bench.ledger.head(0)
@@ -190,25 +185,29 @@ async def test_taking_over_again_publishes_from_the_ledgers_position():
 
 
 async def test_decisions_without_facts_move_the_offset_too():
-    """Whoever watches the place in line learns of a batch of duplicates, also after an error."""
+    """Clients that watch their queue position need the offset even after a batch of duplicates."""
     bench = Bench()
     processor = await decided(bench)
     bench.feed.script.append(("before", AWAY))
     relaying = asyncio.create_task(processor.relay.run())
     await bench.signals.until(lambda: bool(bench.signals.of("published")))
     bench.feed.script.append(("before", AWAY))
-    again = await bench.append(bench.partition.log[2][0])
+    duplicate_offset = await bench.append(bench.partition.log[2][0])
     processor.stopping = False
-    await bench.run_until_decided(processor, again)
+    await bench.run_until_decided(processor, duplicate_offset)
     processor.relay.stop()
     await relaying
-    assert bench.feed.offsets[-1] == again + 1
+    assert bench.feed.offsets[-1] == duplicate_offset + 1
 
 
-async def erased(bench: Bench, break_in: Callable[[Bench, Relay], None]) -> dict[str, bytes]:
-    """Ann registers twice and is refused once, bob registers; then ann is erased. The keys that are left."""
-    made = await bench.vault.reserve(5)
-    keys = iter([key_id for key_id, _ in made])
+async def erased(bench: Bench, inject_fault: Callable[[Bench, Relay], None]) -> dict[str, bytes]:
+    """Erase Ann and return the keys that remain.
+
+    Key 0 is Ann's registration, 1 is Bob's, 2 is Ann's refused request, 3 is her request after the erasure,
+    and 4 is unused.
+    """
+    reserved = await bench.vault.reserve(5)
+    keys = iter([key_id for key_id, _ in reserved])
     event = bench.partition.create(event_spec(one_per_email=True))
     for person in ("ann", "bob", "ann", "ann"):
         if person == "ann" and len(bench.partition.log) == 5:
@@ -221,41 +220,45 @@ async def erased(bench: Bench, break_in: Callable[[Bench, Relay], None]) -> dict
     last = await bench.append_asked()
     processor = await bench.processor()
     await bench.run_until_decided(processor, last)
-    break_in(bench, processor.relay)
+    inject_fault(bench, processor.relay)
     await drained(processor.relay)
-    left = await bench.vault.keys([key_id for key_id, _ in made])
-    return {f"key {number}": left[key_id] for number, (key_id, _) in enumerate(made) if key_id in left}
+    remaining = await bench.vault.keys([key_id for key_id, _ in reserved])
+    return {
+        f"key {number}": remaining[key_id]
+        for number, (key_id, _) in enumerate(reserved)
+        if key_id in remaining
+    }
 
 
-async def test_erasing_a_person_destroys_all_their_keys():
-    """Also those of refusals; not those of others, nor of what the person asks for after it."""
+async def test_erasure_destroys_only_the_persons_earlier_keys():
     assert set(await erased(Bench(), lambda *_: None)) == {"key 1", "key 3", "key 4"}
 
 
-async def test_an_erasure_is_carried_out_though_the_vault_was_away():
-    """The fact goes out only once the keys are gone."""
+async def test_erasure_is_published_only_after_the_vault_recovers():
     bench = Bench()
 
-    def shaky(bench: Bench, _: Relay) -> None:
-        honest, left = bench.vault.destroy, [3]
+    def fail_three_times(bench: Bench, _: Relay) -> None:
+        original, failures_left = bench.vault.destroy, [3]
 
         async def destroy(key_ids: Any) -> None:
-            if left[0]:
-                left[0] -= 1
+            if failures_left[0]:
+                failures_left[0] -= 1
                 assert all(seq < 6 for seq in bench.feed.out), "published before the keys were destroyed"
                 raise Unavailable("the vault is away")
-            await honest(key_ids)
+            await original(key_ids)
 
-        bench.vault.destroy = destroy  # type: ignore[method-assign] # errors around the method
+        bench.vault.destroy = destroy  # type: ignore[method-assign] # test stub
 
-    assert set(await erased(bench, shaky)) == {"key 1", "key 3", "key 4"}
+    assert set(await erased(bench, fail_three_times)) == {"key 1", "key 3", "key 4"}
     assert list(dict.fromkeys(bench.feed.out)) == list(range(1, 8))
 
 
 @pytest.mark.parametrize("erased_first", [True, False])
 async def test_a_late_change_keeps_its_key_unless_its_person_was_erased(erased_first: bool):
-    """All earlier keys of a person may be gone because somebody whom they registered was erased: then what
-    they change afterwards stays readable. If they were erased themselves, it does not."""
+    """A person's earlier keys may also be gone because their guest was erased.
+
+    That must not destroy the key of a later change.
+    """
     bench = Bench()
     (old, _), (new, _) = await bench.vault.reserve(2)
     event = bench.partition.create(event_spec())
@@ -276,9 +279,7 @@ async def test_a_late_change_keeps_its_key_unless_its_person_was_erased(erased_f
 
 
 @pytest.mark.parametrize("erased", ["ann", "gina"])
-async def test_a_late_change_of_a_guest_is_theirs(erased: str):
-    """It stays readable when the contact who registered them was erased, and not when they were erased
-    themselves."""
+async def test_guests_late_change_is_erased_with_the_guest_but_not_with_the_contact(erased: str):
     bench = Bench()
     (contact, _), (old, _), (new, _) = await bench.vault.reserve(3)
     bench.partition.ask(ask.AdoptRules(TICKETING), actor=Actor.SYSTEM)
@@ -299,8 +300,8 @@ async def test_a_late_change_of_a_guest_is_theirs(erased: str):
     processor = await bench.processor()
     await bench.run_until_decided(processor, last)
     await drained(processor.relay)
-    left = {"ann": {old, new}, "gina": {contact}}
-    assert set(await bench.vault.keys([contact, old, new])) == left[erased]
+    expected = {"ann": {old, new}, "gina": {contact}}
+    assert set(await bench.vault.keys([contact, old, new])) == expected[erased]
 
 
 async def test_a_guest_who_is_registered_again_after_an_erasure_keeps_a_change():

@@ -1,4 +1,7 @@
-"""The whole service: owns partitions, hands them over, and survives failures of its stores."""
+"""The processing service acquires partitions, hands them over, stops cleanly and survives store failures.
+
+A "grant" is the coordinator's permission to own a partition. Its "term" fences off earlier owners.
+"""
 
 from __future__ import annotations
 
@@ -21,25 +24,24 @@ from veltrix.ports.ledger import Term
 from veltrix.processing.service import ProcessingService
 
 SOON_S = 25.0
-"""Well below `limits.DRAIN_MAX_S`: what stops by itself is not waited for until then."""
+"""A timeout below `limits.DRAIN_MAX_S`, so that a stop that needs the drain deadline fails the test."""
 
 
 @pytest.fixture(autouse=True)
 def _soon(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Little waiting between tries."""
     monkeypatch.setattr(limits, "BACKOFF_MIN_S", 0.001)
     monkeypatch.setattr(limits, "BACKOFF_MAX_S", 0.01)
 
 
 async def stopped(service: ProcessingService) -> None:
-    """Stop a service; it must not need the whole drain time."""
+    """Stop the service, and fail if that takes nearly the whole drain timeout."""
     assert SOON_S < limits.DRAIN_MAX_S
     async with asyncio.timeout(SOON_S):
         await service.stop()
 
 
 async def asked(bench: Bench, registrations: int = 3) -> int:
-    """An event with registrations, on the log."""
+    """Append registrations to the log, creating the event on first use. Return the last offset."""
     start = len(bench.partition.log)
     if not start:
         bench.partition.create(event_spec(1_000))
@@ -49,8 +51,7 @@ async def asked(bench: Bench, registrations: int = 3) -> int:
     return await bench.append_asked(start)
 
 
-async def test_it_decides_publishes_and_answers_every_partition():
-    """All partitions are owned; what is asked on each is decided, published and answered."""
+async def test_service_decides_publishes_and_replies_on_every_partition():
     bench = Bench(partitions=3)
     service = bench.service()
     await service.start()
@@ -66,8 +67,7 @@ async def test_it_decides_publishes_and_answers_every_partition():
     assert bench.cluster.owners == {}
 
 
-async def test_stopping_publishes_what_was_decided():
-    """Stop drains: the batch at hand is committed and its facts are out before it returns."""
+async def test_stop_publishes_all_decided_facts():
     bench = Bench()
     service = bench.service()
     await service.start()
@@ -79,8 +79,7 @@ async def test_stopping_publishes_what_was_decided():
     assert head.relayed_seq == 52
 
 
-async def test_it_need_not_be_asked_for_anything_to_stop(monkeypatch: pytest.MonkeyPatch):
-    """Whoever waits for something to decide hears at once that it is to stop, and ends in order."""
+async def test_stop_interrupts_an_idle_read(monkeypatch: pytest.MonkeyPatch):
     monkeypatch.setattr(limits, "READ_WAIT_S", 3_600.0)
     bench = Bench(partitions=2)
     service = bench.service()
@@ -93,13 +92,11 @@ async def test_it_need_not_be_asked_for_anything_to_stop(monkeypatch: pytest.Mon
     assert head.relayed_seq == head.next_seq - 1
 
 
-async def test_it_stops_before_it_started():
-    """Stopping what never ran is nothing."""
+async def test_stop_before_start_does_nothing():
     await stopped(Bench().service())
 
 
-async def test_it_stops_twice_at_once():
-    """Two calls at the same time both return once it has stopped."""
+async def test_concurrent_stops_both_return():
     bench = Bench()
     service = bench.service()
     await service.start()
@@ -108,16 +105,15 @@ async def test_it_stops_twice_at_once():
     assert bench.cluster.owners == {}
 
 
-async def test_it_stops_while_it_takes_a_partition_over(monkeypatch: pytest.MonkeyPatch):
-    """A stop that comes while the ledger is asked is heeded when it has answered: nothing is decided."""
+async def test_stop_during_takeover_decides_nothing(monkeypatch: pytest.MonkeyPatch):
     bench = Bench()
     await asked(bench)
-    entered, go_on, honest = asyncio.Event(), asyncio.Event(), bench.ledger.take_over
+    entered, proceed, original = asyncio.Event(), asyncio.Event(), bench.ledger.take_over
 
     async def slow(*arguments: Any) -> Any:
         entered.set()
-        await go_on.wait()
-        return await honest(*arguments)
+        await proceed.wait()
+        return await original(*arguments)
 
     monkeypatch.setattr(bench.ledger, "take_over", slow)
     service = bench.service()
@@ -125,14 +121,14 @@ async def test_it_stops_while_it_takes_a_partition_over(monkeypatch: pytest.Monk
     await entered.wait()
     stopping = asyncio.create_task(stopped(service))
     await asyncio.sleep(0)
-    go_on.set()
+    proceed.set()
     await stopping
     assert await bench.next_offset() == 0
     assert bench.cluster.owners == {}
 
 
 class Slow(MemoryCoordinator):
-    """A coordinator whose grant comes only after `go_on`, though nobody else has it."""
+    """A coordinator that delays every grant until `proceed` is set."""
 
     entered = asyncio.Event()
 
@@ -141,7 +137,7 @@ class Slow(MemoryCoordinator):
         self.entered, self.go_on = asyncio.Event(), asyncio.Event()
 
     async def acquire(self, resource: str) -> Grant:
-        """Wait, then grant; a cancelled wait still ends in a grant, as an answer on its way does."""
+        """Wait, then grant. A partition is granted even after cancellation, like a response in flight."""
         self.entered.set()
         try:
             await self.go_on.wait()
@@ -151,8 +147,7 @@ class Slow(MemoryCoordinator):
         return await super().acquire(resource)
 
 
-async def test_a_grant_that_comes_with_the_stop_is_given_back():
-    """A partition that is granted in the instant of the stop is not worked on, and not kept."""
+async def test_grant_received_during_stop_is_released():
     bench = Bench()
     await asked(bench)
     coordinator = Slow(bench)
@@ -164,8 +159,7 @@ async def test_a_grant_that_comes_with_the_stop_is_given_back():
     assert await bench.next_offset() == 0
 
 
-async def test_a_standby_stops_at_once_and_takes_over_when_it_may():
-    """Two processes: the second waits. It stops without a drain, or owns when the first one leaves."""
+async def test_standby_stops_promptly_or_takes_over_when_the_owner_leaves():
     bench = Bench()
     first, standby = bench.service(), bench.service(MemoryCoordinator(bench.cluster))
     other = bench.service(MemoryCoordinator(bench.cluster))
@@ -181,8 +175,7 @@ async def test_a_standby_stops_at_once_and_takes_over_when_it_may():
     assert bench.feed.out == list(range(1, 9))
 
 
-async def test_it_comes_back_after_being_fenced():
-    """An owner that a newer term overtook steps down, campaigns again and goes on under a newer one."""
+async def test_fenced_service_reacquires_the_partition():
     bench = Bench()
     service = bench.service()
     await service.start()
@@ -200,8 +193,7 @@ async def test_it_comes_back_after_being_fenced():
     "error", [Unavailable("no primary"), OutcomeUnknown("broken"), ZeroDivisionError("?")]
 )
 @pytest.mark.parametrize("when", ["before", "after"])
-async def test_it_goes_on_after_whatever_a_commit_raises(error: Exception, when: str):
-    """Errors of the ledger, foreseen or not, cost a moment: everything is decided once in the end."""
+async def test_every_command_is_decided_once_despite_commit_errors(error: Exception, when: str):
     bench = Bench()
     service = bench.service()
     bench.ledger.script.extend([(when, error), None, (when, error)])
@@ -212,13 +204,12 @@ async def test_it_goes_on_after_whatever_a_commit_raises(error: Exception, when:
     await bench.decided_at_all(last)
     await stopped(service)
     decisions = bench.ledger._tables.partitions[0].decisions
-    assert [each.offset for each in decisions] == list(range(last + 1))
+    assert [decision.offset for decision in decisions] == list(range(last + 1))
     assert list(dict.fromkeys(bench.feed.out)) == list(range(1, 9))
     assert service.failed == {}
 
 
-async def test_it_stops_deciding_where_an_operator_is_needed():
-    """A log that does not belong to the ledger stops the partition with the remedy; the others go on."""
+async def test_log_mismatch_stops_only_the_affected_partition():
     bench = Bench(partitions=2)
     service = bench.service()
     await service.start()
@@ -227,20 +218,20 @@ async def test_it_stops_deciding_where_an_operator_is_needed():
     await bench.decided(0, 1)
     await stopped(service)
     bench.log._records[0].pop()
-    again = bench.service()
-    await again.start()
-    await bench.signals.until(lambda: bool(again.failed))
+    restarted = bench.service()
+    await restarted.start()
+    await bench.signals.until(lambda: bool(restarted.failed))
     await bench.append(b"garbage", partition=1)
     await bench.decided(1, 1)
-    assert "Restore both from the same time" in again.failed[0]
-    assert not again.ready
-    await stopped(again)
+    assert "Restore both from the same time" in restarted.failed[0]
+    assert not restarted.ready
+    await stopped(restarted)
 
 
 async def test_a_log_that_seems_shorter_for_a_moment_does_not_stop_the_partition(
     monkeypatch: pytest.MonkeyPatch,
 ):
-    """A leader that was cut off may tell of an older end of the log; when the others are heard it goes on."""
+    """An isolated log leader may report a stale end offset."""
     bench = Bench()
     service = bench.service()
     await service.start()
@@ -252,50 +243,48 @@ async def test_a_log_that_seems_shorter_for_a_moment_does_not_stop_the_partition
         return 0, 1
 
     monkeypatch.setattr(bench.log, "bounds", stale)
-    again = bench.service()
-    await again.start()
-    await bench.signals.until(lambda: bool(again.failed))
-    assert again.campaigning
+    restarted = bench.service()
+    await restarted.start()
+    await bench.signals.until(lambda: bool(restarted.failed))
+    assert restarted.campaigning
     monkeypatch.setattr(bench.log, "bounds", bounds)
     await bench.decided(await asked(bench))
-    assert again.failed == {}
-    await stopped(again)
+    assert restarted.failed == {}
+    await stopped(restarted)
 
 
-async def test_what_was_wrong_for_a_moment_is_forgotten_also_where_others_decide(
+async def test_transient_mismatch_is_cleared_while_another_process_owns_the_partition(
     monkeypatch: pytest.MonkeyPatch,
 ):
-    """A process that was cut off hears of an older log when it is back, and another gets the partition. It
-    must not tell for ever, by its readiness and an alert, that an operator is needed."""
+    """Otherwise the process would fail its readiness check and alert forever."""
     bench = Bench()
     service = bench.service()
     await service.start()
     await bench.decided(await asked(bench))
     await stopped(service)
     bounds, stale = bench.log.bounds, MemoryLog(1, topic_id=bench.log.identity.topic_id, clock=bench.clock)
-    back = bench.service(MemoryCoordinator(bench.cluster), log=stale, ticks=False)
-    await back.start()
-    await bench.signals.until(lambda: bool(back.failed))
+    reconnected = bench.service(MemoryCoordinator(bench.cluster), log=stale, ticks=False)
+    await reconnected.start()
+    await bench.signals.until(lambda: bool(reconnected.failed))
     other = bench.service(MemoryCoordinator(bench.cluster), ticks=False)
     await other.start()
     await bench.decided(await asked(bench))
-    assert back.failed
+    assert reconnected.failed
 
-    async def heard(partition: int) -> tuple[int, int]:
+    async def current_bounds(partition: int) -> tuple[int, int]:
         bench.signals.tell("heard")
         return await bounds(partition)
 
-    monkeypatch.setattr(stale, "bounds", heard)
-    await bench.signals.until(lambda: not back.failed)
-    assert back.campaigning
+    monkeypatch.setattr(stale, "bounds", current_bounds)
+    await bench.signals.until(lambda: not reconnected.failed)
+    assert reconnected.campaigning
     assert other.ready
-    await stopped(back)
+    await stopped(reconnected)
     await stopped(other)
 
 
-async def test_a_coordinator_that_went_back_in_time_is_refused_until_the_epoch_is_raised():
-    """Terms that the ledger would fence for ever are told with the remedy, once and not at each try, and
-    nothing is decided; once the epoch is raised deciding goes on, without a restart."""
+async def test_reset_coordinator_blocks_processing_until_the_epoch_is_raised():
+    """The ledger would fence the lower terms forever. This is logged once, and recovery needs no restart."""
     bench = Bench()
     bench.cluster.revision = 1_000_000
     service = bench.service()
@@ -303,25 +292,24 @@ async def test_a_coordinator_that_went_back_in_time_is_refused_until_the_epoch_i
     await bench.decided(await asked(bench))
     await stopped(service)
     bench.cluster.revision = 0
-    again = bench.service()
+    restarted = bench.service()
     with captured() as lines:
-        await again.start()
+        await restarted.start()
         await bench.signals.until(lambda: bench.signals.of("owned").count((0, False)) >= 5)
     assert [line["message"] for line in lines].count("terms_behind") == 1
     last = await asked(bench)
-    assert "only come to" in again.failed[0]
-    [problem] = again.diagnose()
+    assert "only come to" in restarted.failed[0]
+    [problem] = restarted.diagnose()
     assert problem.problem.startswith("partition 0: nothing is decided: ")
-    assert not again.ready
+    assert not restarted.ready
     assert await bench.next_offset() < last
     bench.cluster.epoch += 1
     await bench.decided(last)
-    assert (again.failed, again.ready) == ({}, True)
-    await stopped(again)
+    assert (restarted.failed, restarted.ready) == ({}, True)
+    await stopped(restarted)
 
 
-async def test_what_is_changed_while_it_runs_counts_from_the_next_batch():
-    """A new bound of batches and a new interval of ticks need no restart, and hold for who takes over too."""
+async def test_reconfiguration_applies_from_the_next_batch():
     bench = Bench()
     service = bench.service(batch_max=1, tick_interval_s=3600.0)
     await service.start()
@@ -335,8 +323,8 @@ async def test_what_is_changed_while_it_runs_counts_from_the_next_batch():
     await stopped(service)
 
 
-async def test_a_relay_that_dies_takes_its_owner_along():
-    """A defect in publishing must not leave facts behind for ever: the partition is taken anew."""
+async def test_relay_crash_makes_the_service_reacquire_the_partition():
+    """Otherwise the facts would stay unpublished."""
     bench = Bench()
     service = bench.service()
     bench.feed.script.append(("before", ZeroDivisionError("a defect")))
@@ -348,107 +336,105 @@ async def test_a_relay_that_dies_takes_its_owner_along():
     assert bench.signals.of("owned").count((0, True)) == 2
 
 
-async def test_who_alone_cannot_publish_lets_others_try():
-    """An owner that decides but cannot publish for long gives the partition up: somebody else may be able."""
+async def test_owner_that_cannot_publish_releases_the_partition():
     bench = Bench()
-    honest = bench.feed.publish
+    original = bench.feed.publish
 
-    async def away(partition: int, facts: Sequence[NumberedFact], next_offset: int) -> None:
+    async def failing_publish(partition: int, facts: Sequence[NumberedFact], next_offset: int) -> None:
         bench.clock.ms += 5_000
         raise Unavailable("no broker")
 
-    bench.feed.publish = away  # type: ignore[method-assign] # errors instead of the method
+    bench.feed.publish = failing_publish  # type: ignore[method-assign] # test stub
     service = bench.service()
     await service.start()
     await bench.decided(await asked(bench))
     await bench.signals.until(lambda: bench.signals.of("owned").count((0, False)) >= 2)
-    bench.feed.publish = honest  # type: ignore[method-assign] # the method again
+    bench.feed.publish = original  # type: ignore[method-assign] # undo the stub
     await bench.signals.until(lambda: len(bench.feed.out) == 5)
     await stopped(service)
 
 
-async def test_who_cannot_take_over_for_long_lets_others_try():
-    """Also where each try takes longer than the longest pause between two: a ledger that never answers."""
+async def test_owner_that_cannot_take_over_releases_the_partition():
+    """Each attempt takes longer than the maximum backoff, as with a ledger that never responds."""
     bench = Bench()
     service = bench.service()
 
-    async def silent(*_: Any) -> None:
+    async def time_out(*_: Any) -> None:
         bench.clock.ms += 5_000
         raise Unavailable("the ledger does not answer")
 
-    honest = bench.ledger.take_over
-    bench.ledger.take_over = silent  # type: ignore[assignment, method-assign] # errors instead of the method
+    original = bench.ledger.take_over
+    bench.ledger.take_over = time_out  # type: ignore[assignment, method-assign] # test stub
     with captured() as lines:
         await service.start()
         last = await asked(bench)
         await bench.signals.until(lambda: bench.signals.of("owned").count((0, False)) >= 2)
-    told = [line["level"] for line in lines if line["message"] == "partition_interrupted"]
-    assert told[0] == "warning"
-    assert set(told[1:]) == {"debug"}, "an outage is said once, not at every try"
-    bench.ledger.take_over = honest  # type: ignore[method-assign] # the method again
+    levels = [line["level"] for line in lines if line["message"] == "partition_interrupted"]
+    assert levels[0] == "warning"
+    assert set(levels[1:]) == {"debug"}, "an outage must cause only one warning"
+    bench.ledger.take_over = original  # type: ignore[method-assign] # undo the stub
     await bench.decided(last)
     await stopped(service)
 
 
-async def test_who_alone_cannot_use_the_ledger_wants_nothing_until_it_can(monkeypatch: pytest.MonkeyPatch):
-    """It gives the partition up, and does not ask for it again before the ledger answers it: whoever decides
-    meanwhile would have to hand it over, to nobody's use."""
+async def test_process_cut_off_from_the_ledger_does_not_reacquire_until_it_recovers(
+    monkeypatch: pytest.MonkeyPatch,
+):
+    """Otherwise the working owner would have to hand the partition over for nothing."""
     bench = Bench()
     cut_off = ShakyLedger(bench.clock)
-    asked_s: list[float] = []
+    attempts_s: list[float] = []
 
-    async def silent(*_: Any) -> None:
+    async def time_out(*_: Any) -> None:
         bench.clock.ms += 5_000
-        asked_s.append(bench.clock.monotonic_s())
+        attempts_s.append(bench.clock.monotonic_s())
         bench.signals.tell("asked")
         raise Unavailable("no way to the ledger")
 
-    monkeypatch.setattr(cut_off, "head", silent)
-    wanting = MemoryCoordinator(bench.cluster)
-    wanted: list[str] = []
-    acquire = wanting.acquire
+    monkeypatch.setattr(cut_off, "head", time_out)
+    coordinator = MemoryCoordinator(bench.cluster)
+    requested: list[str] = []
+    acquire = coordinator.acquire
 
-    async def acquired(resource: str) -> Grant:
-        wanted.append(resource)
+    async def recording_acquire(resource: str) -> Grant:
+        requested.append(resource)
         return await acquire(resource)
 
-    monkeypatch.setattr(wanting, "acquire", acquired)
-    lonely = bench.service(wanting, ledger=cut_off, ticks=False)
-    await lonely.start()
+    monkeypatch.setattr(coordinator, "acquire", recording_acquire)
+    isolated = bench.service(coordinator, ledger=cut_off, ticks=False)
+    await isolated.start()
     await bench.signals.until(lambda: bench.signals.of("owned").count((0, False)) >= 1)
     other = bench.service(ticks=False)
     await other.start()
     await bench.decided(await asked(bench))
-    tries = len(asked_s)
-    await bench.signals.until(lambda: len(asked_s) > tries + 3)
-    assert wanted == ["partition/0"]
+    tries = len(attempts_s)
+    await bench.signals.until(lambda: len(attempts_s) > tries + 3)
+    assert requested == ["partition/0"]
     monkeypatch.setattr(cut_off, "head", bench.ledger.head)
     await stopped(other)
-    await bench.signals.until(lambda: len(wanted) == 2)
-    await stopped(lonely)
+    await bench.signals.until(lambda: len(requested) == 2)
+    await stopped(isolated)
 
 
-async def test_a_lost_grant_is_not_clung_to():
-    """Whoever has lost the grant does not wait for a feed that is away before letting go."""
+async def test_lost_grant_is_released_without_waiting_for_the_feed():
     bench = Bench()
-    middleware = asyncio.Event()
+    feed_is_up = asyncio.Event()
 
-    async def away(partition: int, facts: Sequence[NumberedFact], next_offset: int) -> None:
-        if not middleware.is_set():
+    async def failing_publish(partition: int, facts: Sequence[NumberedFact], next_offset: int) -> None:
+        if not feed_is_up.is_set():
             raise Unavailable("no broker")
 
-    bench.feed.publish = away  # type: ignore[method-assign] # errors instead of the method
+    bench.feed.publish = failing_publish  # type: ignore[method-assign] # test stub
     service = bench.service()
     await service.start()
     await bench.decided(await asked(bench))
     bench.cluster.owners["partition/0"].lost.set()
     await bench.signals.until(lambda: bench.signals.of("owned").count((0, True)) == 2)
-    middleware.set()
+    feed_is_up.set()
     await stopped(service)
 
 
-async def test_a_ticker_that_died_does_not_keep_it_from_stopping(monkeypatch: pytest.MonkeyPatch):
-    """Whatever became of the ticker, stop drains the partitions."""
+async def test_service_stops_cleanly_after_its_ticker_crashed(monkeypatch: pytest.MonkeyPatch):
     bench = Bench()
     dead = asyncio.Event()
 
@@ -468,7 +454,6 @@ async def test_a_ticker_that_died_does_not_keep_it_from_stopping(monkeypatch: py
 
 
 async def test_drained_waits_for_the_end_of_the_log():
-    """Once it returns, everything that was in the log is decided."""
     bench = Bench()
     service = bench.service(batch_max=2)
     await service.start()
@@ -479,32 +464,30 @@ async def test_drained_waits_for_the_end_of_the_log():
     await stopped(service)
 
 
-async def test_it_shows_how_full_the_fullest_relay_is(monkeypatch: pytest.MonkeyPatch):
-    """What is decided while the feed takes its time waits in the relay's buffer, which is bounded."""
-    bench, publishing, go_on = Bench(partitions=2), asyncio.Event(), asyncio.Event()
-    honest = bench.feed.publish
+async def test_service_reports_the_usage_of_the_fullest_relay_buffer(monkeypatch: pytest.MonkeyPatch):
+    bench, publishing, proceed = Bench(partitions=2), asyncio.Event(), asyncio.Event()
+    original = bench.feed.publish
 
     async def publish(partition: int, facts: Sequence[NumberedFact], next_offset: int) -> None:
         publishing.set()
-        await go_on.wait()
-        await honest(partition, facts, next_offset)
+        await proceed.wait()
+        await original(partition, facts, next_offset)
 
     monkeypatch.setattr(bench.feed, "publish", publish)
     service = bench.service()
-    used, most = service.bounded()["relay_buffer_facts"]
-    assert (used(), most()) == (0, limits.RELAY_BUFFER_MAX), "nothing is owned yet"
+    used, capacity = service.bounded()["relay_buffer_facts"]
+    assert (used(), capacity()) == (0, limits.RELAY_BUFFER_MAX), "nothing is owned yet"
     await service.start()
     await bench.decided(await asked(bench, 1))
     await publishing.wait()
     await bench.decided(await asked(bench, 5))
     assert used() >= 5
-    go_on.set()
+    proceed.set()
     await stopped(service)
     assert used() == 0
 
 
-async def test_it_ticks():
-    """The service's ticker runs at its interval."""
+async def test_service_runs_the_ticker_repeatedly():
     bench = Bench()
     service = bench.service(tick_interval_s=0.0)
     await service.start()

@@ -1,4 +1,8 @@
-"""The ticker appends commands for expired holds and ended events, and decides nothing itself."""
+"""The ticker periodically appends the commands that are due: hold expiry, event end, reminders and adoption
+of new rules.
+
+It decides nothing itself.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +27,7 @@ from veltrix.ports.ledger import Due
 
 
 async def held(bench: Bench, people: int = 2) -> tuple[str, list[str]]:
-    """An event of one seat with a hold and a waitlist, decided; the event and its registrations."""
+    """Create a one-seat event with a hold and a waitlist. Return the event and its registrations."""
     event = bench.partition.create(event_spec(1, holds=Holds(60), waitlist=Waitlist(5)))
     registrations = [bench.partition.registered(event) for _ in range(people)]
     await decide(bench, await bench.append_asked())
@@ -31,14 +35,12 @@ async def held(bench: Bench, people: int = 2) -> tuple[str, list[str]]:
 
 
 async def status_of_event(bench: Bench, event: str) -> EventStatus:
-    """How an event stands in the ledger."""
     view = await bench.ledger.event(event)
     assert view is not None
     return view.event.status
 
 
-async def test_a_hold_expires_when_its_time_is_over():
-    """Not before; then by a command, and the seat goes to whoever waits."""
+async def test_hold_expires_after_its_deadline_and_the_waitlist_advances():
     bench = Bench()
     _, [ann, bob] = await held(bench)
     bench.clock.ms += 60_000
@@ -52,8 +54,7 @@ async def test_a_hold_expires_when_its_time_is_over():
     assert await bench.ticker().tick() == 0
 
 
-async def test_an_event_ends_when_it_is_over():
-    """Open or closed ones; once."""
+async def test_event_is_ended_once_after_its_end_time():
     bench = Bench()
     event = bench.partition.create(event_spec())
     await decide(bench, await bench.append_asked())
@@ -67,12 +68,11 @@ async def test_an_event_ends_when_it_is_over():
 
 
 async def kinds_from(bench: Bench, offset: int) -> list[str]:
-    """What was appended from an offset on."""
-    return [decode_command(each.value).kind for each in await bench.log.read(0, offset, 10, 0)]
+    """Return the kinds of the commands in the log, starting at `offset`."""
+    return [decode_command(record.value).kind for record in await bench.log.read(0, offset, 10, 0)]
 
 
-async def test_people_are_reminded_when_it_is_time():
-    """Once for each reminder, and not when the event has begun."""
+async def test_each_reminder_is_triggered_once_when_due():
     bench = Bench()
     event = bench.partition.create(event_spec(reminders=(24, 1)))
     await decide(bench, await bench.append_asked())
@@ -89,24 +89,23 @@ async def test_people_are_reminded_when_it_is_time():
     assert await ticker.tick() == 1
     await decide(bench, 4)
     assert await kinds_from(bench, 2) == ["adopt_rules", "remind", "remind"]
-    reminded = [each for each in await bench.ledger.facts(0, 0, 10) if each.fact.kind == "event.reminded"]
-    assert [each.log_time_ms for each in reminded] == [starts_ms - 24 * 3_600_000 + 1, bench.clock.ms]
+    reminded = [entry for entry in await bench.ledger.facts(0, 0, 10) if entry.fact.kind == "event.reminded"]
+    assert [entry.log_time_ms for entry in reminded] == [starts_ms - 24 * 3_600_000 + 1, bench.clock.ms]
     bench.clock.ms = starts_ms
     assert await ticker.tick() == 0
     assert await status_of_event(bench, event) is EventStatus.OPEN
 
 
 async def test_new_rules_are_adopted_once():
-    """By each partition, also by one that nobody owns yet, with the first round; not again while they are
-    undecided, nor by another ticker afterwards."""
+    """The command is not repeated while it is undecided, nor by another ticker afterwards."""
     bench = Bench()
     ticker = bench.ticker(NEWEST_RULES)
     for _ in range(2):
         assert await ticker.tick() == 0
     assert await kinds_from(bench, 0) == ["adopt_rules"]
     await decide(bench, 0)
-    for each in (ticker, bench.ticker(NEWEST_RULES)):
-        await each.tick()
+    for next_ticker in (ticker, bench.ticker(NEWEST_RULES)):
+        await next_ticker.tick()
     assert await kinds_from(bench, 1) == []
     head = await bench.ledger.head(0)
     assert head is not None
@@ -115,7 +114,6 @@ async def test_new_rules_are_adopted_once():
 
 @pytest.mark.parametrize("held_back_by", ["an operator", "an older process"])
 async def test_rules_are_not_adopted_before_every_process_knows_them(held_back_by: str):
-    """While an operator says so, or a process is older, partitions get the rules that all know."""
     bench = Bench()
     ticker = bench.ticker(NEWEST_RULES)
     if held_back_by == "an operator":
@@ -135,7 +133,7 @@ async def test_rules_are_not_adopted_before_every_process_knows_them(held_back_b
 
 
 async def test_rules_are_adopted_again_after_an_older_process_was_there():
-    """It may have decided the command, and set it aside because it did not know the rules."""
+    """The older process may have quarantined the first command because it did not know the rules."""
     bench = Bench()
     ticker = bench.ticker(NEWEST_RULES)
     for known in (NEWEST_RULES, NEWEST_RULES - 1, NEWEST_RULES):
@@ -145,8 +143,7 @@ async def test_rules_are_adopted_again_after_an_older_process_was_there():
     assert await kinds_from(bench, 0) == ["adopt_rules"] * 2
 
 
-async def test_a_hold_ends_with_its_event_though_the_end_was_moved():
-    """The hold was made for longer; at the new end it expires, and the event ends."""
+async def test_hold_expires_when_its_event_ends_earlier_than_planned():
     bench = Bench()
     spec = event_spec(holds=Holds(60 * 24 * 3600))
     bench.partition.ask(ask.AdoptRules(NEWEST_RULES), actor=ask.Actor.SYSTEM)
@@ -166,8 +163,7 @@ async def test_a_hold_ends_with_its_event_though_the_end_was_moved():
     assert await status_of_event(bench, event) is EventStatus.ENDED
 
 
-async def test_an_addon_that_is_not_paid_is_released_alone():
-    """Its registration stays confirmed, and the place goes to whoever waits for it."""
+async def test_unpaid_addon_expires_without_affecting_its_registration():
     bench = Bench()
     bench.partition.ask(ask.AdoptRules(NEWEST_RULES), actor=ask.Actor.SYSTEM)
     spec = event_spec(
@@ -178,22 +174,24 @@ async def test_an_addon_that_is_not_paid_is_released_alone():
     )
     event = bench.partition.create(spec)
     people = [bench.partition.registered(event) for _ in range(2)]
-    for each in people:
-        seat = bench.partition.registration(each).seats[0].number
-        bench.partition.ask(ask.ChooseAddOn(each, seat, "dinner"), event)
+    for registration_id in people:
+        seat = bench.partition.registration(registration_id).seats[0].number
+        bench.partition.ask(ask.ChooseAddOn(registration_id, seat, "dinner"), event)
     last = await bench.append_asked()
     await decide(bench, last)
     bench.clock.ms += 7 * 24 * 3_600_000 + 1
     assert await bench.ticker(NEWEST_RULES).tick() == 1
     await decide(bench, last + 1)
-    found = [await bench.ledger.registration(each) for each in people]
-    assert [each and each.status for each in found] == [RegistrationStatus.CONFIRMED] * 2
-    addons = [each.seats[1].addon for each in found if each]
-    assert [each and each.status for each in addons] == [AddOnStatus.EXPIRED, AddOnStatus.HELD]
+    stored = [await bench.ledger.registration(registration_id) for registration_id in people]
+    assert [registration and registration.status for registration in stored] == [
+        RegistrationStatus.CONFIRMED
+    ] * 2
+    addons = [registration.seats[1].addon for registration in stored if registration]
+    assert [addon and addon.status for addon in addons] == [AddOnStatus.EXPIRED, AddOnStatus.HELD]
 
 
-async def test_it_does_not_tick_while_the_partition_lags(monkeypatch: pytest.MonkeyPatch):
-    """While much is undecided, a confirmation may stand in the log before the expiry: wait for it."""
+async def test_lagging_partition_is_skipped(monkeypatch: pytest.MonkeyPatch):
+    """A confirmation of the hold may be among the undecided commands."""
     monkeypatch.setattr(limits, "TICK_LAG_MAX", 3)
     bench = Bench()
     event, _ = await held(bench)
@@ -206,15 +204,13 @@ async def test_it_does_not_tick_while_the_partition_lags(monkeypatch: pytest.Mon
     assert await bench.ticker().tick() == 1
 
 
-async def test_it_does_not_tick_a_partition_that_nobody_owns_yet():
-    """Without a head there is nothing due."""
+async def test_partition_that_was_never_owned_is_skipped():
     bench = Bench()
     await bench.append(b"garbage")
     assert await bench.ticker().tick() == 0
 
 
-async def test_a_round_that_comes_again_asks_again_under_another_key():
-    """Within a second the same command comes twice and is a duplicate; later it is asked anew."""
+async def test_repeated_tick_reuses_the_command_id_only_within_one_second():
     bench = Bench()
     await held(bench)
     bench.clock.ms += 60_001
@@ -222,9 +218,9 @@ async def test_a_round_that_comes_again_asks_again_under_another_key():
         await bench.ticker().tick()
     bench.clock.ms += 1_000
     await bench.ticker().tick()
-    asked = [decode_command(each.value) for each in await bench.log.read(0, 4, 10, 0)]
-    assert [each.kind for each in asked] == ["expire_hold"] * 3
-    assert asked[0].id == asked[1].id != asked[2].id
+    commands = [decode_command(record.value) for record in await bench.log.read(0, 4, 10, 0)]
+    assert [command.kind for command in commands] == ["expire_hold"] * 3
+    assert commands[0].id == commands[1].id != commands[2].id
     await decide(bench, 6)
     assert bench.signals.of("decided")[-3:] == [
         ("expire_hold", "accepted", ""),
@@ -233,8 +229,8 @@ async def test_a_round_that_comes_again_asks_again_under_another_key():
     ]
 
 
-async def test_due_work_of_one_round_is_appended_together(monkeypatch: pytest.MonkeyPatch):
-    """Appends that wait for each other's disk would make a round of many holds last for seconds."""
+async def test_due_commands_are_appended_concurrently(monkeypatch: pytest.MonkeyPatch):
+    """Sequential appends would each wait for the disk, so a round with many holds would take seconds."""
     bench = Bench()
     await held(bench)
     dues = [Due("org_1", "evt_1", f"reg_{n}", 1, 1) for n in range(5)]
@@ -243,21 +239,20 @@ async def test_due_work_of_one_round_is_appended_together(monkeypatch: pytest.Mo
         return dues
 
     monkeypatch.setattr(bench.ledger, "due", due)
-    waiting, all_there, honest = [0], asyncio.Event(), bench.log.append
+    waiting, all_started, original = [0], asyncio.Event(), bench.log.append
 
     async def append(partition: int, record: object) -> object:
         waiting[0] += 1
         if waiting[0] == len(dues):
-            all_there.set()
-        await all_there.wait()
-        return await honest(partition, record)  # type: ignore[arg-type] # passed on as it came
+            all_started.set()
+        await all_started.wait()
+        return await original(partition, record)  # type: ignore[arg-type] # forwarded unchanged
 
     monkeypatch.setattr(bench.log, "append", append)
     assert await asyncio.wait_for(bench.ticker().tick(), 20) == 5
 
 
-async def test_it_goes_on_after_errors(monkeypatch: pytest.MonkeyPatch):
-    """A ledger that is away, or a defect, costs a round, which is counted by why; the next one ticks."""
+async def test_failed_rounds_are_counted_by_cause_and_ticking_continues(monkeypatch: pytest.MonkeyPatch):
     bench = Bench()
     await held(bench)
     bench.clock.ms += 60_001
@@ -267,12 +262,12 @@ async def test_it_goes_on_after_errors(monkeypatch: pytest.MonkeyPatch):
         Rejected("too large"),
         ZeroDivisionError("a defect"),
     ]
-    honest = bench.ledger.due
+    original = bench.ledger.due
 
     async def due(partition: int, before_ms: int, limit: int, **which: bool) -> list[Due]:
         if errors:
             raise errors.pop(0)
-        return await honest(partition, before_ms, limit, **which)
+        return await original(partition, before_ms, limit, **which)
 
     monkeypatch.setattr(bench.ledger, "due", due)
     ticker = bench.ticker()
@@ -284,13 +279,12 @@ async def test_it_goes_on_after_errors(monkeypatch: pytest.MonkeyPatch):
     assert bench.signals.of("tick_failed") == [("unavailable",), ("unknown",), ("rejected",), ("raised",)]
 
 
-async def test_a_partition_that_fails_keeps_no_other_waiting(monkeypatch: pytest.MonkeyPatch):
-    """Holds expire where they can; the round has failed all the same."""
+async def test_failing_partition_does_not_block_the_others(monkeypatch: pytest.MonkeyPatch):
     bench = Bench(partitions=3)
-    asked: list[int] = []
+    queried: list[int] = []
 
     async def due(partition: int, *_: object, **__: object) -> list[Due]:
-        asked.append(partition)
+        queried.append(partition)
         if partition == 0:
             raise Unavailable("no leader")
         return []
@@ -298,11 +292,10 @@ async def test_a_partition_that_fails_keeps_no_other_waiting(monkeypatch: pytest
     monkeypatch.setattr(bench.ledger, "due", due)
     with pytest.raises(Unavailable, match="no leader"):
         await bench.ticker().tick()
-    assert asked == [0, 1, 2]
+    assert queried == [0, 1, 2]
 
 
-async def test_it_tells_how_long_a_round_took(monkeypatch: pytest.MonkeyPatch):
-    """Over all partitions together."""
+async def test_round_duration_covers_all_partitions(monkeypatch: pytest.MonkeyPatch):
     bench = Bench(partitions=2)
 
     async def due(*_: object, **__: object) -> list[Due]:
@@ -314,12 +307,11 @@ async def test_it_tells_how_long_a_round_took(monkeypatch: pytest.MonkeyPatch):
     assert bench.signals.of("tick_seconds") == [(pytest.approx(0.5),)]
 
 
-async def test_one_ticks_at_a_time():
-    """A second ticker waits until the first one's grant is lost or given back."""
+async def test_second_ticker_takes_over_when_the_first_stops():
     bench = Bench()
     first, second = bench.ticker(), bench.ticker()
     first.interval_s = second.interval_s = 0.0
-    tasks = [asyncio.create_task(each.run()) for each in (first, second)]
+    tasks = [asyncio.create_task(ticker.run()) for ticker in (first, second)]
     await bench.signals.until(lambda: len(bench.signals.of("ticked")) >= 3)
     owner = bench.cluster.owners["ticker"]
     tasks[0].cancel()
@@ -331,16 +323,15 @@ async def test_one_ticks_at_a_time():
     await asyncio.gather(tasks[1], return_exceptions=True)
 
 
-async def test_who_alone_cannot_tick_lets_others_try(monkeypatch: pytest.MonkeyPatch):
-    """A ticker that reaches the coordinator but no ledger gives its grant up: holds must go on expiring."""
+async def test_ticker_cut_off_from_the_ledger_releases_its_grant(monkeypatch: pytest.MonkeyPatch):
     bench = Bench()
 
-    async def away(*_: object, **__: object) -> list[Due]:
+    async def failing_due(*_: object, **__: object) -> list[Due]:
         bench.clock.ms += 5_000
         raise Unavailable("no primary")
 
-    honest = bench.ledger.due
-    monkeypatch.setattr(bench.ledger, "due", away)
+    original = bench.ledger.due
+    monkeypatch.setattr(bench.ledger, "due", failing_due)
     cut_off, other = bench.ticker(), bench.ticker()
     cut_off.interval_s = other.interval_s = 0.0
     tasks = [asyncio.create_task(cut_off.run())]
@@ -348,7 +339,7 @@ async def test_who_alone_cannot_tick_lets_others_try(monkeypatch: pytest.MonkeyP
     first = bench.cluster.owners["ticker"]
     tasks.append(asyncio.create_task(other.run()))
     await first.lost.wait()
-    monkeypatch.setattr(bench.ledger, "due", honest)
+    monkeypatch.setattr(bench.ledger, "due", original)
     await bench.signals.until(lambda: (0,) in bench.signals.of("ticked"))
     assert bench.cluster.owners["ticker"].term > first.term
     for task in tasks:
@@ -356,14 +347,13 @@ async def test_who_alone_cannot_tick_lets_others_try(monkeypatch: pytest.MonkeyP
     await asyncio.gather(*tasks, return_exceptions=True)
 
 
-async def test_keys_of_what_came_to_nothing_are_destroyed_in_time(monkeypatch: pytest.MonkeyPatch):
-    """A refusal's key goes after so many days; an accepted registration's, and a fresh refusal's, stay."""
+async def test_sweep_destroys_only_the_keys_of_old_refusals(monkeypatch: pytest.MonkeyPatch):
     bench = Bench()
     partition = Partition()
     event = partition.create(event_spec(one_per_email=True))
-    made = await bench.vault.reserve(3)
+    reserved = await bench.vault.reserve(3)
     bench.partition = partition
-    for (key_id, _), person in zip(made, ("ann", "ann", "ann"), strict=True):
+    for (key_id, _), person in zip(reserved, ("ann", "ann", "ann"), strict=True):
         if len(partition.log) == 4:
             partition.later(20 * 24 * 3600)
         partition.register(event, person=person)
@@ -378,19 +368,19 @@ async def test_keys_of_what_came_to_nothing_are_destroyed_in_time(monkeypatch: p
     bench.clock.ms = partition.now_ms + 11 * 24 * 3600 * 1000
     ticker = bench.ticker()
     await ticker.tick()
-    left = await bench.vault.keys([key_id for key_id, _ in made])
-    assert list(left) == [made[0][0], made[2][0]]
-    looked: list[int] = []
-    honest = bench.ledger.unaccepted_with_keys
+    remaining = await bench.vault.keys([key_id for key_id, _ in reserved])
+    assert list(remaining) == [reserved[0][0], reserved[2][0]]
+    scanned_from: list[int] = []
+    original = bench.ledger.unaccepted_with_keys
 
-    async def unaccepted_with_keys(partition: int, offset: int, *more: int):
-        looked.append(offset)
-        return await honest(partition, offset, *more)
+    async def unaccepted_with_keys(partition: int, offset: int, *rest: int):
+        scanned_from.append(offset)
+        return await original(partition, offset, *rest)
 
     monkeypatch.setattr(bench.ledger, "unaccepted_with_keys", unaccepted_with_keys)
     bench.clock.ms += 24 * 3600 * 1000
     await ticker.tick()
-    assert looked[0] > 0, "what was swept is not looked at again"
+    assert scanned_from[0] > 0, "the sweep must resume where it stopped"
 
 
 async def test_a_standby_ticker_extends_a_hold_once_after_an_outage(monkeypatch):

@@ -1,4 +1,6 @@
-"""The ticker corrects log time that followed a wrong clock, and holds of that time end when they should."""
+"""After a wrong clock is fixed, the ticker corrects log time (the time at which commands are decided) and
+the deadlines of holds created meanwhile.
+"""
 
 from __future__ import annotations
 
@@ -21,34 +23,32 @@ DAY_MS = 24 * 3600 * 1000
 
 
 class Wrong:
-    """Another clock than the bench's, which is off by `by_ms`."""
+    """A clock whose wall time differs from `clock` by `skew_ms`."""
 
-    def __init__(self, clock: ManualClock, by_ms: int = 0) -> None:
-        self.clock, self.by_ms = clock, by_ms
+    def __init__(self, clock: ManualClock, skew_ms: int = 0) -> None:
+        self.clock, self.by_ms = clock, skew_ms
 
     def now_ms(self) -> int:
-        """Its time of day."""
         return self.clock.ms + self.by_ms
 
     def monotonic_s(self) -> float:
-        """Seconds go by as for everybody."""
         return self.clock.monotonic_s()
 
 
 async def kinds(bench: Bench, after: int = -1) -> list[str]:
-    """The kinds of the commands that stand in the log behind an offset."""
-    found = await bench.log.read(0, after + 1, 100, 0)
-    return [decode_command(each.value).kind for each in found]
+    """Return the kinds of the commands in the log after an offset."""
+    records = await bench.log.read(0, after + 1, 100, 0)
+    return [decode_command(record.value).kind for record in records]
 
 
 async def under_rules(bench: Bench, version: int = CORRECTING_RULES) -> Ticker:
-    """A ticker of a partition that is under these rules."""
+    """Adopt a rules version and return a ticker for it."""
     bench.partition.ask(ask.AdoptRules(version), actor=Actor.SYSTEM)
     return bench.ticker(version)
 
 
 async def rounds(bench: Bench, ticker: Ticker, seconds: float) -> None:
-    """Tick every second, and decide what comes of it."""
+    """Tick once a second and decide the resulting commands."""
     for _ in range(round(seconds)):
         bench.clock.ms += 1_000
         await ticker.tick()
@@ -58,7 +58,7 @@ async def rounds(bench: Bench, ticker: Ticker, seconds: float) -> None:
 
 
 async def wrong_hold(bench: Bench) -> tuple[str, int]:
-    """A hold of ten minutes, made while all clocks are a day ahead; with the last offset."""
+    """Create a ten-minute hold while all clocks are a day ahead. Return its id and the last offset."""
     bench.clock.wrong_ms = DAY_MS
     bench.partition.now_ms = bench.clock.now_ms()
     event = bench.partition.create(event_spec(holds=Holds(600)))
@@ -69,15 +69,12 @@ async def wrong_hold(bench: Bench) -> tuple[str, int]:
 
 
 async def deadline_ms(bench: Bench, registration: str) -> int:
-    """Until when a registration is held."""
-    found = await bench.ledger.registration(registration)
-    assert found is not None and found.hold_deadline_ms is not None
-    return found.hold_deadline_ms
+    stored = await bench.ledger.registration(registration)
+    assert stored is not None and stored.hold_deadline_ms is not None
+    return stored.hold_deadline_ms
 
 
-async def test_everything_follows_a_clock_that_is_corrected():
-    """The clock was a day ahead: a few seconds later log time is right, and a hold ends after its ten
-    minutes."""
+async def test_log_time_and_hold_deadline_follow_a_corrected_clock():
     bench = Bench()
     ticker = await under_rules(bench)
     ann, last = await wrong_hold(bench)
@@ -94,9 +91,8 @@ async def test_everything_follows_a_clock_that_is_corrected():
     assert await status(bench, ann) is RegistrationStatus.EXPIRED
 
 
-async def test_a_clock_is_corrected_while_nothing_runs():
-    """Nobody can tell how long ago the hold was made. It lasts for what was left of it when the last command
-    came."""
+async def test_hold_keeps_its_remaining_time_if_the_clock_is_fixed_during_downtime():
+    """The hold's real age is unknown, so it keeps the time that remained at the last command."""
     bench = Bench()
     await under_rules(bench)
     ann, _ = await wrong_hold(bench)
@@ -107,8 +103,7 @@ async def test_a_clock_is_corrected_while_nothing_runs():
     assert 580_000 <= left_ms <= 600_000
 
 
-async def test_older_processes_never_see_the_command():
-    """Until the partition is under the new rules, nothing is corrected."""
+async def test_time_is_not_corrected_under_older_rules():
     bench = Bench()
     ticker = await under_rules(bench, CORRECTING_RULES - 1)
     _, last = await wrong_hold(bench)
@@ -117,8 +112,7 @@ async def test_older_processes_never_see_the_command():
     assert await kinds(bench, last) == []
 
 
-async def test_it_waits_for_the_decision():
-    """While nobody decides, one command is enough."""
+async def test_correction_is_not_repeated_while_undecided():
     bench = Bench()
     ticker = await under_rules(bench)
     _, last = await wrong_hold(bench)
@@ -129,15 +123,13 @@ async def test_it_waits_for_the_decision():
     assert await kinds(bench, last) == ["correct_time", "correct_hold"]
 
 
-@pytest.mark.parametrize("by_ms", [DAY_MS, -DAY_MS])
-async def test_a_log_with_a_wrong_clock_does_not_stop_time(by_ms: int):
-    """The clock of the partition's leader is a day off: log time stays right all the same, as long as it
-    lasts."""
+@pytest.mark.parametrize("skew_ms", [DAY_MS, -DAY_MS])
+async def test_log_time_stays_correct_if_the_logs_clock_is_wrong(skew_ms: int):
     bench = Bench()
     ticker = await under_rules(bench)
     last = await bench.append_asked()
     await decide(bench, last)
-    bench.log._clock = Wrong(bench.clock, by_ms)
+    bench.log._clock = Wrong(bench.clock, skew_ms)
     for minute in range(1, 4):
         bench.clock.ms = bench.partition.now_ms = NOW_MS + minute * 60_000
         bench.partition.create(event_spec(slug=f"event-{minute}"))
@@ -148,14 +140,17 @@ async def test_a_log_with_a_wrong_clock_does_not_stop_time(by_ms: int):
         assert abs(head.log_time_ms - bench.clock.ms) <= limits.TIME_BACK_MIN_MS + 5_000
 
 
-@pytest.mark.parametrize("by_ms", [DAY_MS, -DAY_MS])
-async def test_a_ticker_with_a_wrong_clock_is_overruled(by_ms: int):
-    """The ledger's clock and the log's agree. It asks once a minute at most, and log time does not jump."""
+@pytest.mark.parametrize("skew_ms", [DAY_MS, -DAY_MS])
+async def test_a_ticker_with_a_wrong_clock_is_overruled(skew_ms: int):
+    """The clocks of ledger and log agree, so log time does not jump.
+
+    The ticker retries at most once a minute.
+    """
     bench = Bench()
     ticker = await under_rules(bench)
     last = await bench.append_asked()
     await decide(bench, last)
-    ticker._time.clock = Wrong(bench.clock, by_ms)
+    ticker._time.clock = Wrong(bench.clock, skew_ms)
     for minute in range(1, 4):
         bench.clock.ms = bench.partition.now_ms = NOW_MS + minute * 60_000
         bench.partition.create(event_spec(slug=f"event-{minute}"))

@@ -1,4 +1,4 @@
-"""The partitions of a process take turns."""
+"""`Turns` lets the partitions of one process run their batches one at a time, with a bounded wait."""
 
 import asyncio
 
@@ -10,11 +10,11 @@ from veltrix.processing.turns import Turns
 
 
 async def batch(turns, takes_s):
-    """Return whether it had to wait, and for how long."""
+    """Hold a turn for `takes_s`. Return whether the batch had to wait, and for how many seconds."""
     now = asyncio.get_running_loop().time
-    asked_s = now()
+    started_s = now()
     async with turns.take() as has_waited:
-        waited_s = round(now() - asked_s, 3)
+        waited_s = round(now() - started_s, 3)
         await asyncio.sleep(takes_s)
     return has_waited, waited_s
 
@@ -22,7 +22,6 @@ async def batch(turns, takes_s):
 @pytest.mark.parametrize(("first_s", "waits_s"), [(0.01, [0.01, 0.02]), (60, [limits.TURN_WAIT_S] * 2)])
 @in_simulated_time
 async def test_partitions_wait_for_each_other_but_not_for_a_stalled_one(first_s, waits_s):
-    """A partition that is alone starts at once."""
     turns = Turns()
     waits = await asyncio.gather(*(batch(turns, takes_s) for takes_s in (first_s, 0.01, 0.01)))
     assert waits == [(False, 0), *((True, wait_s) for wait_s in waits_s)]
@@ -30,8 +29,7 @@ async def test_partitions_wait_for_each_other_but_not_for_a_stalled_one(first_s,
 
 
 @in_simulated_time
-async def test_a_cancelled_batch_ends_its_turn():
-    """Whether it was running or waiting."""
+async def test_cancelling_running_and_waiting_batches_frees_the_turn():
     turns = Turns()
     with pytest.raises(TimeoutError):
         await asyncio.wait_for(

@@ -22,7 +22,6 @@ async def spawn():
         pytest.param(lambda: uvloop.run(spawn()), id="uvloop"),
     ],
 )
-def test_a_process_fails_a_fast_test(start):
-    """The failure says where the test belongs."""
+def test_starting_a_process_fails_with_advice_to_move_the_test(start):
     with pytest.raises(pytest.fail.Exception, match="move it to tests/system"):
         start()

@@ -23,7 +23,7 @@ def test_no_modules_import_each_other():
 @pytest.mark.parametrize("package", ["console", "site"])
 @pytest.mark.parametrize("folder", ["templates", "assets"])
 def test_templates_and_assets_have_unique_names(package, folder):
-    """They are found by file name in all subpackages, so one would hide another of the same name."""
+    """Files are looked up by name across subpackages, so a duplicate would shadow another file."""
     names = Counter(path.name for path in (SOURCE / package).glob(f"*/{folder}/*"))
     names.update(path.name for path in (SOURCE / "kit" / folder).iterdir())
     assert names

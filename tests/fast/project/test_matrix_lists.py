@@ -1,4 +1,8 @@
-"""The matrix keeps up with the product, and its model stays independent of the product."""
+"""The feature matrix in tests/support/matrix covers every command and setting of the product.
+
+Each "cell" of the matrix is a test case. It combines a "way" to get a ticket, some event features, and an
+"interlude": a change that happens in the meantime.
+"""
 
 import re
 from itertools import product
@@ -71,7 +75,7 @@ def names_in(table):
     return set(" ".join(table.values()).split())
 
 
-def test_every_command_is_a_way_or_gives_out_no_place():
+def test_every_command_is_in_the_matrix_or_exempt():
     """A new command needs a way in the matrix, or a reason in `OTHER_COMMANDS`."""
     assert {command.__name__ for command in KINDS.values()} - WAYS_BY_COMMAND.keys() == names_in(
         OTHER_COMMANDS
@@ -88,7 +92,7 @@ def test_every_setting_is_in_a_cell_or_declared_irrelevant():
 
 
 def test_the_sample_has_all_pairs():
-    """Also without `--full`, each feature is played with each way and with each interlude that fits."""
+    """Even without `--full`, each feature is tested with each way and each applicable interlude."""
     singles = [cell for cell in CELLS if len(cell.features) == 1]
     assert {(cell.way, *cell.features) for cell in singles} == set(product(Way, FEATURES))
     assert {(cell.way, cell.interlude_name) for cell in CELLS} == set(product(Way, INTERLUDES))
@@ -101,7 +105,7 @@ def test_the_sample_has_all_pairs():
 
 
 def test_the_checkout_has_no_exception():
-    """The checkout is the measure of all other ways."""
+    """The checkout is the baseline with which all other ways are compared."""
     assert differences_of(Way.CHECKOUT) == set()
 
 

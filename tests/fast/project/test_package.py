@@ -1,4 +1,4 @@
-"""The installed package."""
+"""Packaging: the version, bundled files, lock files, declared dependencies and licences."""
 
 import re
 import sys
@@ -9,15 +9,13 @@ import veltrix
 from tests.support.paths import ROOT
 
 
-def test_version_is_that_of_the_project_file():
-    """The installed package reports the version in pyproject.toml."""
+def test_installed_version_matches_pyproject():
     project = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["project"]
     assert veltrix.__version__ == project["version"]
 
 
-def test_the_package_ships_what_operators_copy():
-    """The wheel contains the folder deploy/ as veltrix/deploy, where `veltrix cluster up` looks for
-    dashboards."""
+def test_wheel_includes_deploy_and_docs():
+    """`veltrix cluster up` looks for dashboards in veltrix/deploy."""
     project = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))
     assert project["tool"]["hatch"]["build"]["targets"]["wheel"]["force-include"] == {
         "deploy": "veltrix/deploy",
@@ -26,22 +24,21 @@ def test_the_package_ships_what_operators_copy():
     assert (ROOT / "deploy" / "grafana" / "dashboards").is_dir()
 
 
-def test_the_image_runs_what_is_tested():
-    """Its lock has every dependency of the package, in the version of the other locks."""
+def test_image_lock_has_every_dependency_at_the_tested_version():
     locks = [
         dict(re.findall(r"^(\S+)==(\S+)", (ROOT / name).read_text(encoding="utf-8"), re.MULTILINE))
         for name in ("requirements-image.lock", "requirements-dev.lock", "requirements.lock")
     ]
     project = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["project"]
     needed = (project["dependencies"], *project["optional-dependencies"].values())
-    names = {re.match(r"[\w-]+", each)[0].lower() for group in needed for each in group}
+    names = {re.match(r"[\w-]+", requirement)[0].lower() for group in needed for requirement in group}
     assert names - locks[0].keys() == set(), "run make lock"
     for other in locks[1:]:
         assert {name for name in locks[0].keys() & other.keys() if locks[0][name] != other[name]} == set()
 
 
 def test_every_imported_package_is_declared():
-    """A package that arrives only with another one can vanish in an update."""
+    """A transitive dependency can disappear in an update."""
     project = tomllib.loads((ROOT / "pyproject.toml").read_text(encoding="utf-8"))["project"]
     groups = (project["dependencies"], *project["optional-dependencies"].values())
     declared = {re.match(r"[\w-]+", requirement)[0] for group in groups for requirement in group}

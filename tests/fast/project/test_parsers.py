@@ -17,7 +17,7 @@ SIGNS = {
     "date_parsing": rf"strptime\(|{DIGITS}\)?(?:[-/:]|\[[-./:h]+\])\(?{DIGITS}",
     "name_matching": r'normalize\("NFK?D"|unicodedata\.combining',
 }
-"""What a parser's source looks like, by the module of `formatting` that already does its job."""
+"""Patterns that reveal a parser in source code, keyed by the `formatting` module to use instead."""
 # How many such lines a file may have, and why. An entry that is not needed fails.
 EXEMPT = {
     "console/people/answers_view.py": (1, "decides which amounts are plain enough to pass to the parser"),
@@ -39,7 +39,12 @@ EXEMPT = {
 
 
 def parsers_in(source):
-    return [module for line in source.splitlines() for module, sign in SIGNS.items() if re.search(sign, line)]
+    return [
+        module
+        for line in source.splitlines()
+        for module, pattern in SIGNS.items()
+        if re.search(pattern, line)
+    ]
 
 
 @pytest.mark.parametrize(
@@ -55,12 +60,11 @@ def parsers_in(source):
     ],
 )
 def test_a_new_parser_is_recognized(source, modules):
-    """A pattern for the names of form fields is no parser."""
     assert parsers_in(source) == modules
 
 
-def test_only_formatting_parses_what_people_type():
-    """A second parser soon lacks the digits and separators of some language."""
+def test_user_input_is_parsed_only_in_the_formatting_package():
+    """A duplicate parser would soon miss the digits and separators of some language."""
     source = ROOT / "src" / "veltrix"
     parsers = {
         path.relative_to(source).as_posix(): modules

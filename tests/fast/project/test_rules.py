@@ -1,4 +1,4 @@
-"""The checkers of the project rules find what they must, and accept what is allowed."""
+"""The project's custom source checks report violations and accept allowed code."""
 
 from pathlib import PurePosixPath
 
@@ -35,8 +35,7 @@ def at(path: str) -> PurePosixPath:
 @pytest.mark.parametrize(
     "path", ["domain/event.py", "encoding/wire.py", "processing/processor.py", "new_feature/api.py"]
 )
-def test_the_outside_world_is_found(path, source):
-    """Clocks, randomness, threads, the environment and files are found where they must come through ports."""
+def test_direct_use_of_clocks_randomness_threads_environment_or_files_is_reported(path, source):
     assert len(list(rules.outside_world_findings(source, at(path)))) == 1
 
 
@@ -58,15 +57,14 @@ def test_allowed_uses_pass(path, source):
 
 
 @pytest.mark.parametrize("source", ["hash('a')", "id(object())"])
-def test_domain_calls_nothing_that_differs_between_processes(source):
-    """hash() and id() are found in the domain, where a replay must decide the same."""
+def test_hash_and_id_are_reported_only_in_the_domain(source):
+    """Their results differ between processes, but a replay must be deterministic."""
     assert len(list(rules.outside_world_findings(source, at("domain/event.py")))) == 1
     assert list(rules.outside_world_findings(source, at("processing/processor.py"))) == []
 
 
 @pytest.mark.parametrize(("source", "findings"), [("", 1), ("x = 1", 1), ("'Purpose.'\ndef f(): ...", 0)])
 def test_a_module_without_a_docstring_is_found(source, findings):
-    """Classes and functions need none."""
     assert len(list(rules.docstring_findings(source))) == findings
 
 

@@ -1,4 +1,7 @@
-"""The simulator keeps up with the API and with the matrix."""
+"""The simulator exercises every mutating API operation and every way to get a ticket.
+
+An "errand" is a scripted sequence of API calls in lab/simulator/errands.toml.
+"""
 
 from tests.support.matrix.axes import DRAWS, Way
 from tests.support.simulator.operations import NOT_PLAYED, PLAYED_BY_CLIENTS, api_router, names_in

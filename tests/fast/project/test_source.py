@@ -72,24 +72,27 @@ def rules_for(path: Path) -> Iterator[tuple[str, Iterator[str]]]:
 
 @pytest.fixture(scope="module")
 def found(pytestconfig: pytest.Config) -> Mapping[str, list[str]]:
-    """Return the findings of each rule in all files, as path:line: what is wrong.
+    """Return the findings of each rule in all files, as "path:line: message".
 
-    Reading 1,300 files takes ten seconds, so what was found in a file is kept until it or the rules change.
+    Checking 1,300 files takes ten seconds, so a file's findings are cached until it or the rules change.
     """
-    ours = b"".join(Path(module).read_bytes() for module in (__file__, rules.__file__))
-    with_rules = blake2b(ours)
-    before, now = pytestconfig.cache.get("veltrix/project", {}), {}
+    checker_source = b"".join(Path(module).read_bytes() for module in (__file__, rules.__file__))
+    checker_hash = blake2b(checker_source)
+    old_cache, new_cache = pytestconfig.cache.get("veltrix/project", {}), {}
     findings = defaultdict(list)
     for path in python_files("src", "benchmarks", "tests"):
-        name, content = below_root(path), with_rules.copy()
-        content.update(path.read_bytes())
-        known = before.get(name)
-        if known is None or known[0] != content.hexdigest():
-            known = [content.hexdigest(), {rule: list(here) for rule, here in rules_for(path)}]
-        now[name] = known
-        for rule, here in known[1].items():
-            findings[rule] += [f"{name}:{finding}" for finding in here]
-    pytestconfig.cache.set("veltrix/project", now)
+        name, digest = below_root(path), checker_hash.copy()
+        digest.update(path.read_bytes())
+        cached = old_cache.get(name)
+        if cached is None or cached[0] != digest.hexdigest():
+            cached = [
+                digest.hexdigest(),
+                {rule: list(file_findings) for rule, file_findings in rules_for(path)},
+            ]
+        new_cache[name] = cached
+        for rule, file_findings in cached[1].items():
+            findings[rule] += [f"{name}:{finding}" for finding in file_findings]
+    pytestconfig.cache.set("veltrix/project", new_cache)
     return findings
 
 
@@ -100,17 +103,18 @@ def report(findings: list[str]) -> None:
 
 
 def test_the_outside_world_comes_through_ports(found):
-    """The services and their ground use no clock, randomness, thread, environment or file directly."""
+    """Core packages must not use clocks, randomness, threads, the environment or files directly."""
     report(found["outside world"])
 
 
 def test_modules_have_docstrings(found):
-    """Every module says what it is for."""
     report(found["docstrings"])
 
 
 def test_objects_get_their_dependencies_through_the_constructor(found):
-    """No attribute waits for a callable from outside, and no constructor fills in another object."""
+    """No callable attribute is set after construction, and no constructor sets another object's
+    attributes.
+    """
     late = found["late binding"]
     findings = [finding for finding in late if not finding.startswith(tuple(LATE_BINDING))]
     findings += [
@@ -180,18 +184,19 @@ def test_every_exemption_says_why(found):
     report(found["exemptions"])
 
 
-def test_pages_work_below_a_path():
+def test_pages_work_under_a_path_prefix():
     """Each URL in a page is in an attribute that `PublicPath` knows, and scripts take theirs from there."""
     findings = []
     for path in (*SRC.rglob("templates/*.html"), *SRC.rglob("assets/*.js")):
         text = path.read_text(encoding="utf-8")
         if path.suffix == ".js":
-            found = re.findall(r"[\"'`]/(?:assets|console|d|e|o|r|tickets|u|v1)[/\"'`?][^\"'`]*", text)
-            findings += [f"{below_root(path)}: take {each}… from an attribute of the page" for each in found]
+            urls = re.findall(r"[\"'`]/(?:assets|console|d|e|o|r|tickets|u|v1)[/\"'`?][^\"'`]*", text)
+            findings += [f"{below_root(path)}: take {url}… from an attribute of the page" for url in urls]
         else:
             names = set(re.findall(r"\s([a-z-]+)=\"/", text)) - set(URL_ATTRIBUTES)
             findings += [
-                f"{below_root(path)}: add {each} to URL_ATTRIBUTES in public_path.py" for each in names
+                f"{below_root(path)}: add {attribute} to URL_ATTRIBUTES in public_path.py"
+                for attribute in names
             ]
     report(findings)
 

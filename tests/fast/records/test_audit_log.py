@@ -1,4 +1,4 @@
-"""The audit log: what organizers changed."""
+"""The audit log records the changes that organizers make."""
 
 from contextlib import suppress
 
@@ -10,23 +10,23 @@ from veltrix.ports.errors import Unavailable
 
 
 async def changes(house, **query):
-    """The entries that a query finds, on all pages."""
-    found, cursor = [], ""
+    """Return the entries that match a query, from all pages."""
+    entries, cursor = [], ""
     while cursor is not None:
         params = query | ({"cursor": cursor} if cursor else {})
         body = (await house.organizer.get("/v1/audit-log", params=params)).json()
-        found += body["items"]
+        entries += body["items"]
         cursor = body["next_cursor"]
-    return found
+    return entries
 
 
 async def test_changes_by_organizers_are_recorded():
-    """Each once, with what was changed in which event. Reads, refusals and people's own changes are not."""
+    """Reads, refused requests, retries and attendees' own changes are not recorded."""
     async with a_house() as house:
         event = await house.open_event()
-        made = (await house.register(event)).json()
-        ada = made["registration"]["id"]
-        await house.public.post(f"/v1/registrations/{made['link']}/cancel")
+        created = (await house.register(event)).json()
+        ada = created["registration"]["id"]
+        await house.public.post(f"/v1/registrations/{created['link']}/cancel")
         bo = (await house.organizer.post(f"/v1/events/{event}/registrations", json=person("Bo"))).json()
         ticket = bo["registration"]["seats"][0]["ticket"]
         for undo in (False, True, True):
@@ -35,9 +35,9 @@ async def test_changes_by_organizers_are_recorded():
         await house.organizer.patch(f"/v1/registrations/{ada}/note", json={"text": "Gone"})
         assert (await house.organizer.post(f"/v1/registrations/{ada}/confirm")).status_code == 409
         await house.organizer.get(f"/v1/registrations/{ada}")
-        found = await changes(house)
+        entries = await changes(house)
         registration = bo["registration"]["id"]
-        assert [(each["operation"], each["target"]) for each in found] == [
+        assert [(entry["operation"], entry["target"]) for entry in entries] == [
             ("changeNote", ada),
             ("undoCheckIn", registration),
             ("checkIn", registration),
@@ -45,52 +45,49 @@ async def test_changes_by_organizers_are_recorded():
             ("openEvent", None),
             ("createEvent", None),
         ]
-        assert {each["event"] for each in found} == {event}
-        assert {each["by"]["id"] for each in found} == {(await house.access.keys())[0].id}
-        assert await changes(house, registration=ada) == found[:1]
-        assert await changes(house, operation="checkIn,openEvent", limit=1) == [found[2], found[4]]
+        assert {entry["event"] for entry in entries} == {event}
+        assert {entry["by"]["id"] for entry in entries} == {(await house.access.keys())[0].id}
+        assert await changes(house, registration=ada) == entries[:1]
+        assert await changes(house, operation="checkIn,openEvent", limit=1) == [entries[2], entries[4]]
         assert await changes(house, event="evt_other") == await changes(house, by="nobody") == []
         (stored, *_) = await house.documents.documents(Selection("acme", "audit"), 1)
         assert stored.expires_ms - stored.created_ms == limits.AUDIT_LOG_DAYS * 24 * 3_600_000
 
 
-async def test_members_are_named():
-    """By the name that they had; whoever may not change anything may not read the log."""
+async def test_entries_name_the_member_and_are_hidden_from_readers_and_other_organizers():
     async with a_console() as (house, _, browser):
         event = await house.open_event()
         owner = await browser()
         await owner.open(f"/console/events/{event}")
         await owner.send({"action": "close"})
-        (found,) = await changes(house, by="the OWN")
-        assert (found["operation"], found["by"]["name"]) == ("closeEvent", "The owner")
+        (entry,) = await changes(house, by="the OWN")
+        assert (entry["operation"], entry["by"]["name"]) == ("closeEvent", "The owner")
         reader = house.client(await house.new_key("read"))
         assert (await reader.get("/v1/audit-log")).status_code == 403
         stranger = house.client(await house.new_key("write", organizer="other"))
         assert (await stranger.get("/v1/audit-log")).json()["items"] == []
 
 
-async def test_changes_are_kept_while_the_store_is_away(monkeypatch):
-    """They are stored later, once; if too many wait, the oldest are dropped."""
+async def test_newest_entries_are_buffered_during_a_store_outage_and_stored_once(monkeypatch):
     async with a_house() as house:
         log, add = house.service.base.audit_log, house.documents.add
         await log.flush()
 
-        async def lost(documents):
+        async def add_then_fail(documents):
             await add(documents)
             raise Unavailable("gone")
 
         with monkeypatch.context() as patched:
-            patched.setattr(house.documents, "add", lost)
+            patched.setattr(house.documents, "add", add_then_fail)
             patched.setattr(limits, "AUDIT_WAITING_MAX", 2)
             for _ in range(3):
                 await house.open_event()
             with suppress(Unavailable):
                 await log.flush()
-        assert [each["operation"] for each in await changes(house)] == ["openEvent", "createEvent"]
+        assert [entry["operation"] for entry in await changes(house)] == ["openEvent", "createEvent"]
 
 
-async def test_a_query_hides_no_change():
-    """`dry_run=true` is not logged, whether it is previewed or refused. `dry_run=false` is a change."""
+async def test_dry_run_is_not_logged_but_dry_run_false_is():
     async with a_house() as house:
         event = await house.open_event()
         assert (await house.organizer.post(f"/v1/events/{event}/close?dry_run=true")).status_code == 400

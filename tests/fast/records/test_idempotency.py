@@ -1,4 +1,6 @@
-"""Idempotency-Key in operations outside the log: concurrency, failures, scope and expiry."""
+"""`Idempotency-Key` for operations that do not go through the command log: concurrency, failures, scope
+and expiry.
+"""
 
 import asyncio
 
@@ -20,7 +22,7 @@ def records_of(house):
 
 
 def forget_keys(house):
-    """As after a request to release 0.7.0, which stored no fingerprints."""
+    """Delete the idempotency records, as if release 0.7.0, which stored none, had handled the requests."""
     for key in records_of(house):
         del house.documents._documents[key]
 
@@ -31,7 +33,7 @@ def outcome(response):
 
 
 async def test_a_second_refund_under_one_key_is_refused():
-    """Also if the first was made by release 0.7.0, or its record has expired."""
+    """This also holds if release 0.7.0 made the first refund, or its idempotency record has expired."""
     async with a_shop() as (house, provider, event):
         registration, _, payment = await paid(house, provider, event)
 
@@ -48,7 +50,7 @@ async def test_a_second_refund_under_one_key_is_refused():
 
 @in_simulated_time
 async def test_bookings_and_series_of_the_last_release_are_found_by_their_keys():
-    """Their ids come from the key alone."""
+    """Booking and series ids are derived from the idempotency key alone."""
     async with a_simulated_house() as house:
         events, key = await open_dates(house, [5, 5, 5]), strong_key()
         series = {"event": events[2], "rule": "FREQ=WEEKLY;COUNT=2"}
@@ -62,7 +64,7 @@ async def test_bookings_and_series_of_the_last_release_are_found_by_their_keys()
 
 @in_simulated_time
 async def test_a_concurrent_repetition_waits_for_the_first_request():
-    """It gets a retryable answer if that takes long, even longer than a lease."""
+    """A retry that waits too long gets a 503, even if the first request outlasts its lease."""
     async with a_simulated_house() as house:
         add, calls = house.access.add, []
 
@@ -84,8 +86,7 @@ async def test_a_concurrent_repetition_waits_for_the_first_request():
 
 
 @in_simulated_time
-async def test_a_request_with_an_unknown_outcome_is_finished_by_its_repetition():
-    """The key stays bound to its body, and the secret works."""
+async def test_retry_completes_a_request_with_an_unknown_outcome():
     async with a_simulated_house() as house:
         add = house.access.add
 
@@ -103,8 +104,7 @@ async def test_a_request_with_an_unknown_outcome_is_finished_by_its_repetition()
 
 
 @in_simulated_time
-async def test_a_refusal_frees_the_key_and_spelling_does_not_matter():
-    """White space and the order of fields are no other body."""
+async def test_refusal_frees_the_key_and_json_formatting_is_ignored():
     async with a_simulated_house() as house:
         assert (await house.organizer.post("/v1/keys", json={"scopes": 1}, headers=KEY)).status_code == 422
         assert outcome(await house.organizer.post("/v1/keys", json=READER, headers=KEY)) == (200, "")
@@ -117,7 +117,7 @@ async def test_a_refusal_frees_the_key_and_spelling_does_not_matter():
 
 @in_simulated_time
 async def test_a_late_repetition_does_not_undo_a_later_change():
-    """It shows the current state, and what was deleted stays deleted."""
+    """The retry returns the current state, and does not recreate a deleted resource."""
     async with a_simulated_house() as house:
         client = house.organizer
         await client.put("/v1/branding", json={"name": "First"}, headers=KEY)
@@ -135,7 +135,7 @@ async def test_a_late_repetition_does_not_undo_a_later_change():
 
 
 @in_simulated_time
-async def test_a_key_counts_for_one_caller():
+async def test_idempotency_key_is_scoped_to_its_caller():
     """Another API key, another link, or a stranger with a short key learns nothing of the first request."""
     async with a_simulated_house() as house:
         colleague = house.client(await house.new_key("admin"))
@@ -157,7 +157,7 @@ async def test_a_key_counts_for_one_caller():
 
 @in_simulated_time
 async def test_records_expire_and_registering_stores_none():
-    """Storage is bounded, and the hot path does not touch it."""
+    """Storage must stay bounded, and registration is the hot path."""
     async with a_simulated_house() as house:
         await house.register(await house.open_event())
         assert records_of(house) == []

@@ -1,4 +1,4 @@
-"""Turns: of all processes one at a time, also after one of them died."""
+"""Named locks across processes: mutual exclusion, and expiry when the holder stops renewing its lease."""
 
 from __future__ import annotations
 
@@ -20,53 +20,49 @@ from veltrix.records.locks import Locks
 
 @pytest.fixture
 def processes(monkeypatch):
-    """Two processes with one store."""
+    """Return two lock managers that share one store, like two processes."""
     monkeypatch.setattr(locks, "_LOOK_AGAIN_S", 0.001)
     documents = MemoryDocuments()
     return [Locks(documents, Signer(b"s" * 32), SystemEntropy(), SystemClock()) for _ in range(2)]
 
 
-async def test_processes_take_turns(processes):
-    """Ten tasks in two processes never work at the same time."""
-    working, most = 0, 0
+async def test_lock_is_exclusive_across_processes(processes):
+    working, peak = 0, 0
 
-    async def work(each):
-        nonlocal working, most
-        async with each.hold("acme", "list") as turn:
-            assert not turn.lost
+    async def work(process):
+        nonlocal working, peak
+        async with process.hold("acme", "list") as lease:
+            assert not lease.lost
             working += 1
-            most = max(most, working)
+            peak = max(peak, working)
             await asyncio.sleep(0)
             working -= 1
 
     async with asyncio.timeout(30):
         await asyncio.gather(*(work(processes[number % 2]) for number in range(10)))
-    assert most == 1
+    assert peak == 1
 
 
-async def test_other_names_need_not_wait(processes):
-    """Two lists are imported at once if they are for different events."""
+async def test_locks_with_different_names_are_independent(processes):
     async with asyncio.timeout(30), processes[0].hold("acme", "a"), processes[1].hold("acme", "b") as other:
         assert not other.lost
 
 
 @pytest.mark.parametrize("deleted", [False, True])
-async def test_a_turn_that_nobody_renews_runs_out(processes, monkeypatch, deleted):
-    """A minute later another process takes over. Whoever stood still until then notices that."""
+async def test_expired_lock_is_taken_over_and_its_holder_notices(processes, monkeypatch, deleted):
     now_ms = SystemClock().now_ms
     async with asyncio.timeout(30), processes[0].hold("acme", "list") as first:
-        later = processes[1]
-        monkeypatch.setattr(later._clock, "now_ms", lambda: now_ms() + 60_000)
+        successor = processes[1]
+        monkeypatch.setattr(successor._clock, "now_ms", lambda: now_ms() + 60_000)
         if deleted:
-            assert await later._records._documents.expire(later._clock.now_ms(), 1) == 1
+            assert await successor._records._documents.expire(successor._clock.now_ms(), 1) == 1
         monkeypatch.setattr(limits, "JOB_RENEW_S", 0.01)
-        async with later.hold("acme", "list") as second:
+        async with successor.hold("acme", "list") as second:
             await until(lambda: first.lost)
             assert not second.lost
 
 
-async def test_an_import_without_a_turn_registers_nobody(monkeypatch):
-    """While the store of turns is unavailable, each row says so, and may be sent again."""
+async def test_import_fails_every_row_if_the_lock_store_is_unavailable(monkeypatch):
     async with a_house() as house:
         event = await house.open_event(**ROOM)
 

@@ -7,28 +7,26 @@ from veltrix.registrations.people_index import PeopleIndex
 
 
 async def changed(house, registration, **body):
-    """Change a note; the answer."""
-    answer = await house.organizer.patch(f"/v1/registrations/{registration}/note", json=body)
-    assert answer.status_code == 200, answer.text
-    return answer.json()
+    """Change a note and return the response body."""
+    response = await house.organizer.patch(f"/v1/registrations/{registration}/note", json=body)
+    assert response.status_code == 200, response.text
+    return response.json()
 
 
 async def names(house, event, **query):
-    """The names that a search finds."""
     body = (await house.organizer.get(f"/v1/events/{event}/registrations", params=query)).json()
-    return [each["contact"]["name"] for each in body["items"]]
+    return [row["contact"]["name"] for row in body["items"]]
 
 
 async def test_notes_and_tags_are_found_and_exported():
-    """By search and filter, at once after each change; also by an index that starts later."""
     async with a_house() as house:
         event = await house.open_event()
         ada, bo = [
             (await house.register(event, person(name))).json()["registration"]["id"] for name in ("Ada", "Bo")
         ]
         assert await names(house, event, tag="vip") == []
-        made = await changed(house, ada, text="Arrives late", tags=["VIP", "Vip", "speaker"])
-        assert (made["text"], made["tags"], made["version"]) == ("Arrives late", ["VIP", "speaker"], 1)
+        note = await changed(house, ada, text="Arrives late", tags=["VIP", "Vip", "speaker"])
+        assert (note["text"], note["tags"], note["version"]) == ("Arrives late", ["VIP", "speaker"], 1)
         assert (await changed(house, ada, add_tags=["vip"], text="Arrives late"))["version"] == 1
         assert (await changed(house, ada, remove_tags=["Speaker"], add_tags=["press"]))["tags"] == [
             "VIP",
@@ -40,28 +38,27 @@ async def test_notes_and_tags_are_found_and_exported():
         assert await names(house, event, tag="speaker") == []
         totals = (await house.organizer.get(f"/v1/events/{event}/summary")).json()
         assert totals["tags"] == {"press": 2, "VIP": 1}
-        later = PeopleIndex(house.ledger, house.vault, house.service.base.stores.notes)
-        assert (await later.totals(event)).tags == totals["tags"]
+        new_index = PeopleIndex(house.ledger, house.vault, house.service.base.stores.notes)
+        assert (await new_index.totals(event)).tags == totals["tags"]
         rows = (await house.organizer.get(f"/v1/events/{event}/export?format=csv")).text.splitlines()
         assert ",note,tags," in rows[0]
         assert ',Arrives late,"VIP, press",' in rows[1]
 
 
 async def test_only_organizers_see_notes():
-    """Not by a registration's link, nor in the person's own report. Keys that only read change nothing."""
     async with a_house() as house:
         event = await house.open_event()
-        made = (await house.register(event)).json()
-        await changed(house, made["registration"]["id"], text="Secret", tags=["hidden"])
-        path = f"/v1/registrations/{made['link']}"
+        created = (await house.register(event)).json()
+        await changed(house, created["registration"]["id"], text="Secret", tags=["hidden"])
+        path = f"/v1/registrations/{created['link']}"
         for suffix in ("", "/export"):
-            answer = await house.public.get(path + suffix)
-            assert answer.status_code == 200
-            assert "Secret" not in answer.text and "hidden" not in answer.text
+            response = await house.public.get(path + suffix)
+            assert response.status_code == 200
+            assert "Secret" not in response.text and "hidden" not in response.text
         assert (await house.public.get(f"{path}/note")).status_code == 401
         assert (await house.organizer.get(f"{path}/note")).json()["type"].endswith("organizers_only")
         reader = house.client(await house.new_key("read"))
-        note = f"/v1/registrations/{made['registration']['id']}/note"
+        note = f"/v1/registrations/{created['registration']['id']}/note"
         assert (await reader.get(note)).json()["text"] == "Secret"
         assert (await reader.patch(note, json={"text": "x"})).status_code == 403
         stranger = house.client(await house.new_key("write", organizer="other"))
@@ -71,7 +68,6 @@ async def test_only_organizers_see_notes():
 
 
 async def test_a_note_is_erased_with_its_person():
-    """It can no longer be read or found, nor written again; what is stored never had it in the clear."""
     async with a_house() as house:
         event = await house.open_event()
         ada, bo = [
@@ -94,15 +90,14 @@ async def test_a_note_is_erased_with_its_person():
         assert await names(house, event, q="kept") == ["Bo"]
 
 
-async def test_changes_of_others_are_not_overwritten():
-    """If-Match refuses a text that was written from an older one; tags of several people are all kept."""
+async def test_stale_if_match_is_refused_and_tag_edits_accumulate():
     async with a_house() as house:
         event = await house.open_event()
         ada = (await house.register(event)).json()["registration"]["id"]
         path = f"/v1/registrations/{ada}/note"
-        seen = (await house.organizer.get(path)).headers["etag"]
+        etag = (await house.organizer.get(path)).headers["etag"]
         await changed(house, ada, text="First")
-        late = await house.organizer.patch(path, json={"text": "Second"}, headers={"if-match": seen})
+        late = await house.organizer.patch(path, json={"text": "Second"}, headers={"if-match": etag})
         assert (late.status_code, late.json()["type"]) == (412, "urn:veltrix:problem:precondition_failed")
         for number in range(25):
             body = {"add_tags": [f"t{number}"], "remove_tags": [f"t{number - 10}"]}
@@ -110,8 +105,7 @@ async def test_changes_of_others_are_not_overwritten():
         assert (await house.organizer.get(path)).json()["tags"] == [f"t{number}" for number in range(15, 25)]
 
 
-async def test_wrong_notes_are_refused():
-    """Each with the field that is wrong."""
+async def test_invalid_note_is_refused_with_the_field_name():
     async with a_house() as house:
         event = await house.open_event()
         ada = (await house.register(event)).json()["registration"]["id"]
@@ -123,12 +117,14 @@ async def test_wrong_notes_are_refused():
             ({"add_tags": ["one more"]}, "/add_tags"),
             ({"tag": "x"}, "/tag"),
         ):
-            answer = await house.organizer.patch(f"/v1/registrations/{ada}/note", json=body)
-            assert (answer.status_code, answer.json()["errors"][0]["field"]) == (422, field), answer.text
+            response = await house.organizer.patch(f"/v1/registrations/{ada}/note", json=body)
+            assert (response.status_code, response.json()["errors"][0]["field"]) == (422, field), (
+                response.text
+            )
 
 
 async def test_earlier_notes_are_erased_with_a_guest():
-    """They may be about the guest, although the guest has a key of their own. Later notes stay."""
+    """Earlier notes may be about the guest, although the guest has a separate key. Later notes are kept."""
     async with a_house() as house:
         event = await house.open_event()
         seats = [{"category": "std", "attendee": {"name": "Bo", "email": "bo@example.org"}}]

@@ -1,4 +1,4 @@
-"""Records that are read many at a time, or updated concurrently."""
+"""`RecordStore`: paged reads and concurrent updates."""
 
 import asyncio
 
@@ -10,21 +10,23 @@ from veltrix.records.store import RecordStore
 
 
 async def test_the_latest_records_are_read_in_bounded_pages(monkeypatch):
-    """None is lost or repeated at the edge of a page."""
-    things = [f"thing-{number}" for number in range(2 * limits.PAGE_MAX_ROWS + 1)]
+    subjects = [f"thing-{number}" for number in range(2 * limits.PAGE_MAX_ROWS + 1)]
     async with a_house() as house:
         records = RecordStore(house.documents, house.signer, house.entropy, "test", str)
         for age, created_ms in (("old", 1), ("new", 2)):
             await records.add(
-                *(records.new("acme", f"{age}-{thing}", age, created_ms, about=thing) for thing in things)
+                *(
+                    records.new("acme", f"{age}-{subject}", age, created_ms, about=subject)
+                    for subject in subjects
+                )
             )
         sizes, read = [], house.documents.latest
         monkeypatch.setattr(
             house.documents, "latest", lambda *args: sizes.append(len(args[2])) or read(*args)
         )
-        latest = await records.latest("acme", [*things, "unknown"])
+        latest = await records.latest("acme", [*subjects, "unknown"])
     assert sorted((record.document.about, record.value) for record in latest) == [
-        (thing, "new") for thing in sorted(things)
+        (subject, "new") for subject in sorted(subjects)
     ]
     assert sizes == [limits.PAGE_MAX_ROWS, limits.PAGE_MAX_ROWS, 2]
 
@@ -42,7 +44,10 @@ async def test_a_scan_yields_each_record_once(monkeypatch, count):
 
 
 async def test_concurrent_updates_all_count(monkeypatch):
-    """Ten writers that read the same missing record each see another previous value. None writes nothing."""
+    """Each of ten writers sees a different previous value.
+
+    An update function that returns `None` writes nothing.
+    """
     async with a_house() as house:
         records = RecordStore(house.documents, house.signer, house.entropy, "test", int)
         read = house.documents.document

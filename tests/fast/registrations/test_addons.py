@@ -1,4 +1,4 @@
-"""Add-ons that wait for a place, as people and organizers see them."""
+"""Waitlists for add-ons, and filtering registrations by add-on and payment status."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ WORKSHOP = {"key": "workshop", "title": "Workshop", "pools": ["workshop"], "addo
 
 
 async def a_conference(house: House) -> str:
-    """An event with five seats, and a workshop for one."""
+    """Open an event with five seats and a one-seat workshop."""
     await house.adopted()
     return await house.open_event(
         pools=[{"key": "main", "capacity": 5}, {"key": "workshop", "capacity": 1}],
@@ -22,44 +22,39 @@ async def a_conference(house: House) -> str:
 
 
 async def registered(house: House, event: str, name: str) -> dict[str, Any]:
-    """Somebody who wants to join the workshop."""
     body = person(name) | {"seats": [{"category": "std", "addons": ["workshop"]}]}
-    answer = await house.register(event, body)
-    assert answer.status_code == 201, answer.text
-    made: dict[str, Any] = answer.json()
-    return made
+    response = await house.register(event, body)
+    assert response.status_code == 201, response.text
+    created: dict[str, Any] = response.json()
+    return created
 
 
-async def test_people_see_the_place_of_their_addon_in_line():
-    """When they register and later, also after somebody before them left. One with a place has none in
-    line."""
+async def test_waitlisted_addon_shows_its_current_position():
     async with a_house() as house:
         event = await a_conference(house)
-        made = [await registered(house, event, name) for name in ("Ada", "Bob", "Eve")]
-        addons = [each["registration"]["seats"][1] for each in made]
-        assert [each["status"] for each in addons] == ["active", "waiting", "waiting"]
-        assert [each.get("waitlist_ahead") for each in addons] == [None, 0, 1]
+        created = [await registered(house, event, name) for name in ("Ada", "Bob", "Eve")]
+        addons = [body["registration"]["seats"][1] for body in created]
+        assert [addon["status"] for addon in addons] == ["active", "waiting", "waiting"]
+        assert [addon.get("waitlist_ahead") for addon in addons] == [None, 0, 1]
         seats = (await house.public.get(f"/v1/events/{event}/seats")).json()
         assert (seats["waiting"], seats["waiting_addons"]) == (0, {"workshop": 2})
-        await house.public.post(f"/v1/registrations/{made[1]['link']}/cancel")
-        view = (await house.public.get(f"/v1/registrations/{made[2]['link']}")).json()
+        await house.public.post(f"/v1/registrations/{created[1]['link']}/cancel")
+        view = (await house.public.get(f"/v1/registrations/{created[2]['link']}")).json()
         assert view["registration"]["seats"][1]["waitlist_ahead"] == 0
 
 
-async def test_a_dry_run_counts_with_addons_that_wait():
-    """It says what the import then does."""
+async def test_dry_run_matches_the_import_if_addons_are_waitlisted():
     async with a_house() as house:
         event = await a_conference(house)
         for name in ("Ada", "Bob"):
             await registered(house, event, name)
         content = "name,email,category\n" + "".join(f"P{n},p{n}@example.org,std\n" for n in range(4))
-        tried, _ = await send(house, event, content, query="?dry_run=true")
-        done, _ = await send(house, event, content)
-        assert column(tried, "status") == column(done, "status") == [*["confirmed"] * 3, "waitlisted"]
+        dry_run, _ = await send(house, event, content, query="?dry_run=true")
+        imported, _ = await send(house, event, content)
+        assert column(dry_run, "status") == column(imported, "status") == [*["confirmed"] * 3, "waitlisted"]
 
 
-async def test_organizers_find_registrations_by_payment_and_category():
-    """In lists and exports, together with other conditions and in pages; what does not exist is an error."""
+async def test_lists_and_exports_filter_by_payment_status_and_ticket_type():
     async with a_house() as house:
         await house.adopted()
         dinner = {"key": "dinner", "title": "Dinner", "pools": ["main"], "price": {"amount_minor": 900}}
@@ -69,15 +64,20 @@ async def test_organizers_find_registrations_by_payment_and_category():
             payment={"at_door": True},
         )
         free = person("Ada")
-        eats = {"seats": [{"category": "std", "addons": ["dinner"]}]}
-        for body in (free, person("Bob") | eats, person("Eve") | eats, person("Ida") | eats):
+        with_dinner = {"seats": [{"category": "std", "addons": ["dinner"]}]}
+        for body in (
+            free,
+            person("Bob") | with_dinner,
+            person("Eve") | with_dinner,
+            person("Ida") | with_dinner,
+        ):
             assert (await house.register(event, body)).status_code == 201
         path = f"/v1/events/{event}/registrations"
 
         async def names(**query: str) -> list[str]:
-            answer = await house.organizer.get(path, params=query)
-            assert answer.status_code == 200, answer.text
-            return [row["contact"]["name"] for row in answer.json()["items"]]
+            response = await house.organizer.get(path, params=query)
+            assert response.status_code == 200, response.text
+            return [row["contact"]["name"] for row in response.json()["items"]]
 
         (paid,) = (await house.organizer.get(path, params={"email": "eve@example.org"})).json()["items"]
         recorded = await house.organizer.post(

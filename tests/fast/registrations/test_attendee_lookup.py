@@ -1,7 +1,7 @@
-"""Attendees whom a contact registered: found by their own address, and erased without the contact.
+"""Guests (attendees registered by a contact) can be found, exported and erased by their own e-mail address.
 
-Since rules version 4, those with an own address have own encrypted data. Before, the contact's data named
-them. All of this works for both.
+Since rules version 4, a guest with an address has a separate encrypted payload. Before, guests were part of
+the contact's payload. Most tests run with both layouts.
 """
 
 from __future__ import annotations
@@ -23,7 +23,7 @@ HUGO = {"name": "Hugo Guest", "email": "hugo@example.org"}
 
 @pytest.fixture(params=[TICKETING - 1, TICKETING])
 async def house(request: pytest.FixtureRequest) -> AsyncIterator[House]:
-    """A house in which guests are part of the contact's data, and one in which they have their own."""
+    """Yield a platform for each of the two layouts of guest data."""
     async with a_house(rules_version=request.param) as opened:
         await opened.adopted()
         yield opened
@@ -31,93 +31,90 @@ async def house(request: pytest.FixtureRequest) -> AsyncIterator[House]:
 
 @pytest.fixture
 async def newest() -> AsyncIterator[House]:
-    """A house in which guests have own data."""
+    """Yield a platform on which guests have separate payloads."""
     async with a_house() as opened:
         await opened.adopted()
         yield opened
 
 
 def party(*guests: dict[str, str], name: str = "Ada") -> dict[str, Any]:
-    """A registration of a contact with guests, each of whom has an answer of their own."""
+    """Return a registration body for a contact and guests, each with their own answer."""
     seats = [{"category": "std", "attendee": guest, "answers": {"diet": guest["name"]}} for guest in guests]
     return person(name) | {"seats": [{"category": "std", "answers": {"diet": name}}, *seats]}
 
 
 async def an_event(house: House) -> str:
-    """An event with room, that asks everybody what they eat."""
+    """Open an event that asks each attendee about their diet."""
     diet = {"key": "diet", "label": "Diet", "kind": "text", "scope": "seat"}
     return await house.open_event(pools=[{"key": "main", "capacity": 100}], form={"questions": [diet]})
 
 
 async def found(house: House, event: str, email: str) -> list[dict[str, Any]]:
-    """What a search by address finds."""
-    answer = await house.organizer.get(f"/v1/events/{event}/registrations", params={"email": email})
-    assert answer.status_code == 200, answer.text
-    items: list[dict[str, Any]] = answer.json()["items"]
+    response = await house.organizer.get(f"/v1/events/{event}/registrations", params={"email": email})
+    assert response.status_code == 200, response.text
+    items: list[dict[str, Any]] = response.json()["items"]
     return items
 
 
 async def report(house: House, email: str) -> dict[str, Any]:
-    """The personal-data report."""
-    answer = await house.organizer.get("/v1/people/export", params={"email": email})
-    assert answer.status_code == 200, answer.text
-    kept: dict[str, Any] = answer.json()
-    return kept
+    response = await house.organizer.get("/v1/people/export", params={"email": email})
+    assert response.status_code == 200, response.text
+    export: dict[str, Any] = response.json()
+    return export
 
 
-async def test_a_search_finds_guests_and_says_which_seat_is_theirs(house: House):
-    """However the address is written; a contact has the seats that nobody else was named for."""
+async def test_search_by_address_returns_the_matching_tickets(house: House):
+    """The search ignores case. The contact matches the tickets that name no attendee."""
     event = await an_event(house)
-    made = (await house.register(event, party(GINA, HUGO))).json()["registration"]
+    created = (await house.register(event, party(GINA, HUGO))).json()["registration"]
     await house.register(event, party(name="Eve"))
-    numbers = [seat["number"] for seat in made["seats"]]
+    numbers = [seat["number"] for seat in created["seats"]]
     for email, seats in (
         ("GINA@Example.org", numbers[1:2]),
         ("hugo@example.org", numbers[2:]),
         ("ada@example.org", numbers[:1]),
     ):
         [row] = await found(house, event, email)
-        assert (row["id"], row["matching_seats"]) == (made["id"], seats)
+        assert (row["id"], row["matching_seats"]) == (created["id"], seats)
     assert await found(house, event, "nobody@example.org") == []
 
 
-async def test_a_search_has_pages(house: House):
-    """Each registration comes once, by arrival."""
+async def test_search_is_paginated_in_arrival_order(house: House):
     event = await an_event(house)
-    made = [
+    created_ids = [
         (await house.register(event, party(GINA, name=name))).json()["registration"]["id"]
         for name in ("Ada", "Eve", "Ida")
     ]
-    seen, query = [], {"email": GINA["email"], "limit": "2"}
+    listed_ids, query = [], {"email": GINA["email"], "limit": "2"}
     while True:
-        answer = await house.organizer.get(f"/v1/events/{event}/registrations", params=query)
-        seen += [row["id"] for row in answer.json()["items"]]
-        if answer.json()["next_cursor"] is None:
+        response = await house.organizer.get(f"/v1/events/{event}/registrations", params=query)
+        listed_ids += [row["id"] for row in response.json()["items"]]
+        if response.json()["next_cursor"] is None:
             break
-        query["cursor"] = answer.json()["next_cursor"]
-    assert seen == made
+        query["cursor"] = response.json()["next_cursor"]
+    assert listed_ids == created_ids
 
 
-async def test_a_guest_s_report_has_nothing_of_others(house: House):
-    """Name, address, seat, ticket and answers are the guest's; neither the contact's nor another guest's."""
+async def test_guests_export_has_no_data_of_others(house: House):
     event = await an_event(house)
-    made = (await house.register(event, party(GINA, HUGO))).json()["registration"]
-    kept = await report(house, GINA["email"])
-    [of_event] = kept["events"]
-    [seat] = of_event["seats"]
-    assert (seat["number"], seat["ticket"]) == (made["seats"][1]["number"], made["seats"][1]["ticket"])
+    created = (await house.register(event, party(GINA, HUGO))).json()["registration"]
+    export = await report(house, GINA["email"])
+    [event_data] = export["events"]
+    [seat] = event_data["seats"]
+    assert (seat["number"], seat["ticket"]) == (created["seats"][1]["number"], created["seats"][1]["ticket"])
     assert (seat["name"], seat["email"]) == (GINA["name"], GINA["email"])
     assert seat["answers"] == {"diet": GINA["name"]}
-    assert "Ada" not in str(kept) and "ada@" not in str(kept) and "Hugo" not in str(kept)
+    assert "Ada" not in str(export) and "ada@" not in str(export) and "Hugo" not in str(export)
 
 
 async def test_a_guest_is_erased_and_nobody_else(house: House):
-    """Every request that named them is covered: the registration as it is and as it was, a repeated request,
-    one under a used key, a refused one. Contact and other guests stay, and the audit passes."""
+    """The erasure must cover every request that named the guest, including retried, conflicting and
+    refused ones.
+    """
     event = await an_event(house)
     key = strong_key()
-    made = (await house.register(event, party(GINA, HUGO), idempotency_key=key)).json()["registration"]
-    path = f"/v1/registrations/{made['id']}"
+    created = (await house.register(event, party(GINA, HUGO), idempotency_key=key)).json()["registration"]
+    path = f"/v1/registrations/{created['id']}"
     assert (await house.register(event, party(GINA, HUGO), idempotency_key=key)).status_code == 201
     assert (await house.register(event, party(GINA), idempotency_key=key)).status_code == 422
     refused = await house.register(event, party(GINA) | {"seats": party(GINA)["seats"] * 6})
@@ -128,83 +125,78 @@ async def test_a_guest_is_erased_and_nobody_else(house: House):
     assert "gina@" in await readable(house, event)
 
     await erase(house, event, GINA["email"])
-    left = await readable(house, event)
-    assert "Gina" not in left and "gina@" not in left
-    shown = (await house.organizer.get(path)).json()
-    assert (shown["contact"]["name"], shown["metadata"]) == ("Ada", {"table": "7"})
-    seats = shown["registration"]["seats"]
+    remaining = await readable(house, event)
+    assert "Gina" not in remaining and "gina@" not in remaining
+    view = (await house.organizer.get(path)).json()
+    assert (view["contact"]["name"], view["metadata"]) == ("Ada", {"table": "7"})
+    seats = view["registration"]["seats"]
     assert [seat["attendee"] for seat in seats] == [None, None, HUGO]
     assert [seat["answers"] for seat in seats] == [{"diet": "Ada"}, {}, {"diet": "Hugo Guest"}]
     assert (await house.organizer.get(f"/v1/registrations/{other}")).json()["contact"]["name"] == "Eve"
     assert await found(house, event, GINA["email"]) == []
     assert (await report(house, GINA["email"]))["events"][0]["seats"] == []
     assert len(await found(house, event, HUGO["email"])) == 2
-    await erase(house, event, "ada@example.org")  # what was encrypted anew is the contact's still
+    await erase(house, event, "ada@example.org")  # re-encrypted data still belongs to the contact
     assert "Ada" not in await readable(house, event)
     await house.pause()
     assert (await audit(house.log, house.ledger, lambda *_: None)).passed
 
 
 async def test_a_guest_of_a_cancelled_registration_is_erased(house: House):
-    """The contact can still be read, though nothing of the registration can be changed any more."""
     event = await an_event(house)
-    made = (await house.register(event, party(GINA))).json()["registration"]["id"]
-    await house.organizer.post(f"/v1/registrations/{made}/cancel")
+    registration_id = (await house.register(event, party(GINA))).json()["registration"]["id"]
+    await house.organizer.post(f"/v1/registrations/{registration_id}/cancel")
     await house.organizer.post(f"/v1/events/{event}/cancel")
     await erase(house, event, GINA["email"])
     assert "gina@" not in await readable(house, event)
-    shown = (await house.organizer.get(f"/v1/registrations/{made}")).json()
-    assert shown["contact"]["name"] == "Ada"
+    view = (await house.organizer.get(f"/v1/registrations/{registration_id}")).json()
+    assert view["contact"]["name"] == "Ada"
 
 
-async def test_a_guest_of_a_registration_that_was_handed_on_is_erased(house: House):
-    """Neither the data of the former holder nor that of the present one names them."""
+async def test_guest_is_erased_after_their_ticket_was_transferred(house: House):
     event = await an_event(house)
-    made = (await house.register(event, party(GINA))).json()["registration"]
-    path = f"/v1/registrations/{made['id']}"
-    seat = made["seats"][1]["number"]
+    created = (await house.register(event, party(GINA))).json()["registration"]
+    path = f"/v1/registrations/{created['id']}"
+    seat = created["seats"][1]["number"]
     contact = {"name": "Hugo", "email": HUGO["email"]}
     assert (
         await house.organizer.post(f"{path}/transfer", json={"contact": contact, "seat": seat})
     ).is_success
     await erase(house, event, GINA["email"])
     assert "gina@" not in await readable(house, event)
-    [theirs] = await found(house, event, HUGO["email"])
-    assert len(theirs["matching_seats"]) == 1
+    [received] = await found(house, event, HUGO["email"])
+    assert len(received["matching_seats"]) == 1
     assert (await house.organizer.post(f"{path}/transfer", json={"contact": contact})).is_success
     await erase(house, event, HUGO["email"])
     assert "Ada" in await readable(house, event)
 
 
 @pytest.mark.parametrize("changes", [1, 4])
-async def test_no_change_brings_an_erased_guest_back(house: House, changes: int):
-    """The contact changes the registration while the guest is erased: each change is kept or refused, and
-    neither leaves anything of the guest that can be read."""
+async def test_concurrent_change_does_not_restore_an_erased_guest(house: House, changes: int):
     event = await an_event(house)
-    made = (await house.register(event, party(GINA))).json()["registration"]["id"]
-    path = f"/v1/registrations/{made}"
+    registration_id = (await house.register(event, party(GINA))).json()["registration"]["id"]
+    path = f"/v1/registrations/{registration_id}"
     erasing = asyncio.create_task(erase(house, event, GINA["email"]))
-    answers = await asyncio.gather(
+    responses = await asyncio.gather(
         *(house.organizer.patch(path, json={"metadata": {f"n{n}": "1"}}) for n in range(changes))
     )
     await erasing
-    kept = [n for n, answer in enumerate(answers) if answer.status_code == 200]
-    assert {answer.status_code for answer in answers} <= {200, 409}
-    shown = (await house.organizer.get(path)).json()
-    assert shown["contact"]["name"] == "Ada"
-    assert shown["metadata"] == {f"n{n}": "1" for n in kept}
-    left = ["gina@"]
+    accepted = [n for n, response in enumerate(responses) if response.status_code == 200]
+    assert {response.status_code for response in responses} <= {200, 409}
+    view = (await house.organizer.get(path)).json()
+    assert view["contact"]["name"] == "Ada"
+    assert view["metadata"] == {f"n{n}": "1" for n in accepted}
+    remaining = ["gina@"]
 
-    async def look() -> None:
-        while "gina@" in left[0]:
-            left[0] = await readable(house, event)
+    async def wait_until_erased() -> None:
+        while "gina@" in remaining[0]:
+            remaining[0] = await readable(house, event)
             await asyncio.sleep(0)
 
-    await asyncio.wait_for(look(), 30)
+    await asyncio.wait_for(wait_until_erased(), 30)
 
 
-async def test_who_is_contact_and_guest_is_erased_as_both(house: House):
-    """Their own registration cannot be read any more, and the one of the contact who named them can."""
+async def test_person_is_erased_both_as_contact_and_as_guest(house: House):
     event = await an_event(house)
     own = (await house.register(event, party(HUGO, name="Gina"))).json()["registration"]["id"]
     other = (await house.register(event, party(GINA))).json()["registration"]["id"]
@@ -216,24 +208,23 @@ async def test_who_is_contact_and_guest_is_erased_as_both(house: House):
 
 
 async def test_erasing_a_contact_keeps_guests_with_own_data(newest: House):
-    """Whom the contact named without an address is part of their data and goes with it."""
+    """A guest without an address is part of the contact's payload and is erased with it."""
     house = newest
     event = await an_event(house)
-    made = (await house.register(event, party(GINA, {"name": "Ida Guest"}))).json()["registration"]
+    created = (await house.register(event, party(GINA, {"name": "Ida Guest"}))).json()["registration"]
     await erase(house, event, "ada@example.org")
-    left = await readable(house, event)
-    assert "gina@" in left and "Ada" not in left and "Ida" not in left
-    shown = (await house.organizer.get(f"/v1/registrations/{made['id']}")).json()
-    assert shown["erased"] is True
-    assert [seat["attendee"] for seat in shown["registration"]["seats"]] == [None, GINA, None]
+    remaining = await readable(house, event)
+    assert "gina@" in remaining and "Ada" not in remaining and "Ida" not in remaining
+    view = (await house.organizer.get(f"/v1/registrations/{created['id']}")).json()
+    assert view["erased"] is True
+    assert [seat["attendee"] for seat in view["registration"]["seats"]] == [None, GINA, None]
 
 
-async def test_what_guests_change_themselves_is_theirs(newest: House):
-    """It stays when the contact is erased, is reported to them, and goes when they are erased."""
+async def test_guests_own_change_is_exported_and_erased_only_with_the_guest(newest: House):
     house = newest
     event = await an_event(house)
-    made = (await house.register(event, party(GINA))).json()["registration"]
-    link = house.signer.seat_link(made["id"], made["seats"][1]["number"], 1)
+    created = (await house.register(event, party(GINA))).json()["registration"]
+    link = house.signer.seat_link(created["id"], created["seats"][1]["number"], 1)
     changed = await house.public.patch(
         f"/v1/registrations/{link}",
         json={"contact": {"name": "Georgina"}},
@@ -242,25 +233,24 @@ async def test_what_guests_change_themselves_is_theirs(newest: House):
     assert changed.status_code == 200, changed.text
     await erase(house, event, "ada@example.org")
     assert "Georgina" in await readable(house, event)
-    [of_event] = (await report(house, GINA["email"]))["events"]
-    assert [each["name"] for each in of_event["seats"]] == ["Georgina"]
-    assert [each["request"] for each in of_event["decisions"]] == ["change_answers"]
-    assert [each["data"]["name"] for each in of_event["decisions"]] == ["Georgina"]
+    [event_data] = (await report(house, GINA["email"]))["events"]
+    assert [ticket["name"] for ticket in event_data["seats"]] == ["Georgina"]
+    assert [decision["request"] for decision in event_data["decisions"]] == ["change_answers"]
+    assert [decision["data"]["name"] for decision in event_data["decisions"]] == ["Georgina"]
     await erase(house, event, GINA["email"])
     assert await readable(house, event) == ""
 
 
-async def test_a_ticket_that_was_passed_on_is_in_its_new_holders_report(newest: House):
-    """With the data that they gave, and nothing of the giver, whose report has nothing of them."""
+async def test_transferred_ticket_is_in_the_new_holders_export_without_the_senders_data(newest: House):
     house = newest
     event = await an_event(house)
-    made = (await house.register(event, party(GINA))).json()["registration"]
-    body = {"contact": HUGO, "seat": made["seats"][0]["number"]}
-    assert (await house.organizer.post(f"/v1/registrations/{made['id']}/transfer", json=body)).is_success
-    kept = await report(house, HUGO["email"])
-    [of_event] = kept["events"]
-    [registration] = of_event["registrations"]
-    [decision] = of_event["decisions"]
-    assert registration["id"] == decision["registration"] != made["id"]
+    created = (await house.register(event, party(GINA))).json()["registration"]
+    body = {"contact": HUGO, "seat": created["seats"][0]["number"]}
+    assert (await house.organizer.post(f"/v1/registrations/{created['id']}/transfer", json=body)).is_success
+    export = await report(house, HUGO["email"])
+    [event_data] = export["events"]
+    [registration] = event_data["registrations"]
+    [decision] = event_data["decisions"]
+    assert registration["id"] == decision["registration"] != created["id"]
     assert decision["data"]["email"] == HUGO["email"]
-    assert "Ada" not in str(kept) and "Hugo" not in str(await report(house, "ada@example.org"))
+    assert "Ada" not in str(export) and "Hugo" not in str(await report(house, "ada@example.org"))

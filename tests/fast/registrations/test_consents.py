@@ -1,4 +1,4 @@
-"""Permissions, such as for photos: voluntary, and taken back at any time."""
+"""Consents (form questions of kind `permission`, such as for photos) are optional and can be withdrawn."""
 
 from __future__ import annotations
 
@@ -12,22 +12,20 @@ NEWS = {"key": "news", "label": "Newsletter", "kind": "permission", "scope": "se
 
 
 async def seen(house, registration):
-    """The answers and consents that the organizer sees."""
+    """Return the answers and, for each consent, whether it is in force."""
     view = (await house.organizer.get(f"/v1/registrations/{registration}")).json()
-    return view["answers"], {each["key"]: "withdrawn_at" not in each for each in view["consents"]}
+    return view["answers"], {consent["key"]: "withdrawn_at" not in consent for consent in view["consents"]}
 
 
-async def test_a_permission_is_never_required():
-    """Not even if the organizer wants it."""
+async def test_consent_question_cannot_be_required():
     async with a_house() as house:
         event = await house.open_event(form={"questions": [PHOTOS]})
         form = {"version": 2, "questions": [PHOTOS | {"required": True}]}
-        answer = await house.organizer.patch(f"/v1/events/{event}", json={"form": form})
-        assert answer.json()["errors"][0]["field"] == "/form/questions/0/required"
+        response = await house.organizer.patch(f"/v1/events/{event}", json={"form": form})
+        assert response.json()["errors"][0]["field"] == "/form/questions/0/required"
 
 
-async def test_people_take_permissions_back_on_their_page():
-    """Also after the event, and without answering anything else. The organizer sees since when."""
+async def test_attendee_gives_and_withdraws_consents_on_their_page():
     async with a_house() as house:
         rules = {"key": "rules", "label": "Rules", "kind": "consent", "required": True}
         event = await house.open_event(form={"questions": [PHOTOS, NEWS, rules]})
@@ -35,27 +33,26 @@ async def test_people_take_permissions_back_on_their_page():
         assert 'id="q.photos"' in page
         assert "checked" not in page.split('id="q.photos"')[1].split(">")[0]
         body = person("Ada", answers={"photos": True, "rules": True})
-        made = (await house.register(event, body)).json()
-        link, key = made["link"], made["registration"]["id"]
-        assert await seen(house, key) == ({"photos": True, "rules": True}, {"photos": True})
-        shown = (await house.public.get(f"/r/{link}/permissions")).text
-        assert shown.count('action="/r/' + link + "/permissions") == 2
-        form = {"content-type": "application/x-www-form-urlencoded"}
+        created = (await house.register(event, body)).json()
+        link, registration_id = created["link"], created["registration"]["id"]
+        assert await seen(house, registration_id) == ({"photos": True, "rules": True}, {"photos": True})
+        consent_page = (await house.public.get(f"/r/{link}/permissions")).text
+        assert consent_page.count('action="/r/' + link + "/permissions") == 2
+        headers = {"content-type": "application/x-www-form-urlencoded"}
         for fields, photos, news in (
             ("question=photos&allow=", False, None),
             ("question=news&allow=true&seat=1", False, True),
             ("question=photos&allow=true", True, True),
         ):
-            sent = f"key={uuid4()}&{fields}"
-            answer = await house.public.post(f"/r/{link}/permissions", content=sent, headers=form)
-            assert answer.status_code == 303, answer.text
-            answers, consents = await seen(house, key)
+            content = f"key={uuid4()}&{fields}"
+            response = await house.public.post(f"/r/{link}/permissions", content=content, headers=headers)
+            assert response.status_code == 303, response.text
+            answers, consents = await seen(house, registration_id)
             assert answers["photos"] is photos
             assert consents == {"photos": photos} | ({} if news is None else {"news.1": news})
 
 
-async def test_lists_have_permissions():
-    """In exports and imports, as yes and no."""
+async def test_consents_are_imported_and_exported():
     async with a_house() as house:
         event = await house.open_event(form={"questions": [PHOTOS]}, pools=[{"key": "main", "capacity": 9}])
         rows, _ = await send(

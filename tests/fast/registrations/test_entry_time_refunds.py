@@ -1,4 +1,6 @@
-"""A ticket with an entry time is for one day, also when another day is refunded."""
+"""A timed-entry ticket is valid for one day, so refunding another day of the event does not reduce its
+price.
+"""
 
 import pytest
 

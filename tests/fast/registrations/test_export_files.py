@@ -1,4 +1,4 @@
-"""Exports for spreadsheets."""
+"""Exports of registrations as XLSX workbooks and CSV files."""
 
 from __future__ import annotations
 
@@ -23,15 +23,17 @@ ANSWERS = {"phone": "01701234567", "zip": "01067"}
 
 
 async def exported(house, event, query, form="xlsx"):
-    """The rows of a workbook by the names of its columns."""
-    answer = await house.organizer.get(f"/v1/events/{event}/export?format={form}&{query}")
-    assert answer.headers["content-type"] == XLSX
-    head, *rows = CalamineWorkbook.from_filelike(io.BytesIO(answer.content)).get_sheet_by_index(0).to_python()
-    return [dict(zip(head, row, strict=True)) for row in rows], answer.content
+    """Export a workbook and return its rows, keyed by heading, and its bytes."""
+    response = await house.organizer.get(f"/v1/events/{event}/export?format={form}&{query}")
+    assert response.headers["content-type"] == XLSX
+    head, *rows = (
+        CalamineWorkbook.from_filelike(io.BytesIO(response.content)).get_sheet_by_index(0).to_python()
+    )
+    return [dict(zip(head, row, strict=True)) for row in rows], response.content
 
 
-async def test_a_workbook_has_texts_times_and_prices():
-    """Digits keep their zeros, user text is no formula, times are the event's, and prices are numbers."""
+async def test_workbook_cells_have_the_right_types():
+    """Leading zeros are kept, user text never becomes a formula, and times are in the event's time zone."""
     async with a_house() as house:
         event = await house.open_event(form={"questions": QUESTIONS})
         await house.register(event, person("Ada", answers=ANSWERS) | {"metadata": {"note": "=1+1"}})
@@ -50,21 +52,20 @@ async def test_a_workbook_has_texts_times_and_prices():
 
 def test_amounts_are_decimal():
     """0.07 as a float would be 0.07000000000000001 in the file."""
-    order, written = (
+    spec, written = (
         SheetSpec(
             [Column("price", ColumnType.PRICE), Column("rate", ColumnType.NUMBER)], "UTC", currency="EUR"
         ),
         io.BytesIO(),
     )
-    rows = [order, *([cents, cents / 100] for cents in range(1000))]
-    write_export(io.BytesIO(b"\n".join(msgspec.json.encode(each) for each in rows)), written, "")
+    rows = [spec, *([cents, cents / 100] for cents in range(1000))]
+    write_export(io.BytesIO(b"\n".join(msgspec.json.encode(row) for row in rows)), written, "")
     with zipfile.ZipFile(written) as archive:
         sheet = archive.read("xl/worksheets/sheet1.xml").decode()
-    assert max(len(each) for each in re.findall("<v>([^<]+)</v>", sheet)) == len("9.99")
+    assert max(len(value) for value in re.findall("<v>([^<]+)</v>", sheet)) == len("9.99")
 
 
-async def test_an_export_has_what_everybody_paid_and_owes():
-    """In amounts in a workbook, and in cents in CSV, for a treasurer to add up."""
+async def test_export_has_balances_in_major_units_for_xlsx_and_minor_units_for_csv():
     async with a_house() as house:
         event = await house.open_event(**TERMS)
         ada = await paid_by_transfer(house, event, "Ada", 2)
@@ -77,8 +78,7 @@ async def test_an_export_has_what_everybody_paid_and_owes():
         assert row["reference"] == ada["payment"]["reference"]
 
 
-async def test_an_export_for_people_has_no_keys():
-    """Headings, answers and states are in the reader's language, with add-ons in the ticket's row."""
+async def test_readable_export_uses_translated_labels():
     async with a_house() as house:
         event = await house.open_event(
             **TERMS
@@ -96,11 +96,11 @@ async def test_an_export_for_people_has_no_keys():
                 },
             }
         )
-        both = [{"category": "std", "addons": ["dinner"]}, {"category": "std"}]
-        made = await house.register(
-            event, person("Ada", answers={"car": True, "size": "s"}) | {"seats": both}
+        tickets = [{"category": "std", "addons": ["dinner"]}, {"category": "std"}]
+        created = await house.register(
+            event, person("Ada", answers={"car": True, "size": "s"}) | {"seats": tickets}
         )
-        ada = made.json()["registration"]
+        ada = created.json()["registration"]
         await house.organizer.post(f"/v1/registrations/{ada['id']}/payments", json={"amount_minor": 1250})
         house.organizer.headers["accept-language"] = "de"
         (row,), _ = await exported(house, event, "by=registration", "readable")
@@ -110,14 +110,13 @@ async def test_an_export_for_people_has_no_keys():
         assert row["Zahlungen"] == "12,50\xa0€ manuell erfasst"
         assert (row["By car?"], row["Size"]) == ("Ja", "Small")
         rows, _ = await exported(house, event, "by=seat", "readable")
-        assert [(each["Ticket"], each["Extras"]) for each in rows] == [
+        assert [(ticket_row["Ticket"], ticket_row["Extras"]) for ticket_row in rows] == [
             ("Standard", "Dinner"),
             ("Standard", ""),
         ]
 
 
 async def test_an_exported_workbook_can_be_imported():
-    """What an export holds registers the same people for another event."""
     async with a_house() as house:
         event, other = [await house.open_event(form={"questions": QUESTIONS}) for _ in range(2)]
         await house.register(event, person("Ada", 2, answers=ANSWERS))
@@ -131,7 +130,7 @@ async def test_an_exported_workbook_can_be_imported():
 
 
 async def test_csv_for_spreadsheets_keeps_digits():
-    """What a spreadsheet would take for a number has an apostrophe in front, which an import takes away."""
+    """Text that looks like a number gets a leading apostrophe, which the import removes."""
     async with a_house() as house:
         event = await house.open_event(form={"questions": QUESTIONS})
         await house.register(event, person("Ada", answers=ANSWERS))
@@ -151,26 +150,24 @@ async def test_csv_for_spreadsheets_keeps_digits():
         assert row["answers"] == ANSWERS
 
 
-@pytest.mark.parametrize("form", ["ndjson", "csv", "excel", "xlsx"])
-async def test_seats_of_a_cancelled_registration_are_cancelled(form):
-    """No format says of a seat that was given back that it is active."""
+@pytest.mark.parametrize("file_format", ["ndjson", "csv", "excel", "xlsx"])
+async def test_tickets_of_a_cancelled_registration_are_exported_as_cancelled(file_format):
     async with a_house() as house:
         event = await house.open_event()
-        made = (await house.register(event, person("Ada"))).json()
-        await house.public.post(f"/v1/registrations/{made['link']}/cancel")
-        answer = await house.organizer.get(f"/v1/events/{event}/export?by=seat&format={form}")
-        if form == "xlsx":
+        created = (await house.register(event, person("Ada"))).json()
+        await house.public.post(f"/v1/registrations/{created['link']}/cancel")
+        response = await house.organizer.get(f"/v1/events/{event}/export?by=seat&format={file_format}")
+        if file_format == "xlsx":
             ((row,), _) = await exported(house, event, "by=seat")
-        elif form == "ndjson":
-            (row,) = lines(answer.text)
+        elif file_format == "ndjson":
+            (row,) = lines(response.text)
         else:
-            (row,) = csv.DictReader(io.StringIO(answer.content.decode("utf-8-sig")))
+            (row,) = csv.DictReader(io.StringIO(response.content.decode("utf-8-sig")))
         assert row["status"] == "cancelled"
 
 
 @pytest.mark.parametrize("by", ["registration", "seat"])
-async def test_a_workbook_has_answers_that_are_numbers(by):
-    """They are numbers in the sheet too."""
+async def test_numeric_answers_are_exported_as_numbers(by):
     async with a_house() as house:
         event = await house.open_event(form={"questions": [{"key": "age", "label": "Age", "kind": "number"}]})
         assert (await house.register(event, person("Ada", answers={"age": 36}))).status_code == 201

@@ -1,4 +1,4 @@
-"""Ticket types that admit several people or nobody. The matrix sells them on every way."""
+"""Ticket types that admit several people (group tickets, such as a table) or nobody (donations)."""
 
 from __future__ import annotations
 
@@ -15,9 +15,9 @@ from veltrix.domain.rules.billing import charged_to
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
 
 
-def priced(key, euros, **more):
+def priced(key, euros, **overrides):
     price = {"amount_minor": euros * 100, "currency": "EUR"}
-    return {"key": key, "title": key.title(), "price": price} | more
+    return {"key": key, "title": key.title(), "price": price} | overrides
 
 
 SINGLE, TABLE, GIFT = priced("std", 30), priced("table", 100, admits=4), priced("gift", 10, admits=0)
@@ -51,7 +51,7 @@ async def test_groups_fill_the_room_and_donations_do_not():
 
 @pytest.mark.parametrize("index", [0, 3])
 async def test_a_group_ticket_is_cancelled_as_a_whole(index):
-    """Nobody keeps a free seat after the one with the price was refunded."""
+    """Otherwise a buyer could have the priced seat refunded and keep the group's other seats."""
     async with a_house() as house:
         path, seats = await order(house, await house.open_event(**GALA), "table", "std")
         response = await house.public.post(f"{path}/cancel", json={"seat": seats[index]["number"]})
@@ -63,8 +63,7 @@ async def test_a_group_ticket_is_cancelled_as_a_whole(index):
 @pytest.mark.parametrize(
     ("old", "new"), [("table", "std"), ("std", "table"), ("gift", "std"), ("std", "gift")]
 )
-async def test_a_ticket_keeps_its_size(old, new):
-    """A change of the ticket type neither creates nor removes people."""
+async def test_change_to_a_ticket_type_of_another_size_is_refused(old, new):
     async with a_house() as house:
         path, seats = await order(house, await house.open_event(**GALA), old)
         response = await house.public.post(f"{path}/move", json={"seat": seats[0]["number"], "category": new})
@@ -85,7 +84,6 @@ async def test_the_buyer_cannot_cancel_a_group_after_transferring_a_seat():
     [TABLE | {"admits": 11}, TABLE | {"addon_to": []}, TABLE | {"after": "std"}, GIFT | {"pools": ["main"]}],
 )
 async def test_impossible_sizes_are_refused(category):
-    """The fault names the field."""
     async with a_house() as house:
         response = await house.organizer.post("/v1/events", json=EVENT | {"categories": [SINGLE, category]})
         assert response.status_code == 422
@@ -93,7 +91,6 @@ async def test_impossible_sizes_are_refused(category):
 
 
 async def test_a_published_ticket_type_keeps_its_size():
-    """Sold tickets have their seats already."""
     async with a_house() as house:
         event = await house.open_event(**GALA)
         body = {"categories": [SINGLE, TABLE | {"admits": 2}, GIFT]}
@@ -109,7 +106,7 @@ async def test_older_rules_refuse_groups():
         assert not (await house.organizer.post("/v1/events", json=EVENT | GALA)).is_success
 
 
-async def test_a_gala_from_the_console_to_the_checkout():
+async def test_tables_and_donations_created_in_the_console_can_be_bought():
     """The quantity counts tables, and a group gets a table of its own."""
     async with a_console() as (house, _, browser):
         event, member = await house.open_event(**GALA | {"categories": [SINGLE]}), await browser()
@@ -156,7 +153,7 @@ async def test_buyers_read_that_a_sale_is_final(euros):
 
 
 async def test_an_invoice_lists_a_group_ticket_once():
-    """Its further people are not additional free tables."""
+    """The group's other seats must not appear as additional free tables."""
     async with a_house() as house:
         event = await house.open_event(**GALA)
         response = await house.register(event, person("Ada", 2, "table"))

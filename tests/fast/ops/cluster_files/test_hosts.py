@@ -1,4 +1,4 @@
-"""The archives of `veltrix cluster generate`."""
+"""Tests of the per-host configuration archives that `veltrix cluster generate` writes."""
 
 import shutil
 import tarfile
@@ -24,7 +24,7 @@ def directory(tmp_path):
 
 
 def generate(directory, hosts=NAMES):
-    """The first host's files by path: who may read each, and its content."""
+    """Generate the archives and return the first host's files as {path: (reader, content)}."""
     with tarfile.open(write_archives(directory, read_inputs(directory, hosts))[0]) as archive:
         return {
             f"/{entry.name}": (
@@ -99,7 +99,6 @@ def test_generated_settings_are_fit_for_production(directory, tmp_path):
     ],
 )
 def test_bad_input_is_explained_and_nothing_is_written(directory, hosts, files, problem):
-    """The error names what is wrong."""
     for name, text in files.items():
         (directory / name).write_text(text)
     before = set(directory.iterdir())
@@ -108,8 +107,8 @@ def test_bad_input_is_explained_and_nothing_is_written(directory, hosts, files, 
     assert set(directory.iterdir()) == before
 
 
-def test_existing_cluster_gets_neither_other_hosts_nor_new_secrets(directory):
-    """Such files would not work with the running hosts and the backups."""
+def test_existing_cluster_refuses_changed_hosts_or_missing_secrets(directory):
+    """The resulting files would not work with the running hosts and the backups."""
     generate(directory)
     with pytest.raises(ConfigError, match="differs from this cluster's hosts"):
         generate(directory, [*NAMES[:2], "d.internal"])

@@ -1,4 +1,4 @@
-"""The whole examination, and the command that shows it."""
+"""The complete preflight check when the engines (Kafka, PostgreSQL and etcd) are unreachable."""
 
 from __future__ import annotations
 
@@ -13,12 +13,11 @@ from veltrix.ops.preflight import Level, examine
 
 def pointing_at(endpoint):
     """A configuration whose engines are all at one address."""
-    where = {"kafka_bootstrap_servers": endpoint, "postgres_hosts": endpoint, "etcd_endpoints": endpoint}
-    return configured(**(LOOPBACK | where))
+    addresses = {"kafka_bootstrap_servers": endpoint, "postgres_hosts": endpoint, "etcd_endpoints": endpoint}
+    return configured(**(LOOPBACK | addresses))
 
 
-async def test_engines_that_are_down_are_findings():
-    """Where nothing listens each engine is a finding, and the verdict is not good."""
+async def test_unreachable_engines_are_reported():
     verdict = await examine(pointing_at(f"127.0.0.1:{free_port()}"))
     down = {"kafka_unreachable", "postgres_unreachable", "etcd_unreachable", "mail_server"}
     assert codes(verdict.findings) >= down
@@ -26,18 +25,16 @@ async def test_engines_that_are_down_are_findings():
     assert Level.UNKNOWN in {finding.level for finding in verdict.findings}
 
 
-async def test_engines_that_hang_are_findings_too():
-    """What accepts connections and never says a word is given up within some seconds."""
-    with socket.create_server(("127.0.0.1", 0), backlog=64) as mute:
+async def test_unresponsive_engines_time_out_and_are_reported():
+    with socket.create_server(("127.0.0.1", 0), backlog=64) as silent_server:
         began_s = time.monotonic()
-        verdict = await examine(pointing_at(f"127.0.0.1:{mute.getsockname()[1]}"))
+        verdict = await examine(pointing_at(f"127.0.0.1:{silent_server.getsockname()[1]}"))
         took_s = time.monotonic() - began_s
     assert codes(verdict.findings) >= {"kafka_unreachable", "postgres_unreachable", "etcd_unreachable"}
-    assert took_s < 30, "bounded, also on a machine that is busy"
+    assert took_s < 30, "the check must time out, even on a busy machine"
 
 
-async def test_the_gravest_comes_first():
-    """Dangers stand before what could not be judged, and advice comes last; nothing is said twice."""
+async def test_findings_are_unique_and_sorted_by_severity():
     verdict = await examine(pointing_at(f"127.0.0.1:{free_port()}"))
     order = [list(Level).index(finding.level) for finding in verdict.findings]
     assert order == sorted(order)

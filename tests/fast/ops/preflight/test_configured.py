@@ -1,4 +1,4 @@
-"""What the configuration alone gives away."""
+"""Preflight findings that follow from the configuration, without contacting any server."""
 
 import resource
 from dataclasses import replace
@@ -14,8 +14,7 @@ from veltrix.ops.preflight.configuration import judge_backups, judge_configurati
 FAR = "192.0.2.7"
 
 
-def test_the_flawless_configuration_has_no_finding():
-    """What the other tests change is without a finding before."""
+def test_baseline_configuration_has_no_findings():
     assert list(judge_configuration(configured().config)) == []
 
 
@@ -65,26 +64,23 @@ def test_the_flawless_configuration_has_no_finding():
         ({"etcd_lease_ttl": "20 s"}, "lease_ttl", "20 s"),
     ],
 )
-def test_each_flaw_is_found_with_its_value(variables, code, shown):
-    """One flaw gives its finding, which shows the present value, and why, and what to do."""
-    found = list(judge_configuration(configured(**variables).config))
-    assert code in codes(found)
-    assert any(shown in each for each in about(found, code)), about(found, code)
-    assert all(finding.why and finding.remedy for finding in found)
-    assert "pw" not in str(found).replace("pwd", "")
+def test_each_flaw_is_reported_with_value_reason_and_remedy(variables, code, shown):
+    findings = list(judge_configuration(configured(**variables).config))
+    assert code in codes(findings)
+    assert any(shown in description for description in about(findings, code)), about(findings, code)
+    assert all(finding.why and finding.remedy for finding in findings)
+    assert "pw" not in str(findings).replace("pwd", "")
 
 
-def test_a_single_machine_is_said_to_be_one():
-    """Without engines there is one copy of everything, and nothing else about engines is said."""
+def test_single_machine_deployment_gets_only_advice():
     engines = {"kafka_bootstrap_servers": None, "postgres_hosts": None, "etcd_endpoints": None}
-    found = list(judge_configuration(configured(**engines).config))
-    assert codes(found) == {"single_machine", "no_replica", "no_alerts"}
-    assert {finding.level for finding in found} == {"advice"}
+    findings = list(judge_configuration(configured(**engines).config))
+    assert codes(findings) == {"single_machine", "no_replica", "no_alerts"}
+    assert {finding.level for finding in findings} == {"advice"}
 
 
 @pytest.mark.parametrize("has_replica", [False, True])
-def test_without_a_backup_a_dead_disk_loses_everything_only_without_a_replica(tmp_path, has_replica):
-    """The missing backup is a danger either way."""
+def test_missing_backup_warns_of_total_loss_only_without_a_replica(tmp_path, has_replica):
     (tmp_path / "data").mkdir()
     (tmp_path / "data/log.db").touch()
     environ = {"HOME": str(tmp_path), "VELTRIX_DATA_DIRECTORY": str(tmp_path / "data")}
@@ -94,9 +90,8 @@ def test_without_a_backup_a_dead_disk_loses_everything_only_without_a_replica(tm
     assert (finding.level, "are lost" in finding.why) == ("danger", not has_replica)
 
 
-def test_what_stays_on_this_machine_may_be_in_clear():
-    """On the loopback nobody is asked for TLS or a login."""
-    found = judge_configuration(
+def test_loopback_connections_need_no_tls_or_login():
+    findings = judge_configuration(
         configured(
             kafka_bootstrap_servers="127.0.0.1:9092,localhost:9093",
             kafka_security="plaintext",
@@ -111,12 +106,11 @@ def test_what_stays_on_this_machine_may_be_in_clear():
             etcd_password=None,
         ).config
     )
-    assert codes(found) == set()
+    assert codes(findings) == set()
 
 
-def test_open_files_are_counted_against_clients_that_wait():
-    """A limit below the held requests and streams of a process, with some to spare, is a finding; none, or a
-    high one, is not."""
+def test_low_open_file_limit_is_reported():
+    """The limit must cover a process's held requests and streams, plus a margin. -1 means unlimited."""
     config = configured().config
     assert codes(judge_open_files(config, 1_024)) == {"open_files"}
     assert codes(judge_open_files(config, 65_536)) == set()
@@ -126,17 +120,16 @@ def test_open_files_are_counted_against_clients_that_wait():
     assert codes(judge_open_files(one_machine, 20_000)) == set()
 
 
-def test_no_setting_weakens_an_acknowledgement():
-    """Whatever is configured, commands are acknowledged by all in-sync replicas, once."""
+def test_producer_is_always_idempotent_with_acks_all():
     settings = KafkaSettings(("kafka-1:9092",), delivery_timeout_s=1.0)
-    for each in (settings, replace(settings, security="tls", client_id="other", topic_prefix="x")):
-        producer = durable_producer(each)
+    for variant in (settings, replace(settings, security="tls", client_id="other", topic_prefix="x")):
+        producer = durable_producer(variant)
         assert producer["acks"] == "all"
         assert producer["enable.idempotence"] is True
 
 
-async def test_the_shells_limit_is_not_taken_for_that_of_a_service(tmp_path, monkeypatch):
-    """Nor does any advice refer to the manual, which is not on a server."""
+async def test_check_ignores_the_shells_open_file_limit(tmp_path, monkeypatch):
+    """Findings must also not refer to `docs/`, which is not installed on a server."""
     monkeypatch.setattr(resource, "getrlimit", lambda _: (1_024, 1_024))
     findings = (await examine(load(environ={"HOME": str(tmp_path)}))).findings
     assert "single_machine" in codes(findings)

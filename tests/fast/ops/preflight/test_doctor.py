@@ -1,4 +1,6 @@
-"""What the doctor makes of what it sees."""
+"""How `veltrix doctor` evaluates certificates, partition owners, readiness and the canary (a trial
+registration).
+"""
 
 from __future__ import annotations
 
@@ -30,32 +32,29 @@ from veltrix.ops.findings import State
         (EXPIRES_SOON_S, State.OK),
     ],
 )
-def test_certificates_are_judged_by_the_time_that_is_left(left_s, state):
-    """Expired is ill, soon is poor, both with what to do."""
-    look = judge_expiry("kafka.ca_file", 1_000_000.0 + left_s, now_s=1_000_000.0)
-    assert look.state is state
-    assert bool(look.remedy) == (state is not State.OK)
+def test_expired_certificate_fails_and_expiring_one_warns(left_s, state):
+    result = judge_expiry("kafka.ca_file", 1_000_000.0 + left_s, now_s=1_000_000.0)
+    assert result.state is state
+    assert bool(result.remedy) == (state is not State.OK)
 
 
-def certificate(ends: datetime) -> bytes:
-    """A certificate of nobody, in PEM."""
+def certificate(expires_at: datetime) -> bytes:
     key = ec.generate_private_key(ec.SECP256R1())
     name = x509.Name([x509.NameAttribute(x509.NameOID.COMMON_NAME, "test")])
-    made = (
+    signed = (
         x509.CertificateBuilder()
         .subject_name(name)
         .issuer_name(name)
         .public_key(key.public_key())
         .serial_number(1)
-        .not_valid_before(ends - timedelta(days=10))
-        .not_valid_after(ends)
+        .not_valid_before(expires_at - timedelta(days=10))
+        .not_valid_after(expires_at)
         .sign(key, hashes.SHA256())
     )
-    return made.public_bytes(serialization.Encoding.PEM)
+    return signed.public_bytes(serialization.Encoding.PEM)
 
 
-def test_the_first_certificate_of_a_file_to_end_counts(tmp_path: Path):
-    """A file of several is as good as the one that ends first; what is no certificate is an error."""
+def test_certificate_bundle_expires_with_its_earliest_certificate(tmp_path: Path):
     soon, late = datetime(2031, 1, 1, tzinfo=UTC), datetime(2032, 1, 1, tzinfo=UTC)
     file = tmp_path / "ca.pem"
     file.write_bytes(certificate(late) + certificate(soon))
@@ -65,42 +64,48 @@ def test_the_first_certificate_of_a_file_to_end_counts(tmp_path: Path):
         not_after_s(file)
 
 
-def test_every_file_with_certificates_is_watched():
-    """Whatever setting names one: its end is told before mails or engines fail."""
-    of_all = {
+def test_every_certificate_setting_is_checked_for_expiry():
+    certificate_settings = {
         f"{section.name}.{setting.name}"
         for section in fields(configured().config)
         if is_dataclass(part := getattr(configured().config, section.name))
         for setting in fields(part)
         if setting.name in ("ca_file", "certificate_file")
     }
-    assert "smtp.ca_file" in of_all
-    keys = {key.replace(".", "_").replace("_certificate", "_key") for key in of_all if "certificate" in key}
-    given = {key.replace(".", "_"): "/etc/some.pem" for key in of_all} | dict.fromkeys(keys, "/etc/some.key")
-    assert {key for key, _ in certificate_files(configured(None, **given).config)} == of_all
+    assert "smtp.ca_file" in certificate_settings
+    keys = {
+        key.replace(".", "_").replace("_certificate", "_key")
+        for key in certificate_settings
+        if "certificate" in key
+    }
+    overrides = {key.replace(".", "_"): "/etc/some.pem" for key in certificate_settings} | dict.fromkeys(
+        keys, "/etc/some.key"
+    )
+    assert {key for key, _ in certificate_files(configured(None, **overrides).config)} == certificate_settings
 
 
-def test_a_service_that_does_not_run_is_missed():
-    """What one process at a time must do and nobody does is ill, with the partitions that wait."""
-    everything = {f"partition/{number}" for number in range(6)} | {"ticker", "checker"}
-    assert {look.state for look in judge_owners(6, everything)} == {State.OK}
-    looks = judge_owners(6, {"partition/1", "partition/4", "ticker"})
-    assert [look.state for look in looks] == [State.FAILED, State.OK, State.FAILED]
-    assert "partitions 0, 2 to 3, 5:" in looks[0].said
-    assert judge_owners(6, everything - {"partition/2"})[0].said.startswith("no process owns partition 2:")
+def test_unowned_partitions_and_roles_fail():
+    all_roles = {f"partition/{number}" for number in range(6)} | {"ticker", "checker"}
+    assert {result.state for result in judge_owners(6, all_roles)} == {State.OK}
+    results = judge_owners(6, {"partition/1", "partition/4", "ticker"})
+    assert [result.state for result in results] == [State.FAILED, State.OK, State.FAILED]
+    assert "partitions 0, 2 to 3, 5:" in results[0].said
+    assert judge_owners(6, all_roles - {"partition/2"})[0].said.startswith("no process owns partition 2:")
 
 
-def test_registration_says_itself_what_is_wrong():
-    """Each problem of `/readyz` is a line with its remedy: ill if nothing is accepted, else poor. A version
-    that names no problems has its checks explained."""
-    silent = Diagnosis("ledger_answers", "PostgreSQL does not answer: refused", "start it")
-    looks = judge_service("http://r", {"started": True}, [silent], ready=True)
-    assert [(look.state, look.remedy) for look in looks] == [(State.OK, ""), (State.WARNING, "start it")]
-    looks = judge_service("http://r", {"started": True, "commands_accepted": False}, [], ready=False)
-    assert {look.state for look in looks} == {State.FAILED}
-    assert looks[0].said == "not ready at http://r: commands_accepted"
-    assert "cannot be appended to the log" in looks[1].said
-    assert "repair Kafka" in looks[1].remedy
+def test_readiness_problems_are_reported_with_remedies():
+    """If `/readyz` lists no problems, the doctor explains the failed checks instead."""
+    ledger_down = Diagnosis("ledger_answers", "PostgreSQL does not answer: refused", "start it")
+    results = judge_service("http://r", {"started": True}, [ledger_down], ready=True)
+    assert [(result.state, result.remedy) for result in results] == [
+        (State.OK, ""),
+        (State.WARNING, "start it"),
+    ]
+    results = judge_service("http://r", {"started": True, "commands_accepted": False}, [], ready=False)
+    assert {result.state for result in results} == {State.FAILED}
+    assert results[0].said == "not ready at http://r: commands_accepted"
+    assert "cannot be appended to the log" in results[1].said
+    assert "repair Kafka" in results[1].remedy
 
 
 @pytest.mark.parametrize(
@@ -114,32 +119,28 @@ def test_registration_says_itself_what_is_wrong():
         ([], State.FAILED),
     ],
 )
-async def test_the_canarys_notice_is_waited_for_and_judged(statuses, state):
-    """Accepted by every channel is well; refused, given up, still pending and never planned are ill, each
-    with what is known of it."""
+async def test_canary_passes_only_if_every_channel_accepts_its_notice(statuses, state):
 
     async def read(registration: str) -> list[tuple[str, str, str]]:
         assert registration == "reg_1"
         return list(statuses)
 
-    look = await told("reg_1", read, within_s=0.01)
-    assert look.state is state
-    for channel, status, why in statuses if state is State.FAILED else ():
-        assert channel in look.said and status in look.said and why in look.said
+    result = await told("reg_1", read, within_s=0.01)
+    assert result.state is state
+    for channel, status, reason in statuses if state is State.FAILED else ():
+        assert channel in result.said and status in result.said and reason in result.said
 
 
-async def test_a_notice_that_comes_a_little_later_is_well(monkeypatch: pytest.MonkeyPatch):
-    """It is asked again until it is accepted."""
+async def test_canary_polls_until_its_notice_is_accepted(monkeypatch: pytest.MonkeyPatch):
     monkeypatch.setattr(canary, "_POLL_S", 0.0)
-    answers = iter([[], [("email", "attempting", "")], [("email", "accepted", "")]])
+    statuses = iter([[], [("email", "attempting", "")], [("email", "accepted", "")]])
 
     async def read(registration: str) -> list[tuple[str, str, str]]:
-        return next(answers)
+        return next(statuses)
 
     assert (await told("reg_1", read, within_s=10)).state is State.OK
 
 
-async def test_a_door_that_nobody_opens_is_a_refusal():
-    """A port without a server is told as such, not raised as an error of the network."""
+async def test_closed_port_raises_refused():
     with pytest.raises(Refused, match="does not answer"):
         await asyncio.to_thread(Api("http://127.0.0.1:1", "key").ask, "GET", "/readyz")

@@ -1,4 +1,4 @@
-"""Findings about a real etcd, and about clusters that this machine cannot have."""
+"""Preflight findings about etcd and Patroni, from constructed inspection results."""
 
 from __future__ import annotations
 
@@ -12,16 +12,16 @@ from veltrix.adapters.etcd.inspection import Inspection, Member, Server
 from veltrix.ops.preflight.etcd import judge_etcd, judge_patroni
 
 
-def member(number, scheme="https", **more):
-    """A member far away."""
+def member(number, scheme="https", **overrides):
+    """Return a member on a remote host."""
     urls = (f"{scheme}://etcd-{number}:2379",)
-    return replace(Member(f"etcd-{number}", urls, urls, False), **more)
+    return replace(Member(f"etcd-{number}", urls, urls, False), **overrides)
 
 
-def cluster_of(*members, **server):
-    """A cluster with these members, whose first endpoint is as told."""
-    seen = replace(Server("etcd-1:2379", version="3.5.16", clock_ahead_s=0.0), **server)
-    return Inspection((seen,), "", members, 1, {})
+def cluster_of(*members, **overrides):
+    """Return an inspection of these members, with `overrides` applied to its endpoint."""
+    endpoint = replace(Server("etcd-1:2379", version="3.5.16", clock_ahead_s=0.0), **overrides)
+    return Inspection((endpoint,), "", members, 1, {})
 
 
 @pytest.mark.parametrize(
@@ -36,13 +36,12 @@ def cluster_of(*members, **server):
         (cluster_of(*map(member, range(3)), clock_ahead_s=-7.0), "clock_skew", "7.0 s behind"),
     ],
 )
-def test_members_are_judged(cluster, code, shown):
-    """Three encrypted, new and healthy members have no finding; each flaw has one."""
+def test_each_etcd_flaw_is_reported(cluster, code, shown):
     config = configured().config
     assert list(judge_etcd(config, cluster_of(*map(member, range(3))))) == []
-    found = list(judge_etcd(config, cluster))
-    assert codes(found) == {code}
-    assert shown in about(found, code)[0]
+    findings = list(judge_etcd(config, cluster))
+    assert codes(findings) == {code}
+    assert shown in about(findings, code)[0]
 
 
 @pytest.mark.parametrize(
@@ -60,14 +59,12 @@ def test_members_are_judged(cluster, code, shown):
         ({"members": 1}, "single_replica"),
     ],
 )
-def test_patronis_mode_is_judged(changed, code):
-    """What the cluster on this machine tells Patroni has no finding; each weaker mode has one."""
+def test_each_weak_patroni_setting_is_reported(changed, code):
     config = configured().config
     assert list(judge_patroni(config, patroni_of())) == []
     assert codes(judge_patroni(config, patroni_of(**changed))) == {code}
 
 
-def test_a_statement_may_not_outlast_patronis_patience():
-    """A statement that waits longer than a failover takes is found."""
+def test_statement_timeout_longer_than_failover_is_reported():
     config = configured(postgres_statement_timeout="20 s", notification_lease="2 min").config
     assert "statement_timeout" in codes(judge_patroni(config, patroni_of()))

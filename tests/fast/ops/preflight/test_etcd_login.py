@@ -1,4 +1,4 @@
-"""The status of etcd's members where it needs a login, as from etcd 3.6 on."""
+"""Inspecting etcd members whose status requires a login, as it does since etcd 3.6."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ pytestmark = pytest.mark.machine_date
 
 @contextmanager
 def guarded_member() -> Iterator[str]:
-    """A member that tells its status only to the user root."""
+    """Run a fake member that returns its status only to the root user, and yield its address."""
 
     def authenticate(request: rpc_pb2.AuthenticateRequest, _: grpc.ServicerContext):
         return rpc_pb2.AuthenticateResponse(token=f"{request.name}.1")
@@ -32,9 +32,9 @@ def guarded_member() -> Iterator[str]:
             context.abort(grpc.StatusCode.PERMISSION_DENIED, "etcdserver: permission denied")
         return rpc_pb2.StatusResponse(version="3.6.1")
 
-    def handler(answer, request):
+    def handler(method, request):
         return grpc.unary_unary_rpc_method_handler(
-            answer, request.FromString, lambda response: response.SerializeToString()
+            method, request.FromString, lambda response: response.SerializeToString()
         )
 
     server = grpc.server(ThreadPoolExecutor(2))
@@ -57,10 +57,9 @@ def guarded_member() -> Iterator[str]:
 
 
 async def test_the_status_is_read_with_the_configured_login():
-    """A member that asks for a login gets the one of the settings."""
     with guarded_member() as address:
-        seen = await inspect_etcd(EtcdSettings((address,), username="root", password="secret"))
-    [server] = seen.servers
+        inspection = await inspect_etcd(EtcdSettings((address,), username="root", password="secret"))
+    [server] = inspection.servers
     assert server.error == ""
     assert server.version == "3.6.1"
 
@@ -68,16 +67,15 @@ async def test_the_status_is_read_with_the_configured_login():
 async def test_a_member_that_hides_its_status_is_not_called_unusable():
     """A user without the role root may use the member, so the hidden status is only worth advice."""
     with guarded_member() as address:
-        seen = await inspect_etcd(EtcdSettings((address,), username="veltrix", password="secret"))
-    [server] = seen.servers
+        inspection = await inspect_etcd(EtcdSettings((address,), username="veltrix", password="secret"))
+    [server] = inspection.servers
     assert server.error == ""
     assert server.refuses_status
-    seen = type(seen)(seen.servers)
-    assert codes(judge_etcd(configured().config, seen)) == {"etcd_status", "etcd_members"}
+    inspection = type(inspection)(inspection.servers)
+    assert codes(judge_etcd(configured().config, inspection)) == {"etcd_status", "etcd_members"}
 
 
-async def test_without_a_login_the_reason_is_shown():
-    """Without a configured user the member stays unusable, and the finding says why."""
+async def test_missing_login_is_reported_as_the_members_error():
     with guarded_member() as address:
-        seen = await inspect_etcd(EtcdSettings((address,)))
-    assert "user name is empty" in seen.servers[0].error
+        inspection = await inspect_etcd(EtcdSettings((address,)))
+    assert "user name is empty" in inspection.servers[0].error

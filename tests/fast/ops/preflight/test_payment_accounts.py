@@ -1,4 +1,4 @@
-"""`veltrix doctor` names what is wrong with organizers' payment accounts, and no secret."""
+"""`veltrix doctor` reports problems with organizers' payment accounts without revealing secrets."""
 
 from __future__ import annotations
 
@@ -20,14 +20,14 @@ from veltrix.ops.findings import State
 
 @pytest.fixture
 def double():
-    """Stripe."""
-    made = stripe.StripeDouble()
-    yield made
-    made.close()
+    """Yield a fake Stripe server."""
+    server = stripe.StripeDouble()
+    yield server
+    server.close()
 
 
 async def examined(double, monkeypatch, afterwards=None, **account):
-    """What is said about an account, by name. `afterwards` runs once it is saved."""
+    """Save an account, run `afterwards`, and return the doctor's {check name: (state, message)}."""
     provider = {"stripe": Stripe(double.url)}
     async with a_house(payment_providers=provider) as house, served_app(house.service.app) as url:
         body = {"provider": "stripe", "secret": stripe.KEY, "notice_secret": double.signing_secret}
@@ -46,10 +46,10 @@ async def examined(double, monkeypatch, afterwards=None, **account):
             payment_accounts, "payment_providers_of", lambda _: {"stripe": Stripe(double.url)}
         )
         config = SimpleNamespace(http=SimpleNamespace(url=lambda: url))
-        found = await payment_accounts.examine_payment_accounts(config)
+        results = await payment_accounts.examine_payment_accounts(config)
         await provider["stripe"].close_connections()
-    assert not any(secret in str(found) for secret in (stripe.KEY, double.signing_secret))
-    return {each.name: (each.state, each.said) for each in found}
+    assert not any(secret in str(results) for secret in (stripe.KEY, double.signing_secret))
+    return {result.name: (result.state, result.said) for result in results}
 
 
 async def sell(house, double):
@@ -61,10 +61,9 @@ async def sell(house, double):
     await house.public.post("/payment-notices/stripe/acme", content=body, headers=headers)
 
 
-async def test_only_stripes_webhooks_check_a_signing_secret(double, monkeypatch):
-    """A wrong one never passes. Junk is no evidence, and a new secret starts unchecked."""
-    found = await examined(double, monkeypatch, notice_secret="whsec_WRONG")
-    assert found["notices for acme"][0] is State.SKIPPED
+async def test_signing_secret_is_verified_only_by_genuine_webhooks(double, monkeypatch):
+    results = await examined(double, monkeypatch, notice_secret="whsec_WRONG")
+    assert results["notices for acme"][0] is State.SKIPPED
 
     async def sell_and_save(house):
         async def saved(**changes):
@@ -80,25 +79,23 @@ async def test_only_stripes_webhooks_check_a_signing_secret(double, monkeypatch)
         double.signing_secret = "whsec_rolled"
         await sell(house, double)
 
-    found = await examined(double, monkeypatch, sell_and_save, notice_secret="whsec_WRONG")
-    assert found["notices for acme"][0] is State.FAILED
+    results = await examined(double, monkeypatch, sell_and_save, notice_secret="whsec_WRONG")
+    assert results["notices for acme"][0] is State.FAILED
 
 
-async def test_a_key_that_cannot_refund_is_found(double, monkeypatch):
-    """Saving refuses it, and doctor fails. Both name the permission."""
+async def test_key_without_refund_permission_is_refused_and_reported(double, monkeypatch):
 
     async def take_permission(house):
         double.read_only_resources = ("refunds",)
         response = await house.organizer.put("/v1/payment-account", json=double.account)
         assert response.is_client_error and "rak_refunds_write" in response.text
 
-    state, said = (await examined(double, monkeypatch, take_permission))["Stripe account of acme"]
-    assert state is State.FAILED and "rak_refunds_write" in said
-    assert "lacks a permission" in said
+    state, message = (await examined(double, monkeypatch, take_permission))["Stripe account of acme"]
+    assert state is State.FAILED and "rak_refunds_write" in message
+    assert "lacks a permission" in message
 
 
-async def test_a_lost_answer_to_a_probe_does_not_block_saving(double):
-    """The key has been accepted for reading, and nothing speaks against it."""
+async def test_lost_probe_response_does_not_block_saving(double):
     double.faults.extend([Fault.LOST] * 20)
     adapter = Stripe(double.url)
     async with a_house(payment_providers={"stripe": adapter}) as house:
@@ -108,8 +105,7 @@ async def test_a_lost_answer_to_a_probe_does_not_block_saving(double):
     assert len(double.faults) < 20
 
 
-async def test_a_payouts_token_that_mollie_refuses_is_found(monkeypatch):
-    """Saving refuses it, and doctor warns of a saved one. That does not keep other settings from changing."""
+async def test_invalid_mollie_payouts_token_is_refused_and_reported(monkeypatch):
     with closing(mollie.MollieDouble()) as double:
         providers = {"mollie": Mollie(double.url)}
         async with a_house(payment_providers=providers) as house:
@@ -136,27 +132,24 @@ async def test_a_payouts_token_that_mollie_refuses_is_found(monkeypatch):
             await providers["mollie"].close_connections()
 
 
-async def test_an_account_that_works(double, monkeypatch):
-    """Its key, its secret, and its webhook, which has a newer API version."""
-    found = await examined(double, monkeypatch, lambda house: sell(house, double))
-    assert {state for state, _ in found.values()} == {State.OK}
-    assert list(found) == ["Stripe account of acme", "webhook of acme", "notices for acme"]
-    assert "for real payments" in found["Stripe account of acme"][1]
+async def test_working_account_passes_all_checks(double, monkeypatch):
+    results = await examined(double, monkeypatch, lambda house: sell(house, double))
+    assert {state for state, _ in results.values()} == {State.OK}
+    assert list(results) == ["Stripe account of acme", "webhook of acme", "notices for acme"]
+    assert "for real payments" in results["Stripe account of acme"][1]
 
 
-async def test_what_is_wrong_is_named(double, monkeypatch):
-    """A webhook that is disabled, or leads elsewhere, and a secret that is missing."""
+async def test_bad_webhook_endpoint_and_missing_secret_are_reported(double, monkeypatch):
     double.read_only_resources = ("webhook_endpoints",)
     double.endpoint_status = "disabled"
-    found = await examined(double, monkeypatch, notice_secret="")
-    assert (found["webhook of acme"][0], found["notices for acme"][0]) == (State.FAILED, State.FAILED)
-    assert "disabled" in found["webhook of acme"][1]
+    results = await examined(double, monkeypatch, notice_secret="")
+    assert (results["webhook of acme"][0], results["notices for acme"][0]) == (State.FAILED, State.FAILED)
+    assert "disabled" in results["webhook of acme"][1]
     double.endpoint = "http://elsewhere.example/"
     assert "has none for" in (await examined(double, monkeypatch))["webhook of acme"][1]
 
 
-async def test_a_provider_that_does_not_answer_fails(double, monkeypatch):
-    """Nobody can pay, so the deployment does not work."""
+async def test_unavailable_provider_fails_the_check(double, monkeypatch):
     check = Stripe.check
 
     async def check_then_fail(provider, account):
@@ -166,5 +159,5 @@ async def test_a_provider_that_does_not_answer_fails(double, monkeypatch):
             double.answer = lambda _: (503, {})
 
     monkeypatch.setattr(Stripe, "check", check_then_fail)
-    state, said = (await examined(double, monkeypatch))["Stripe account of acme"]
-    assert state is State.FAILED and "does not answer" in said
+    state, message = (await examined(double, monkeypatch))["Stripe account of acme"]
+    assert state is State.FAILED and "does not answer" in message

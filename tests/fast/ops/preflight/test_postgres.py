@@ -1,4 +1,4 @@
-"""Findings about a real PostgreSQL, and about clusters that this machine cannot have."""
+"""Preflight findings about PostgreSQL, from constructed inspection results."""
 
 from __future__ import annotations
 
@@ -12,16 +12,14 @@ from veltrix.ops.preflight.postgres import judge_postgres
 
 
 @pytest.mark.parametrize("names", ["*", "pg-2, pg-3", "2 (pg-2, pg-3, pg-4)", 'first 1 ("PG-2", pg-3)'])
-def test_every_way_to_name_standbys_is_understood(names):
-    """Lists with and without a method or a number are read as PostgreSQL reads them."""
-    assert {f.level.value for f in judged(synchronous_standby_names=names)} <= {"advice"}
+def test_every_synchronous_standby_names_syntax_is_parsed(names):
+    assert {finding.level.value for finding in judged(synchronous_standby_names=names)} <= {"advice"}
 
 
-def test_roles_of_servers_are_told():
-    """No primary, two, an old version, a wrong clock and logins without a password are findings."""
+def test_each_server_flaw_is_reported():
     assert codes(judge_postgres([STANDBY], "ledger")) == {"postgres_primary"}
-    twice = [FLAWLESS, replace(FLAWLESS, address="pg-2:5432")]
-    assert codes(judge_postgres(twice, "ledger")) == {"postgres_primary"}
+    two_primaries = [FLAWLESS, replace(FLAWLESS, address="pg-2:5432")]
+    assert codes(judge_postgres(two_primaries, "ledger")) == {"postgres_primary"}
     assert codes(judged(replace(FLAWLESS, version=14))) == {"postgres_version"}
     assert codes(judged(replace(FLAWLESS, clock_ahead_s=-2.0, clock_slack_s=0.1))) == {"clock_skew"}
     assert codes(judged(replace(FLAWLESS, clock_ahead_s=2.0, clock_slack_s=1.5))) == set()
@@ -31,7 +29,6 @@ def test_roles_of_servers_are_told():
     assert codes(judged(replace(FLAWLESS, standbys=()))) == {"single_replica", "sync_standbys"}
 
 
-def test_a_clock_that_is_far_off_is_a_danger():
-    """Beyond what log time forgives, a clock's difference is no mere advice."""
-    (found,) = judged(replace(FLAWLESS, clock_ahead_s=9.0))
-    assert (found.level.value, found.value) == ("danger", "9.0 s ahead of this machine's")
+def test_skew_beyond_the_log_time_tolerance_is_a_danger():
+    (finding,) = judged(replace(FLAWLESS, clock_ahead_s=9.0))
+    assert (finding.level.value, finding.value) == ("danger", "9.0 s ahead of this machine's")

@@ -1,4 +1,4 @@
-"""`veltrix doctor` names each partition that decides nothing although records wait."""
+"""`veltrix doctor` reports stalled partitions, which have pending log records but make no progress."""
 
 from __future__ import annotations
 
@@ -11,25 +11,25 @@ from veltrix.ops.records import skip_record
 from veltrix.ports.ledger import Term
 
 
-async def test_a_partition_that_stands_still_is_named_with_its_record():
-    """Idle partitions are well; so is one that lags but moves."""
+async def test_only_the_stalled_partition_is_reported():
+    """Partition 0 is idle, 1 is stalled, and 2 lags but makes progress."""
     bench = Bench(partitions=3)
     for partition in (1, 2):
         await bench.append(*[b"garbage"] * (LOOKS + 5), partition=partition)
-    honest = bench.ledger.head
+    original_head = bench.ledger.head
 
     async def head(partition: int) -> Any:
-        bench.ledger.head = honest
+        bench.ledger.head = original_head
         if partition == 2:  # another process decides it, one record after the other
             await decide_one(bench, partition)
-        found = await honest(partition)
+        current_head = await original_head(partition)
         bench.ledger.head = head
-        return found
+        return current_head
 
     bench.ledger.head = head
-    found = await standing(bench.log, bench.ledger, look_s=0)
-    assert found == [Standing(1, 0, LOOKS + 5)]
-    [result] = judge_progress(found)
+    stalled = await standing(bench.log, bench.ledger, look_s=0)
+    assert stalled == [Standing(1, 0, LOOKS + 5)]
+    [result] = judge_progress(stalled)
     assert result.state is State.FAILED
     assert "15 records wait from offset 0 on" in result.said
     assert "veltrix record skip 1 0" in result.remedy
@@ -41,8 +41,7 @@ async def decide_one(bench: Bench, partition: int) -> None:
     await skip_record(bench.log, bench.ledger, partition, head.next_offset, "")
 
 
-async def test_nothing_that_waits_is_well():
-    """One line for all partitions, at once."""
+async def test_idle_partitions_pass_without_waiting():
     bench = Bench(partitions=3)
-    found = await standing(bench.log, bench.ledger, look_s=3_600)
-    assert [result.state for result in judge_progress(found)] == [State.OK]
+    stalled = await standing(bench.log, bench.ledger, look_s=3_600)
+    assert [result.state for result in judge_progress(stalled)] == [State.OK]

@@ -1,4 +1,4 @@
-"""Later erasures are also found in a damaged log."""
+"""A restore finds the erasures logged after the restore point, even if older parts of the log are damaged."""
 
 import shutil
 import sqlite3
@@ -13,7 +13,9 @@ from veltrix.encoding.wire import encode_command
 from veltrix.ops.restoring.later_erasures import later_erasures
 from veltrix.ports.errors import Mismatch
 
-ERASURE = encode_command(next(each for each in ENVELOPES.values() if isinstance(each.body, ErasePerson)))
+ERASURE = encode_command(
+    next(envelope for envelope in ENVELOPES.values() if isinstance(envelope.body, ErasePerson))
+)
 
 
 def append(path, first_id, values):

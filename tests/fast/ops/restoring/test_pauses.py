@@ -1,4 +1,4 @@
-"""After a restore, doubtful sales and draws wait for the organizer."""
+"""After a restore, sales and draws that may have lost data are paused until the organizer resumes them."""
 
 import asyncio
 
@@ -17,7 +17,6 @@ async def status(shop, event):
 @pytest.mark.parametrize("provider", ["stripe", "mollie"])
 @in_simulated_time
 async def test_only_the_event_with_a_lost_payment_is_paused(provider):
-    """It sells again once the organizer resumes it in the console."""
     async with a_restored_shop(provider) as shop:
         other = await shop.house.open_event(slug="other", title="Other", payment={"online": {}})
         backup = await shop.back_up()
@@ -37,7 +36,7 @@ async def test_only_the_event_with_a_lost_payment_is_paused(provider):
 @pytest.mark.parametrize("provider", ["stripe", "mollie"])
 @in_simulated_time
 async def test_a_lost_checkout_that_is_paid_later_pauses_its_event(provider):
-    """Each payment does so once, however often it is compared."""
+    """Each payment pauses sales only once, however often it is reconciled."""
     async with a_restored_shop(provider) as shop:
         other = await shop.house.open_event(slug="other", title="Other", payment={"online": {}})
         backup = await shop.back_up()
@@ -55,8 +54,7 @@ async def test_a_lost_checkout_that_is_paid_later_pauses_its_event(provider):
 
 
 @in_simulated_time
-async def test_a_lost_buyer_is_added_again_while_sales_are_paused():
-    """As the console advises. Nobody else can take the seat meanwhile."""
+async def test_organizer_can_add_a_lost_buyer_while_public_sales_are_paused():
     async with a_restored_shop() as shop:
         backup = await shop.back_up()
         lost = await shop.buy("Ada")
@@ -74,8 +72,7 @@ async def test_a_lost_buyer_is_added_again_while_sales_are_paused():
 
 
 @in_simulated_time
-async def test_sales_wait_if_the_provider_could_not_be_asked():
-    """Lost payments are then unknown. The organizer may leave the event closed."""
+async def test_sales_are_paused_if_the_provider_is_unreachable():
     async with a_restored_shop() as shop:
         backup, shop.reachable = await shop.back_up(), False
         await shop.restore(backup, pauses=True)
@@ -87,8 +84,7 @@ async def test_sales_wait_if_the_provider_could_not_be_asked():
 
 
 @in_simulated_time
-async def test_a_draw_that_closed_since_the_backup_waits():
-    """It runs only when the organizer says so."""
+async def test_draw_that_closed_since_the_backup_waits_for_the_organizer():
     async with a_restored_shop() as shop:
         draw = await open_draw(shop.house, beacon=False, slug="draw")
         await draw.enter("Ada")

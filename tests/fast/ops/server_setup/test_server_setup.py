@@ -16,8 +16,7 @@ SERVER = "tickets.example.org", "you@example.org"
 MAIL = {"smtp.host": "mail.example.org", "smtp.username": "tickets@example.org", "smtp.port": "2525"}
 
 
-def test_settings_are_added_once_and_the_operators_lines_stay(tmp_path):
-    """Mail brings the alerts with it."""
+def test_planning_settings_is_idempotent_and_keeps_existing_lines(tmp_path):
     file = tmp_path / "veltrix.toml"
     own_lines = ["[http] # ours", 'public_url = "https://example.org"', "port = 9000"]
     file.write_text("\n".join(own_lines))
@@ -38,7 +37,6 @@ def test_settings_are_added_once_and_the_operators_lines_stay(tmp_path):
 
 
 def test_settings_that_cannot_work_are_refused_before_anything_is_written(tmp_path):
-    """The error names the setting to add."""
     file = tmp_path / "veltrix.toml"
     with pytest.raises(ConfigError, match="access_key_id"):
         plan_settings(file, *SERVER, {"replica.url": "s3://bucket/tickets"})
@@ -48,7 +46,6 @@ def test_settings_that_cannot_work_are_refused_before_anything_is_written(tmp_pa
 
 
 def test_litestream_is_installed_only_with_the_pinned_checksum(tmp_path, monkeypatch):
-    """The archive comes from a directory."""
     archive, target = (
         tmp_path / f"litestream-{litestream.RELEASE}-linux-x86_64.tar.gz",
         tmp_path / "installed",
@@ -70,6 +67,5 @@ def test_litestream_is_installed_only_with_the_pinned_checksum(tmp_path, monkeyp
 @pytest.mark.parametrize(
     "file", ["scripts/engines.sh", "deploy/image/Dockerfile", "docs/operators/server.md"]
 )
-def test_tests_image_and_manual_have_the_litestream_that_setup_installs(file):
-    """Raising the version means changing all of them."""
+def test_litestream_version_matches_in_scripts_image_and_manual(file):
     assert litestream.RELEASE in (ROOT / file).read_text("utf-8")

@@ -1,4 +1,4 @@
-"""Answers are deleted some days after the event, if its organizer wants that."""
+"""Answers to the registration form are deleted `answers_kept_days` after the event."""
 
 from tests.support.house import a_house, person
 from tests.support.registrations.erasure import erase, readable
@@ -13,8 +13,7 @@ FORM = {
 }
 
 
-async def test_answers_are_gone_and_names_stay():
-    """From lists, search, exports and the log. Guests' answers go too; what people agreed to stays."""
+async def test_retention_deletes_answers_but_keeps_names_and_consents():
     async with a_house() as house:
         event = await house.open_event(
             form=FORM, answers_kept_days=30, pools=[{"key": "main", "capacity": 9}]
@@ -27,8 +26,8 @@ async def test_answers_are_gone_and_names_stay():
             ],
             "metadata": {"table": "seven"},
         }
-        made = (await house.register(event, body)).json()["registration"]["id"]
-        await house.organizer.patch(f"/v1/registrations/{made}/note", json={"text": "wheelchair"})
+        registration_id = (await house.register(event, body)).json()["registration"]["id"]
+        await house.organizer.patch(f"/v1/registrations/{registration_id}/note", json={"text": "wheelchair"})
         await after(house, 29)
         await house.service.features.answer_deletion.start_due_jobs()
         assert (await house.organizer.get("/v1/jobs")).json()["items"] == []
@@ -41,18 +40,20 @@ async def test_answers_are_gone_and_names_stay():
         assert [seat["answers"] for seat in row["seats"]] == [{}, {}]
         assert row["seats"][1]["attendee"] == guest
         assert row["note"] == ""
-        left = await readable(house, event)
-        assert "Ada" in left
-        for gone in ("vegan", "XXL", "tiny", "seven"):
-            assert gone not in left, gone
-            found = await house.organizer.get(f"/v1/events/{event}/registrations", params={"q": gone})
-            assert found.json()["items"] == []
+        remaining = await readable(house, event)
+        assert "Ada" in remaining
+        for deleted_text in ("vegan", "XXL", "tiny", "seven"):
+            assert deleted_text not in remaining, deleted_text
+            response = await house.organizer.get(
+                f"/v1/events/{event}/registrations", params={"q": deleted_text}
+            )
+            assert response.json()["items"] == []
         await house.service.features.answer_deletion.start_due_jobs()
-        assert len((await house.organizer.get("/v1/jobs")).json()["items"]) == 1, "it is done once"
+        assert len((await house.organizer.get("/v1/jobs")).json()["items"]) == 1, "no second job may start"
 
 
 async def test_notes_and_tags_are_deleted_from_a_registration_without_answers():
-    """Its key has to be replaced for their sake."""
+    """The registration's key must be rotated even if only notes and tags are deleted."""
     async with a_house() as house:
         event = await house.open_event(answers_kept_days=1)
         ada = (await house.register(event, person("Ada"))).json()["registration"]["id"]
@@ -66,8 +67,7 @@ async def test_notes_and_tags_are_deleted_from_a_registration_without_answers():
         assert (await house.organizer.get(path, params=search)).json()["items"] == []
 
 
-async def test_answers_stay_if_nobody_wants_them_deleted():
-    """That is the default."""
+async def test_answers_are_kept_by_default():
     async with a_house() as house:
         event = await house.open_event(form=FORM)
         await house.register(event, person("Ada", answers={"diet": "vegan"}))
@@ -76,18 +76,17 @@ async def test_answers_stay_if_nobody_wants_them_deleted():
         assert (await house.organizer.get("/v1/jobs")).json()["items"] == []
 
 
-async def test_an_erasure_also_finds_what_went_to_a_wrong_address():
-    """The address was corrected: all of it is about the same person."""
+async def test_erasure_covers_addresses_from_before_a_correction():
     async with a_house() as house:
         event = await house.open_event()
-        made = (await house.register(event, person("Hildegard"))).json()["registration"]["id"]
+        registration_id = (await house.register(event, person("Hildegard"))).json()["registration"]["id"]
         await house.register(event, person("Other"))
         for email in ("hilde@example.org", "oma@example.org"):
             change = {"contact": {"email": email}}
-            answer = await house.organizer.patch(f"/v1/registrations/{made}", json=change)
-            assert answer.status_code == 200, answer.text
+            response = await house.organizer.patch(f"/v1/registrations/{registration_id}", json=change)
+            assert response.status_code == 200, response.text
         assert "hildegard@example.org" in await readable(house, event)
         await erase(house, event, "oma@example.org")
-        left = await readable(house, event)
-        assert "Hildegard" not in left
-        assert "Other" in left
+        remaining = await readable(house, event)
+        assert "Hildegard" not in remaining
+        assert "Other" in remaining

@@ -1,4 +1,4 @@
-"""Reports about a person: for their organizer, by a link, and after an erasure."""
+"""Exports of a person's data, requested by the organizer or through the person's private link."""
 
 from __future__ import annotations
 
@@ -17,30 +17,29 @@ from veltrix.ports.notification.settings import Reason, Suppression
 
 @pytest.fixture
 async def house() -> AsyncIterator[House]:
-    """A house."""
     async with a_house() as house:
         yield house
 
 
 async def export(house: House, **query: str) -> dict[str, Any]:
-    """What the organizer gets."""
-    answer = await house.organizer.get("/v1/people/export", params=query)
-    assert answer.status_code == 200, answer.text
-    body: dict[str, Any] = answer.json()
+    """Request a person's data export as the organizer."""
+    response = await house.organizer.get("/v1/people/export", params=query)
+    assert response.status_code == 200, response.text
+    body: dict[str, Any] = response.json()
     return body
 
 
 async def busy(house: House) -> tuple[str, dict[str, Any]]:
-    """Ada registers, corrects her name, is refused once, is told once, and does not want reminders."""
+    """Give Ada a registration, a name change, a refused request, a notice and an unsubscription."""
     event = await house.open_event(one_per_email=True, form={"questions": [{"key": "diet", "label": "Diet"}]})
-    made = (await house.register(event, person("Ada", answers={"diet": "vegan"}))).json()
-    await house.public.patch(f"/v1/registrations/{made['link']}", json={"contact": {"name": "Ada King"}})
+    created = (await house.register(event, person("Ada", answers={"diet": "vegan"}))).json()
+    await house.public.patch(f"/v1/registrations/{created['link']}", json={"contact": {"name": "Ada King"}})
     await house.register(event, person("Ada"))
     await house.register(event, person("Bob"))
-    hashed = (await export(house, email="ada@example.org"))["events"][0]["person"]
-    registration = made["registration"]["id"]
+    person_hash = (await export(house, email="ada@example.org"))["events"][0]["person"]
+    registration = created["registration"]["id"]
     for number, (recipient, channel) in enumerate(
-        [(hashed, "spool"), ("somebody", "spool"), ("ep_1", "webhook")], 1
+        [(person_hash, "spool"), ("somebody", "spool"), ("ep_1", "webhook")], 1
     ):
         notice = Notice(
             f"ntc_{number:032d}",
@@ -63,70 +62,80 @@ async def busy(house: House) -> tuple[str, dict[str, Any]]:
     await house.notification_settings.suppress(
         [Suppression("acme", address, "reminder", Reason.UNSUBSCRIBE, 7)]
     )
-    return event, made
+    return event, created
 
 
-async def test_an_organizer_gets_everything_about_a_person(house: House):
-    """Registrations, every box that came with a request, notices with attempts, choices; of nobody else."""
-    event, made = await busy(house)
-    found = await export(house, email=" ADA@example.org ")
-    [kept] = found["events"]
-    assert kept["event"] == event
-    assert [(each["status"], each["contact"]["name"]) for each in kept["registrations"]] == [
-        ("confirmed", "Ada King")
+async def test_export_has_all_data_of_the_person_and_nobody_else(house: House):
+    event, created = await busy(house)
+    report = await export(house, email=" ADA@example.org ")
+    [event_data] = report["events"]
+    assert event_data["event"] == event
+    assert [
+        (registration["status"], registration["contact"]["name"])
+        for registration in event_data["registrations"]
+    ] == [("confirmed", "Ada King")]
+    decisions = [
+        (decision["request"], decision["outcome"], decision["refusal"])
+        for decision in event_data["decisions"]
     ]
-    told = [(each["request"], each["outcome"], each["refusal"]) for each in kept["decisions"]]
-    assert told == [
+    assert decisions == [
         ("register", "accepted", None),
         ("change_answers", "accepted", None),
         ("register", "refused", "already_registered"),
     ]
-    names = [each["data"]["name"] for each in kept["decisions"]]
+    names = [decision["data"]["name"] for decision in event_data["decisions"]]
     assert names == ["Ada", "Ada King", "Ada"]
-    assert kept["decisions"][0]["data"]["answers"] == {"diet": "vegan"}
-    [notice] = kept["notices"]
-    assert (notice["registration"], notice["status"]) == (made["registration"]["id"], "accepted")
-    assert [each["outcome"] for each in notice["attempts"]] == ["accepted"]
-    assert [(each["category"], each["reason"]) for each in found["choices"]] == [("reminder", "unsubscribe")]
-    assert (found["email"], found["bounced"]) == ("ada@example.org", False)
-    assert "bob" not in str(found).lower()
+    assert event_data["decisions"][0]["data"]["answers"] == {"diet": "vegan"}
+    [notice] = event_data["notices"]
+    assert (notice["registration"], notice["status"]) == (created["registration"]["id"], "accepted")
+    assert [attempt["outcome"] for attempt in notice["attempts"]] == ["accepted"]
+    assert [(choice["category"], choice["reason"]) for choice in report["choices"]] == [
+        ("reminder", "unsubscribe")
+    ]
+    assert (report["email"], report["bounced"]) == ("ada@example.org", False)
+    assert "bob" not in str(report).lower()
 
 
-async def test_all_events_are_looked_through_or_one(house: House):
-    """A person may have been at many; a named event must be one's own."""
+async def test_export_covers_all_or_one_of_the_organizers_events(house: House):
     events = [await house.open_event() for _ in range(3)]
     for event in events[:2]:
         await house.register(event, person("Ada"))
-    found = await export(house, email="ada@example.org")
-    assert {each["event"] for each in found["events"]} == set(events[:2])
-    one = await export(house, email="ada@example.org", event=events[1])
-    assert [each["event"] for each in one["events"]] == [events[1]]
+    report = await export(house, email="ada@example.org")
+    assert {event_data["event"] for event_data in report["events"]} == set(events[:2])
+    single_event = await export(house, email="ada@example.org", event=events[1])
+    assert [event_data["event"] for event_data in single_event["events"]] == [events[1]]
     assert (await export(house, email="nobody@example.org"))["events"] == []
     other = house.client(await house.new_key("read", organizer="other"))
     query = {"email": "ada@example.org"}
     assert (await other.get("/v1/people/export", params=query)).json()["events"] == []
-    theirs = await other.get("/v1/people/export", params=query | {"event": events[0]})
-    assert theirs.status_code == 404
+    response = await other.get("/v1/people/export", params=query | {"event": events[0]})
+    assert response.status_code == 404
     assert (await house.public.get("/v1/people/export", params=query)).status_code == 401
-    for wrong in ({}, {"email": "no address"}):
-        assert (await house.organizer.get("/v1/people/export", params=wrong)).status_code in (400, 422)
+    for invalid_query in ({}, {"email": "no address"}):
+        assert (await house.organizer.get("/v1/people/export", params=invalid_query)).status_code in (
+            400,
+            422,
+        )
 
 
 async def test_a_link_shows_its_registration_only(house: House):
-    """Whoever registers with somebody's address holds a link; it must not open what else that person has."""
+    """Anyone can get a link by registering with another person's address."""
     event = await house.open_event()
     first = (await house.register(event, person("Ada"))).json()
     second = (await house.register(event, person("Ada"))).json()
-    found = (await house.public.get(f"/v1/registrations/{second['link']}/export")).json()
-    [kept] = found["events"]
-    assert [each["id"] for each in kept["registrations"]] == [second["registration"]["id"]]
-    assert {each["registration"] for each in kept["decisions"]} == {second["registration"]["id"]}
-    assert first["registration"]["id"] not in str(found)
-    assert found["email"] == "ada@example.org"
+    report = (await house.public.get(f"/v1/registrations/{second['link']}/export")).json()
+    [event_data] = report["events"]
+    assert [registration["id"] for registration in event_data["registrations"]] == [
+        second["registration"]["id"]
+    ]
+    assert {decision["registration"] for decision in event_data["decisions"]} == {
+        second["registration"]["id"]
+    }
+    assert first["registration"]["id"] not in str(report)
+    assert report["email"] == "ada@example.org"
 
 
-async def test_the_link_of_a_ticket_shows_this_ticket_only(house: House):
-    """Somebody who was registered by others gets what they see on all other pages, and what they entered."""
+async def test_ticket_link_exports_only_that_attendees_data(house: House):
     await house.adopted()
     diet = {"key": "diet", "label": "Diet", "scope": "seat"}
     event = await house.open_event(form={"questions": [diet, {"key": "firm", "label": "Firm"}]})
@@ -139,71 +148,69 @@ async def test_the_link_of_a_ticket_shows_this_ticket_only(house: House):
         for name in ("gus", "hal")
     ]
     body = person("Ada", answers={"firm": "Ada Ltd"}, metadata={"from": "Ada's campaign"})
-    made = (await house.register(event, body | {"seats": [{"category": "std"}, *guests]})).json()
-    registration = made["registration"]["id"]
+    created = (await house.register(event, body | {"seats": [{"category": "std"}, *guests]})).json()
+    registration = created["registration"]["id"]
     link = house.signer.seat_link(registration, 2, 1)
     changed = await house.public.patch(f"/v1/registrations/{link}", json={"answers": {"diet": "gus: rice"}})
     assert changed.status_code == 200, changed.text
-    found = (await house.public.get(f"/v1/registrations/{link}/export")).json()
-    [kept] = found["events"]
-    assert [(each["number"], each["name"], each["answers"]) for each in kept["seats"]] == [
+    report = (await house.public.get(f"/v1/registrations/{link}/export")).json()
+    [event_data] = report["events"]
+    assert [(ticket["number"], ticket["name"], ticket["answers"]) for ticket in event_data["seats"]] == [
         (2, "gus", {"diet": "gus: rice"})
     ]
-    assert [(each["request"], each["data"]["name"]) for each in kept["decisions"]] == [
+    assert [(decision["request"], decision["data"]["name"]) for decision in event_data["decisions"]] == [
         ("change_answers", "gus")
     ]
-    assert (found["email"], kept["registrations"]) == ("gus@example.org", [])
-    assert not re.search(r"\bada\b|\bhal\b", str(found).lower())  # ids may have these letters
-    theirs = (await house.public.get(f"/v1/registrations/{made['link']}/export")).text
-    assert "gus: rice" not in theirs, "the contact named the guest, but sees none of their answers"
+    assert (report["email"], event_data["registrations"]) == ("gus@example.org", [])
+    assert not re.search(r"\bada\b|\bhal\b", str(report).lower())  # ids may have these letters
+    contact_export = (await house.public.get(f"/v1/registrations/{created['link']}/export")).text
+    assert "gus: rice" not in contact_export, "the contact named the guest, but sees none of their answers"
 
 
-async def test_after_a_transfer_each_has_their_own(house: House):
-    """The new holder's export has nothing of the old one, and the old link opens nothing."""
+async def test_exports_after_a_transfer_separate_old_and_new_holder(house: House):
     event = await house.open_event()
-    made = (await house.register(event, person("Ada"))).json()
-    handed = await house.public.post(
-        f"/v1/registrations/{made['link']}/transfer",
+    created = (await house.register(event, person("Ada"))).json()
+    transferred = await house.public.post(
+        f"/v1/registrations/{created['link']}/transfer",
         json={"contact": {"name": "Bob", "email": "bob@example.org"}},
     )
-    link = handed.json().get("link")
+    link = transferred.json().get("link")
     bob = await export(house, email="bob@example.org")
-    assert [each["request"] for each in bob["events"][0]["decisions"]] == ["transfer"]
+    assert [decision["request"] for decision in bob["events"][0]["decisions"]] == ["transfer"]
     assert "ada@" not in str(bob).lower()
     ada = await export(house, email="ada@example.org")
-    assert [each["request"] for each in ada["events"][0]["decisions"]] == ["register"]
+    assert [decision["request"] for decision in ada["events"][0]["decisions"]] == ["register"]
     assert ada["events"][0]["registrations"] == []
-    assert (await house.public.get(f"/v1/registrations/{made['link']}/export")).status_code in (403, 410)
+    assert (await house.public.get(f"/v1/registrations/{created['link']}/export")).status_code in (403, 410)
     if link is not None:
-        mine = (await house.public.get(f"/v1/registrations/{link}/export")).json()
-        assert "ada@" not in str(mine).lower()
+        new_holder_export = (await house.public.get(f"/v1/registrations/{link}/export")).json()
+        assert "ada@" not in str(new_holder_export).lower()
 
 
-async def test_after_an_erasure_there_is_nothing_to_read(house: House):
-    """That there was somebody is kept, with seats and decisions; no name, address or answer is."""
-    event, made = await busy(house)
+async def test_export_after_erasure_has_no_personal_data(house: House):
+    event, created = await busy(house)
     await house.organizer.post(f"/v1/events/{event}/erasures", json={"email": "ada@example.org"})
-    registration = made["registration"]["id"]
+    registration = created["registration"]["id"]
 
     async def erased() -> bool:
-        answer = await house.organizer.get(f"/v1/registrations/{registration}")
-        return bool(answer.json()["erased"])
+        response = await house.organizer.get(f"/v1/registrations/{registration}")
+        return bool(response.json()["erased"])
 
     for _ in range(200):
         if await erased():
             break
         await until(lambda: True)
-    found = await export(house, email="ada@example.org")
-    [kept] = found["events"]
-    assert all(each["data"] is None for each in kept["decisions"])
-    assert sum(each["erased"] for each in kept["decisions"]) == 3
-    assert kept["registrations"][0]["contact"] is None
-    for readable in ("King", "vegan"):
-        assert readable not in str(found)
+    report = await export(house, email="ada@example.org")
+    [event_data] = report["events"]
+    assert all(decision["data"] is None for decision in event_data["decisions"])
+    assert sum(decision["erased"] for decision in event_data["decisions"]) == 3
+    assert event_data["registrations"][0]["contact"] is None
+    for personal_text in ("King", "vegan"):
+        assert personal_text not in str(report)
 
 
 async def test_a_link_exports_all_dates_of_its_order(house: House) -> None:
-    """Of a date that was transferred, neither person gets the other's data. Other orders stay out."""
+    """For a transferred date, neither holder gets the other's data. Other orders are excluded."""
     await house.adopted()
     *events, other = await open_dates(house, [5] * 4, passing_on=True)
     links = [date["link"] for date in (await book(house, booking(events))).json()["dates"]]
@@ -212,11 +219,11 @@ async def test_a_link_exports_all_dates_of_its_order(house: House) -> None:
     transferred = await house.public.post(f"/v1/registrations/{links[2]}/transfer", json=body)
     assert transferred.is_success, transferred.text
     response = await house.public.get(f"/v1/registrations/{links[0]}/export")
-    held = {kept["event"]: len(kept["registrations"]) for kept in response.json()["events"]}
+    held = {event_data["event"]: len(event_data["registrations"]) for event_data in response.json()["events"]}
     assert (held, "Gus" in response.text) == (dict(zip(events, [1, 1, 0], strict=True)), False)
     registration = await house.ledger.registration(house.signer.read_link(links[2]).registration)
     response = await house.public.get(
         f"/v1/registrations/{house.signer.link(registration.id, registration.holder)}/export"
     )
-    assert [kept["event"] for kept in response.json()["events"]] == events[2:]
+    assert [event_data["event"] for event_data in response.json()["events"]] == events[2:]
     assert "ada@" not in response.text

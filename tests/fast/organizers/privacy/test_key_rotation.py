@@ -1,4 +1,4 @@
-"""Bank details outlive the replacement of their payer's key, and are still erased with the payer."""
+"""Bank details survive the rotation of their payer's encryption key, and are still erased with the payer."""
 
 from unittest.mock import AsyncMock
 
@@ -60,8 +60,10 @@ async def test_a_pending_refund_keeps_its_account_until_the_payer_is_erased(meth
         assert (await vault_audit(house).run()).decrypted == 0
 
 
-async def test_every_kind_of_bank_record_outlives_the_answers():
-    """Accounts of each origin, also as 0.7.0 stored them, and open and dismissed payments."""
+async def test_every_kind_of_bank_record_survives_answer_deletion():
+    """The records are accounts of each origin, including the 0.7.0 format, and open and dismissed
+    payments.
+    """
     async with a_house() as house:
         office, ada = await paid_order(house)
         treasurer, accounts = Treasurer(house), house.service.base.stores.refund_accounts
@@ -80,7 +82,7 @@ async def test_every_kind_of_bank_record_outlives_the_answers():
             account = BankAccount("Ada", iban)
             await accounts.save_for_registration("acme", stored, account, 1, entered=iban == OTHER)
         before, audited = await bank_details(house), await vault_audit(house).run()
-        assert [len(found) for found in before] == [5, 2]
+        assert [len(records) for records in before] == [5, 2]
 
         await delete_answers(house, office.event)
 
@@ -103,8 +105,8 @@ async def test_erasing_an_attendee_in_the_payers_data_keeps_the_account(monkeypa
 
 
 @pytest.mark.parametrize("payer", ["ada@example.org", "lovelace@example.org"])
-async def test_a_payer_who_transferred_under_rules_10_keeps_their_account_until_they_are_erased(payer):
-    """The registration has no data of theirs. Their address may have been corrected first."""
+async def test_account_of_a_rules_10_previous_holder_is_kept_until_erasure(payer):
+    """After a transfer under rules 10, the registration holds no data of the payer."""
     async with a_house(rules_version=10) as house:
         office, ada = await paid_order(house)
         await send(house, "PATCH", f"/v1/registrations/{ada['id']}", {"contact": {"email": payer}})
@@ -122,7 +124,7 @@ async def test_a_payer_who_transferred_under_rules_10_keeps_their_account_until_
 
 
 @pytest.mark.parametrize("cause", ["answers", "attendee"])
-async def test_a_record_that_is_written_just_before_the_old_key_ends_is_kept(monkeypatch, cause):
+async def test_record_written_just_before_key_destruction_is_kept(monkeypatch, cause):
     """A bank import has read the registration before its key was replaced."""
     monkeypatch.setattr(RegisterHandler, "_split_off_guests", AsyncMock(return_value=None))
     async with a_house() as house:

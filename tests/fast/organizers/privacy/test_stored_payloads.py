@@ -1,4 +1,4 @@
-"""Erasure and retention find the keys of data from a log that was lost."""
+"""Erasure and answer deletion also destroy the keys of personal data whose log records were lost."""
 
 import pytest
 
@@ -10,7 +10,7 @@ FORM = {"questions": [{"key": "diet", "label": "Diet", "scope": "seat"}]}
 
 
 class LosingLog(QuickLog):
-    """Begins later after `lose`. Tests can still read the lost records, to see which keys remain."""
+    """A log whose start offset moves to its end on `lose`. Tests can still read the lost records."""
 
     start = 0
 
@@ -32,8 +32,7 @@ async def register_with_guest(house, event, host):
 
 
 @pytest.mark.parametrize("rules", [{}, {"rules_version": 5}], ids=["own key", "in the contact's data"])
-async def test_a_guest_is_erased_on_both_sides_of_a_lost_log(rules):
-    """The contacts who registered the guest stay."""
+async def test_guest_is_erased_from_records_before_and_after_a_log_loss(rules):
     async with a_house(log=LosingLog(), **rules) as house:
         event = await house.open_event(form=FORM)
         await register_with_guest(house, event, "Ada")
@@ -45,7 +44,7 @@ async def test_a_guest_is_erased_on_both_sides_of_a_lost_log(rules):
 
 
 async def test_answers_from_a_lost_log_are_deleted():
-    """The facts still have the old ciphertexts, so their keys must go."""
+    """The ledger's facts still contain the old ciphertexts, so their keys must be destroyed."""
     async with a_house(log=LosingLog()) as house:
         event = await house.open_event(form=FORM, answers_kept_days=1)
         await register_with_guest(house, event, "Ada")

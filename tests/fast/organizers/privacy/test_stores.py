@@ -90,7 +90,7 @@ REFERENCE = "cash from Zenobia"
 
 
 def record_kinds():
-    """The kind of every `RecordStore` in the source."""
+    """Yield the kind of every `RecordStore` in the source."""
     for path in SOURCE.rglob("*.py"):
         text = path.read_text("utf-8")
         for node in ast.walk(ast.parse(text)) if re.search(r"RecordStore(\[.*\])?\(", text) else ():
@@ -100,7 +100,7 @@ def record_kinds():
                 module = importlib.import_module(name)
                 if isinstance(kind, ast.Name):
                     yield getattr(module, kind.id)
-                else:  # of a formatted name, the fixed beginning
+                else:  # for an f-string, use its constant prefix
                     yield (kind.values[0] if isinstance(kind, ast.JoinedStr) else kind).value.rstrip("-_.:/")
 
 
@@ -111,7 +111,7 @@ def tables():
 
 
 def test_every_kind_of_record_and_every_table_is_accounted_for():
-    """A new one gets a `PersonalDataStore`, or its reason in `WITHOUT_ATTENDEES_DATA`."""
+    """A new record kind or table needs a `PersonalDataStore`, or a reason in `WITHOUT_ATTENDEES_DATA`."""
     service = House().service
     stores = personal_data_stores(service.base, service.features)
     registered = [kind for store in stores for kind in store.kinds]
@@ -120,7 +120,7 @@ def test_every_kind_of_record_and_every_table_is_accounted_for():
 
 
 def opened(content, keys, owners):
-    """A record's content, and whatever the keys open within it, in any number of layers."""
+    """Yield a record's content and every nested value that the keys can decrypt."""
     yield content
     for encoded in re.findall(rb'"([A-Za-z0-9+/=]{40,})"', content):
         with suppress(msgspec.ValidationError):
@@ -144,17 +144,17 @@ def mail_text(content):
 
 
 async def everything(house, mailbox, events):
-    """All that can still be read, by where it is. Invoices are left out: they have keys of their own."""
+    """Return all readable text by storage location, except invoices, which have their own keys."""
     record_key = hashlib.blake2b(house.signer.secret, digest_size=32, person=b"veltrix-records").digest()
     records = await house.log.read(0, 0, 10_000, 0)
     stored = {"log": b" ".join(record.value for record in records).decode()}
     stored["spool"] = " ".join(mail_text(mail.content) for mail in mailbox.sent.values())
     commands = [decode_command(record.value) for record in records]
     for event in events:
-        boxes = [
+        payloads = [
             command.box for command in commands if command.event == event and command.kind != "issue_invoice"
         ]
-        stored[event] = str(await decrypt_payloads(house.vault, event, boxes))
+        stored[event] = str(await decrypt_payloads(house.vault, event, payloads))
     for document in list(house.documents._documents.values()):
         name = f"{document.kind}\0{document.id}"
         content = decrypt_secret(document.content, record_key, document.organizer, name)
@@ -195,7 +195,7 @@ async def add_phone(house, registration, device):
 
 
 async def buy_everything(house, provider, event):
-    """Zenobia uses all that an event offers, beside Bob. Returns her links, by what became of the ticket."""
+    """Create every kind of personal data for Zenobia, and some for others. Return her links by scenario."""
     bank, organizer = BankOffice(house, event), house.organizer
     (refunded, refunded_link), (passed_on, giver_link) = [
         await register(house, event, "Zenobia") for _ in "12"
@@ -238,7 +238,7 @@ async def buy_everything(house, provider, event):
 
 
 async def book_course_and_visit(house):
-    """Returns the events of the course, and those of the pass and its visit."""
+    """Book a course and a pass visit. Return the course's events and the events of the pass and visit."""
     _, course = await a_course(house)
     await succeeded(book_dates(house, booking(course, "Zenobia", payment="at_door")))
     series, sale = await a_sale(house)
@@ -266,7 +266,6 @@ async def erase(house, event, email=EMAIL):
 
 
 async def test_all_data_of_a_person_is_exported_and_erased():
-    """The export has all of theirs and nothing of others. Only what the erasure names stays."""
     provider = SimulatedProvider()
     async with a_house(payment_providers={"stripe": provider}) as house:
         await house.adopted()
@@ -310,7 +309,7 @@ async def test_all_data_of_a_person_is_exported_and_erased():
 
 async def check_exports(house, events, links):
     export = await succeeded(house.organizer.get("/v1/people/export", params={"email": EMAIL}))
-    by_event = {kept["event"]: kept for kept in export["events"]}
+    by_event = {event_data["event"]: event_data for event_data in export["events"]}
     assert by_event.keys() == {*events}
     assert [invoice["buyer"]["name"] for invoice in by_event[events[0]]["invoices"]] == [ADDRESS["name"]]
     assert [note["text"] for note in by_event[events[0]]["notes"]] == ["Zenobia wants a throne"]
@@ -324,17 +323,17 @@ async def check_exports(house, events, links):
     assert sorted(mail["email"] for mail in export["mails"]) == [NEW_EMAIL, EMAIL, EMAIL]
     assert not [link for link in links.values() if link in str(export)]
 
-    own = {
+    link_exports = {
         name: await succeeded(house.public.get(f"/v1/registrations/{link}/export"))
         for name, link in links.items()
     }
-    assert own["refunded"]["bank_accounts"] == export["bank_accounts"]
-    assert own["refunded"]["unmatched_payments"] == export["unmatched_payments"]
-    assert own["online"]["wallet_devices"] == export["wallet_devices"]
-    assert [payment["reference"] for payment in own["passed on"]["payments"]] == [REFERENCE]
-    assert own["passed on"]["events"][0]["invoices"] == by_event[events[0]]["invoices"]
-    assert not re.search(f"{PAID_FROM}|{NEW_EMAIL}|throne|{REFERENCE}", str(own["online"]))
-    assert not re.search(f"Bob|Cleo|Dora|phone-of-dora|{OF_BOB}", str([export, own]))
+    assert link_exports["refunded"]["bank_accounts"] == export["bank_accounts"]
+    assert link_exports["refunded"]["unmatched_payments"] == export["unmatched_payments"]
+    assert link_exports["online"]["wallet_devices"] == export["wallet_devices"]
+    assert [payment["reference"] for payment in link_exports["passed on"]["payments"]] == [REFERENCE]
+    assert link_exports["passed on"]["events"][0]["invoices"] == by_event[events[0]]["invoices"]
+    assert not re.search(f"{PAID_FROM}|{NEW_EMAIL}|throne|{REFERENCE}", str(link_exports["online"]))
+    assert not re.search(f"Bob|Cleo|Dora|phone-of-dora|{OF_BOB}", str([export, link_exports]))
     for link in links.values():
         page = await house.public.get(f"/r/{link}/details", follow_redirects=True)
         assert f'href="/v1/registrations/{link}/export"' in page.text
@@ -347,7 +346,7 @@ async def check_exports(house, events, links):
 
 @pytest.mark.parametrize("rules_version", [10, NEWEST_RULES])
 async def test_the_account_that_paid_is_in_both_exports(rules_version):
-    """Also while it is stored as release 0.7.0 reads it. The erasure names the refund that is still owed."""
+    """Under rules 10, the account is stored in the format of release 0.7.0."""
     async with a_house(rules_version=rules_version) as house:
         await house.adopted()
         event = await house.open_event(**TERMS)
@@ -383,7 +382,6 @@ async def names_on(house, events):
 
 
 async def test_a_guest_is_erased_on_all_dates_of_the_booking():
-    """The contact keeps their data."""
     async with a_house() as house:
         await house.adopted()
         _, course = await a_course(house)
@@ -401,8 +399,7 @@ async def test_a_guest_is_erased_on_all_dates_of_the_booking():
         assert "ada@" in (await house.organizer.get(f"/v1/events/{course[-1]}/registrations")).text
 
 
-async def test_a_separate_order_in_the_series_stays():
-    """An erasure follows orders, not addresses, and a repeated request has the same answer."""
+async def test_erasure_spares_a_separate_order_in_the_series_and_is_idempotent():
     async with a_house() as house:
         series, _ = await a_sale(house)
         events = [date["event"] for date in (await dates(house, series))[:3]]
@@ -420,8 +417,7 @@ async def test_a_separate_order_in_the_series_stays():
         await eventually(only_the_last_is_left)
 
 
-async def test_an_erasure_counts_the_dates_that_its_caller_may_not_see():
-    """They keep their data."""
+async def test_erasure_skips_and_counts_dates_that_the_caller_cannot_access():
     async with a_house() as house:
         _, course = await a_course(house)
         await succeeded(book_dates(house, booking(course, "Zenobia", payment="at_door")))

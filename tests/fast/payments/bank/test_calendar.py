@@ -1,4 +1,8 @@
-"""Bank transfers are due before the start, and overdue ones wait for a statement. It is 4 March."""
+"""Deadlines of bank transfers: payment is due before the event starts, and an overdue reservation is kept for
+a grace period or until a bank statement covers its deadline.
+
+Simulated time starts on 4 March 2031.
+"""
 
 import pytest
 
@@ -27,7 +31,7 @@ def _payment(order, day="2031-03-06", amount="25.00"):
 )
 @in_simulated_time
 async def test_a_transfer_is_offered_while_it_can_arrive(hours, settings, is_offered):
-    """Page and API agree. Events without the setting and the organizer are not bound."""
+    """The limit applies neither to organizers nor to events without `transfers_in_time`."""
     async with a_restored_shop() as shop:
         event = await shop.house.open_event(**settings, **starting_in(shop, hours=hours))
         page = await shop.house.public.get(f"/e/{event}?n.std=1&step=details")
@@ -42,7 +46,6 @@ async def test_a_transfer_is_offered_while_it_can_arrive(hours, settings, is_off
 )
 @in_simulated_time
 async def test_the_grace_period_ends_after_a_week_or_before_the_start(days, due, ends):
-    """It is granted once, and without a mail."""
     async with a_restored_shop() as shop:
         start = {"time_zone": "UTC", "starts_at": starting_in(shop, days=days)["starts_at"][:11] + "10:00"}
         order = await paid_by_transfer(shop.house, await shop.house.open_event(**CALENDAR, **start), "Ada")
@@ -68,7 +71,6 @@ async def test_the_grace_period_ends_after_a_week_or_before_the_start(days, due,
 )
 @in_simulated_time
 async def test_a_statement_ends_the_reservations_whose_deadline_it_covers(rows, status):
-    """Whoever paid in time keeps the seat, and the dry run says how many do not."""
     async with a_restored_shop(**CALENDAR) as shop:
         ada, bob = [await paid_by_transfer(shop.house, shop.event, name) for name in ("Ada", "Bob")]
         await let_review(12 * DAY)
@@ -82,7 +84,7 @@ async def test_a_statement_ends_the_reservations_whose_deadline_it_covers(rows, 
 
 @in_simulated_time
 async def test_a_statement_of_another_account_and_an_extension_keep_the_reservation():
-    """Neither statement says anything about the present deadline."""
+    """Neither bank statement covers the reservation's current deadline on its account."""
     async with a_restored_shop(**CALENDAR) as shop:
         other = {"transfer": {"account_holder": "Acme", "iban": "GB82WEST12345698765432"}}
         bob = await paid_by_transfer(shop.house, await shop.house.open_event(payment=other), "Bob")
@@ -97,12 +99,11 @@ async def test_a_statement_of_another_account_and_an_extension_keep_the_reservat
 @pytest.mark.parametrize("is_taken", [False, True])
 @in_simulated_time
 async def test_money_after_a_release_gets_a_free_seat_or_becomes_a_task(is_taken):
-    """The organizer releases on the task's page, and the buyer was promised no later deadline."""
     async with a_restored_shop(**CALENDAR, pools=[{"key": "main", "capacity": 1}]) as shop:
-        made = (await shop.house.register(shop.event, person(payment="transfer"))).json()
-        ada = made["registration"]
+        created = (await shop.house.register(shop.event, person(payment="transfer"))).json()
+        ada = created["registration"]
         await let_review(11 * DAY)
-        page = (await shop.house.public.get(f"/r/{made['link']}")).text
+        page = (await shop.house.public.get(f"/r/{created['link']}")).text
         assert "overdue" in page and "21 March" not in page and "IBAN" in page
         owner, path = await member(shop), f"/console/events/{shop.event}/people?pending=transfer"
         assert "Release overdue" in await owner.open(path)
@@ -120,7 +121,7 @@ async def test_money_after_a_release_gets_a_free_seat_or_becomes_a_task(is_taken
 
 @in_simulated_time
 async def test_an_addon_has_a_grace_period_of_its_own():
-    """Releasing it leaves the ticket valid."""
+    """Releasing the add-on leaves the ticket valid."""
     meal = {"key": "meal", "title": "Meal", "price": {"amount_minor": 900}, "addon_to": [], "pools": ["main"]}
     async with a_restored_shop(**CALENDAR, categories=[*EVENT["categories"], meal]) as shop:
         ada = await paid_by_transfer(shop.house, shop.event, "Ada")
@@ -134,8 +135,7 @@ async def test_an_addon_has_a_grace_period_of_its_own():
 
 
 @in_simulated_time
-async def test_a_statement_is_requested_for_any_reservation():
-    """Also behind hundreds of older ones with later deadlines."""
+async def test_due_transfer_is_found_behind_many_older_reservations():
     async with a_restored_shop(**TERMS, pools=[{"key": "main", "capacity": 300}]) as shop:
         for number in range(201):
             await paid_by_transfer(shop.house, shop.event, f"Guest{number}")
@@ -149,8 +149,7 @@ async def test_a_statement_is_requested_for_any_reservation():
 
 @pytest.mark.parametrize(("rules", "settings"), [(12, (True, 7)), (11, (False, 0))])
 @in_simulated_time
-async def test_new_events_of_the_console_follow_the_calendar(rules, settings):
-    """Unless the rules are pinned."""
+async def test_console_enables_transfer_deadlines_for_new_events_from_rules_12(rules, settings):
     async with a_restored_shop(rules_version=rules) as shop:
         owner = await member(shop)
         await owner.open("/console/events/new")
@@ -161,7 +160,7 @@ async def test_new_events_of_the_console_follow_the_calendar(rules, settings):
 
 
 @in_simulated_time
-async def test_a_late_joiner_pays_before_the_first_day_that_a_transfer_reaches():
+async def test_late_course_booking_is_due_before_the_first_day_a_transfer_can_reach():
     """The course began on 5 March, and its next day is too close."""
     days = {"starts_at": "2031-03-05T18:00", "ends_at": "2031-03-05T20:00", "rule": "FREQ=WEEKLY;COUNT=3"}
     times = {"starts_at": days["starts_at"], "ends_at": "2031-03-19T20:00"}

@@ -13,7 +13,7 @@ BUYER = {"name": "Ada", "street": "1 Road", "postal_code": "10115", "city": "Ber
 
 
 async def transferred(house, *, invoiced, paid_minor=0):
-    """Ada's registration is transferred to Bo: the office, the registration as it was, and their pages."""
+    """Transfer Ada's registration to Bo. Return the office, the original registration and both page paths."""
     office = Office(house, await house.open_event(**TERMS))
     ada = await paid_by_transfer(house, office.event, "Ada")
     path = f"/v1/registrations/{ada['id']}"
@@ -36,8 +36,8 @@ async def page(house, path):
 @pytest.mark.parametrize("invoiced", [False, True])
 @pytest.mark.parametrize("payer", ["Ada", "Bo"])
 @pytest.mark.parametrize("euros", [25, 30])
-async def test_a_bank_transfer_is_from_whoever_was_shown_its_reference(invoiced, payer, euros):
-    """Although the account has the other's name, and also if the organizer is asked about the amount."""
+async def test_payment_reference_identifies_the_payer(invoiced, payer, euros):
+    """The bank account has the other holder's name. An amount of 30 euros needs the organizer's review."""
     async with a_school() as house:
         office, ada, adas_page, bos_page = await transferred(house, invoiced=invoiced)
         references = {"Ada": ada["payment"]["reference"], "Bo": reference_on(await page(house, bos_page))}
@@ -55,7 +55,7 @@ async def test_a_bank_transfer_is_from_whoever_was_shown_its_reference(invoiced,
 
 
 async def test_a_reference_that_the_organizer_types_names_the_payer():
-    """Although the new holder owes the money."""
+    """The reference takes precedence although the new holder owes the money."""
     async with a_school() as house:
         office, ada, _, _ = await transferred(house, invoiced=False)
         body = {"amount_minor": 2500, "source": "transfer", "reference": ada["payment"]["reference"].lower()}
@@ -64,8 +64,7 @@ async def test_a_reference_that_the_organizer_types_names_the_payer():
         assert [name for name, *_ in await office.owed()] == ["Ada"]
 
 
-async def test_a_reference_that_old_rules_showed_to_both_names_nobody():
-    """It stays the same after the update, and a later holder gets another."""
+async def test_reference_shared_under_rules_10_does_not_identify_the_payer():
     async with a_school(rules_version=10) as house:
         office, ada, _, bos_page = await transferred(house, invoiced=False)
         await house.pause()
@@ -79,13 +78,17 @@ async def test_a_reference_that_old_rules_showed_to_both_names_nobody():
 
 
 @pytest.mark.parametrize("invoiced", [False, True])
-async def test_each_holder_reads_what_they_paid_themselves(invoiced):
-    """What the other has paid is a sum of its own, if it lowers the reader's debt."""
+async def test_each_holder_sees_own_and_others_payments_separately(invoiced):
+    """Payments by others are shown only if they reduce the reader's debt."""
     async with a_school() as house:
         office, _, adas_page, bos_page = await transferred(house, invoiced=invoiced, paid_minor=1000)
         bo = {"payment": {"reference": reference_on(await page(house, bos_page))}}
         await office.import_transfer(bo, OTHER, 5, "Bo")
-        adas, bos = sums(await page(house, adas_page)), sums(await page(house, bos_page))
-        assert (bos["Paid"], bos["Paid by others"], bos["To pay"]) == ("€5.00", "€10.00", "€10.00")
-        assert (adas["Paid"], adas.get("Paid by others")) == ("€10.00", "€5.00" if invoiced else None)
+        ada_sums, bo_sums = sums(await page(house, adas_page)), sums(await page(house, bos_page))
+        assert (bo_sums["Paid"], bo_sums["Paid by others"], bo_sums["To pay"]) == (
+            "€5.00",
+            "€10.00",
+            "€10.00",
+        )
+        assert (ada_sums["Paid"], ada_sums.get("Paid by others")) == ("€10.00", "€5.00" if invoiced else None)
         assert "Someone else paid for this ticket" not in await page(house, bos_page)

@@ -1,4 +1,4 @@
-"""Viewers and keys that may only read see no whole IBAN of anybody."""
+"""Viewers and read-only API keys see only masked IBANs."""
 
 import re
 from itertools import product
@@ -25,14 +25,15 @@ _PARAMETER = re.compile(r"\{(\w+)\}")
         ("DE88370400440532013000", "DE88370400440532013000"),
     ],
 )
-def test_only_ibans_are_masked(text, masked):
-    """With or without spaces, and only with correct check digits."""
+def test_only_ibans_with_valid_check_digits_are_masked(text, masked):
     assert mask_ibans_in(text) == masked
 
 
 async def with_bank_data(house):
-    """Accounts that paid, one that was entered, a refund file, an unmatched payment and an export. Returns
-    values for the parameters of paths."""
+    """Create paying and entered accounts, a refund file and an unmatched payment.
+
+    Return values for path parameters.
+    """
     office = Office(house, await house.open_event(**TERMS))
     ada, bo = await office.paid("Ada", PAYING), await office.paid("Bo", PAYING)
     await office.refund(ada)
@@ -49,7 +50,7 @@ async def with_bank_data(house):
 
 
 async def paths_with(client, router, values, needles):
-    """The routes of all GET operations and pages whose response has one of the needles."""
+    """Return the GET routes whose response contains one of the needles."""
     routes = set()
     for endpoint in router.endpoints:
         operation, names = endpoint.operations.get("GET"), _PARAMETER.findall(endpoint.path)
@@ -66,7 +67,6 @@ async def paths_with(client, router, values, needles):
 
 
 async def test_no_operation_or_page_shows_a_whole_iban_to_readers():
-    """They see masked ones instead; who may write sees them whole."""
     async with a_console() as (house, _, browser):
         values, router = await with_bank_data(house), house.service.app.paths
         reader, viewer = house.client(await house.new_key("read")), await browser(Role.VIEWER)

@@ -1,4 +1,4 @@
-"""The organizer's own account is never taken for the payer's, and no row of a bank statement vanishes."""
+"""Statement imports never mistake the organizer's own account for the payer's, and account for every row."""
 
 import io
 import random
@@ -49,7 +49,6 @@ def parse(file):
     ],
 )
 def test_the_account_of_a_statement_is_not_the_payers(file):
-    """The statement alone shows it, also if no event has this account."""
     assert [payment.account for payment in parse(file).payments] == [""]
 
 
@@ -65,14 +64,13 @@ def test_the_account_of_a_statement_is_not_the_payers(file):
     ],
 )
 def test_the_payers_account_is_kept(file):
-    """Also beside the statement's own."""
     assert parse(file).payments[0].account == IBAN
 
 
 @pytest.mark.parametrize("own", [OWN_IBAN, SECOND])
 @pytest.mark.parametrize("is_stored", [False, True])
 async def test_no_refund_goes_to_an_account_of_the_organizer(own, is_stored):
-    """Of any event, and also if an earlier release has stored it: the payer is asked."""
+    """This covers the accounts of all events, even if an earlier release stored one as the payer's."""
     async with a_house() as house:
         transfer = TERMS["payment"]["transfer"] | {"iban": SECOND}
         await house.open_event(slug="second", payment={"transfer": transfer})
@@ -86,15 +84,15 @@ async def test_no_refund_goes_to_an_account_of_the_organizer(own, is_stored):
         assert (await office.make())["type"].endswith("no_refund_by_file")
 
 
-async def store(house, made, account, *, entered):
+async def store(house, registration_view, account, *, entered):
     """Store an account as release 0.7.0 did."""
-    registration = await house.ledger.registration(made["id"])
+    registration = await house.ledger.registration(registration_view["id"])
     accounts = house.service.base.stores.refund_accounts
     await accounts.save_for_registration("acme", registration, account, house.clock.now_ms(), entered=entered)
 
 
 async def test_the_account_that_pays_a_refund_cannot_receive_it():
-    """People copy it from the instructions for paying. If it was stored earlier, it gets into no file."""
+    """Buyers sometimes copy the organizer's IBAN from the payment instructions."""
     async with a_house() as house:
         office = Office(house, await house.open_event(**TERMS))
         ada = await office.paid("Ada")
@@ -122,8 +120,7 @@ async def test_a_file_is_outdated_once_it_would_pay_an_account_from_itself():
 
 
 @pytest.mark.parametrize("seed", range(20))
-def test_every_row_is_a_payment_or_has_a_reason(seed):
-    """Whatever a spreadsheet has done to amounts and dates; those that are unreadable are named."""
+def test_every_row_becomes_a_payment_or_is_ignored_with_a_reason(seed):
     choose = random.Random(seed).choice
     bad_amounts, bad_days = ["about 25.00", "#VALUE!", "", "25.00?", "n/a"], ["2026-13-45", "####", "soon"]
     rows = [("2026-12-04", f"{number}.50") for number in range(1, 21)]
@@ -143,7 +140,7 @@ def test_every_row_is_a_payment_or_has_a_reason(seed):
     }
 
 
-def test_rows_of_a_table_above_the_one_that_is_read_are_named():
+def test_rows_of_an_earlier_table_are_reported_as_unreadable():
     """Some banks put the tables of several accounts into one file."""
     statement = parse(
         "Datum;Text;Betrag\n03.12.2026;Ina;25,00\n\nDatum;Name;Text;Betrag\n04.12.2026;Tom;Ticket;9,00\n"
@@ -152,15 +149,13 @@ def test_rows_of_a_table_above_the_one_that_is_read_are_named():
     assert [(row.row, row.reason) for row in statement.ignored] == [(2, "unreadable")]
 
 
-def test_an_unreadable_date_is_named_in_every_format():
-    """The payment counts all the same."""
+def test_payment_with_an_unreadable_date_is_kept_in_camt_and_mt940():
     for file in (CAMT, MT940):
         (payment,) = parse(file.format(own=OWN, payer=IBAN, day="261345")).payments
         assert (payment.day, payment.unreadable_day) == ("", "261345")
 
 
 async def test_the_report_names_unreadable_amounts_and_dates():
-    """With their rows."""
     async with a_house() as house:
         event = await house.open_event(**TERMS)
         rows = ["2026-12-04,Ina,about 25.00", "2026-12-04,Tom,9.00", "####,Eva,8.00"]

@@ -17,8 +17,8 @@ async def destinations(house, registration):
     return [(part["account"]["iban"], part["amount_minor"], part["outdated"]) for part in view["refunds"]]
 
 
-async def test_a_file_with_a_strangers_account_says_so():
-    """The person's page has the file's account, although an overpayment since goes to another one."""
+async def test_file_with_an_entered_account_is_outdated_after_an_email_correction():
+    """The person's page still shows the file's account, although a later overpayment goes to another."""
     async with a_console() as (house, _, browser):
         office = Office(house, await house.open_event(**TERMS))
         ada, member = await office.paid("Ada", IBAN), await browser()
@@ -44,7 +44,7 @@ async def test_a_file_with_a_strangers_account_says_so():
 
 
 async def test_a_refund_to_two_accounts_names_both():
-    """In a file too, and neither is marked as not having paid."""
+    """The second iteration checks the same after the refund was put into a file."""
     async with a_console() as (house, _, browser):
         office, member = Office(house, await house.open_event(**TERMS)), await browser()
         ada = await paid_by_transfer(house, office.event, "Ada")
@@ -62,7 +62,6 @@ async def test_a_refund_to_two_accounts_names_both():
 
 @pytest.mark.parametrize("sent_under", [10, 11])
 async def test_a_refund_that_the_bank_returns_is_owed_again(sent_under):
-    """Only that one, once. It can be sent to another account."""
     async with a_console(rules_version=sent_under) as (house, _, browser):
         office, member = Office(house, await house.open_event(**TERMS)), await browser()
         ada, bo = await office.paid("Ada", IBAN), await office.paid("Bo", IBAN)
@@ -91,7 +90,7 @@ async def test_a_refund_that_the_bank_returns_is_owed_again(sent_under):
 
 
 async def test_the_erasure_warning_has_refunds_in_transferred_registrations():
-    """They are still owed to the previous holder."""
+    """Such refunds are still owed to the previous holder."""
     async with a_console() as (house, _, browser):
         office, member = Office(house, await house.open_event(**TERMS)), await browser()
         ada = await office.paid("Ada", IBAN)
@@ -105,7 +104,7 @@ async def test_the_erasure_warning_has_refunds_in_transferred_registrations():
 
 
 async def test_the_erasure_warning_has_refunds_in_an_unsent_file():
-    """The erasure would take the payer's account out of it."""
+    """The erasure would remove the payer's account from the file."""
     async with a_console() as (house, _, browser):
         office, member = Office(house, await house.open_event(**TERMS)), await browser()
         ada = await office.paid("Ada", IBAN)
@@ -120,7 +119,7 @@ async def test_the_erasure_warning_has_refunds_in_an_unsent_file():
 
 
 async def test_saving_an_unchanged_address_changes_nothing():
-    """The form of a cancelled registration has it filled in."""
+    """The form of a cancelled registration is prefilled with the address."""
     async with a_console() as (house, _, browser):
         office, member = Office(house, await house.open_event(**TERMS)), await browser()
         ada = await office.paid("Ada", IBAN)

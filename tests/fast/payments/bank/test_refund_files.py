@@ -1,4 +1,7 @@
-"""Money that came by bank transfer goes back with one file, and nobody is paid twice."""
+"""Refund files are SEPA credit transfer files (pain.001) that the organizer uploads to the bank.
+
+They must be valid and never refund anyone twice.
+"""
 
 from __future__ import annotations
 
@@ -27,27 +30,26 @@ NAMES = {"": "urn:iso:std:iso:20022:tech:xsd:pain.001.001.09"}
 
 @pytest.fixture(scope="module")
 def schema():
-    """The official schema."""
+    """Load the official pain.001 schema."""
     return xmlschema.XMLSchema(SCHEMA)
 
 
 def transfers_in(content):
-    """Name, account, amount and text of each transfer in a file."""
+    """Return the name, account, amount and text of each transfer in a file."""
     root = ElementTree.fromstring(content)
     return [
         tuple(
-            each.findtext(path, None, NAMES)
+            transfer.findtext(path, None, NAMES)
             for path in ("Cdtr/Nm", "CdtrAcct/Id/IBAN", "Amt/InstdAmt", "RmtInf/Ustrd")
         )
-        for each in root.iterfind(".//CdtTrfTxInf", NAMES)
+        for transfer in root.iterfind(".//CdtTrfTxInf", NAMES)
     ]
 
 
 @pytest.mark.parametrize("bic", ["", "COBADEFFXXX"])
-def test_a_file_keeps_to_the_schema_whatever_names_people_have(schema, bic):
-    """Sums, lengths and characters are as banks want them."""
+def test_file_is_schema_valid_for_any_name(schema, bic):
     names = ["Ada", "Müller & Søn // GmbH", "Ł" * 200, "李小龍", "/", 'a\u0301 <b> "c" ;*#']
-    made = credit_transfers(
+    content = credit_transfers(
         "refund-0123456789abcdef",
         SepaDebtorAccount("Verein für Tänze e.\u202fV. " * 5, IBAN, bic),
         [
@@ -56,18 +58,17 @@ def test_a_file_keeps_to_the_schema_whatever_names_people_have(schema, bic):
         ],
         datetime(2031, 1, 2, 3, 4, 5, 6, UTC),
     )
-    schema.validate(made.decode())
-    found = transfers_in(made)
-    assert [each[0] for each in found] == [
+    schema.validate(content.decode())
+    transfers = transfers_in(content)
+    assert [transfer[0] for transfer in transfers] == [
         "Ada", "Muller + Son / GmbH", "L" * 70, "LiXiaoLong", "NOTPROVIDED", "a b c",
     ]  # fmt: skip
-    assert [each[2] for each in found] == ["0.02", "0.11", "1.01", "10.01", "100.01", "1000.01"]
-    root = ElementTree.fromstring(made)
-    assert {each.text for each in root.iterfind(".//CtrlSum", NAMES)} == {"1111.17"}
+    assert [transfer[2] for transfer in transfers] == ["0.02", "0.11", "1.01", "10.01", "100.01", "1000.01"]
+    root = ElementTree.fromstring(content)
+    assert {element.text for element in root.iterfind(".//CtrlSum", NAMES)} == {"1111.17"}
 
 
-def test_texts_are_spelled_for_every_bank():
-    """No slash at an end, and none twice."""
+def test_sepa_text_is_ascii_without_outer_or_double_slashes():
     assert sepa_text("//Zürich—Île//Ø_ß/", 99) == "Zurich-Ile/O-ss"
 
 
@@ -86,8 +87,8 @@ def test_texts_are_spelled_for_every_bank():
         ("Ada 😀", "Ada"),
     ],
 )
-def test_names_keep_all_their_letters(name, spelled):
-    """Banks compare them with the account holder's."""
+def test_names_are_transliterated(name, spelled):
+    """Banks compare the name with the account holder's."""
     assert sepa_text(name, 70) == spelled
 
 
@@ -95,14 +96,12 @@ def test_names_keep_all_their_letters(name, spelled):
     ("iban", "fits"),
     [(IBAN, True), (OTHER, True), ("DE89370400440532013001", False), ("TR330006100519786457841326", False)],
 )
-def test_which_accounts_transfers_reach(iban, fits):
-    """A wrong digit is found, and an account outside of SEPA."""
+def test_is_sepa_rejects_bad_check_digits_and_non_sepa_countries(iban, fits):
     assert is_sepa(iban) is fits
 
 
 @pytest.mark.parametrize("rules_version", [10, 11])
-async def test_money_goes_back_once(schema, rules_version):
-    """To the account that the bank named, or that people entered. The file is fixed until it is sent."""
+async def test_each_refund_is_sent_once_to_the_paying_or_entered_account(schema, rules_version):
     async with a_house(rules_version=rules_version) as house:
         office = Office(house, await house.open_event(**TERMS))
         ada, bo = await office.paid("Ada", IBAN), await office.paid("Bo")
@@ -118,38 +117,40 @@ async def test_money_goes_back_once(schema, rules_version):
         second = await office.make()
         assert second["people"] == 1
         assert (await office.make())["type"].endswith("no_refund_by_file")
-        assert [each[3] for each in await office.owed()] == [first["id"], second["id"]]
+        assert [refund[3] for refund in await office.owed()] == [first["id"], second["id"]]
 
         content = (await house.organizer.get(f"{office.path}/refund-files/{first['id']}")).content
         schema.validate(content.decode())
         assert transfers_in(content) == [
             ("Ada Lowe", IBAN, "25.00", f"{ada['payment']['reference']} Party"),
         ]
-        sent = f"{office.path}/refund-files/{first['id']}/sent"
-        answers = await asyncio.gather(*(house.organizer.post(sent) for _ in range(3)))
-        assert any(each.is_success for each in answers)
-        assert (await house.organizer.post(sent)).json()["state"] == "sent"
+        sent_path = f"{office.path}/refund-files/{first['id']}/sent"
+        responses = await asyncio.gather(*(house.organizer.post(sent_path) for _ in range(3)))
+        assert any(response.is_success for response in responses)
+        assert (await house.organizer.post(sent_path)).json()["state"] == "sent"
         assert (await office.due(ada), await office.due(bo)) == (0, -2500)
         assert (await house.organizer.get(f"{office.path}/refund-files/{first['id']}")).status_code == 409
         assert (await house.organizer.delete(f"{office.path}/refund-files/{first['id']}")).status_code == 409
-        assert [each[0] for each in await office.owed()] == ["Bo"]
+        assert [refund[0] for refund in await office.owed()] == ["Bo"]
 
 
-async def test_a_file_that_the_bank_did_not_get_is_discarded():
-    """The next one has its refunds again."""
+async def test_refunds_of_a_discarded_file_go_into_the_next_file():
     async with a_house() as house:
         office = Office(house, await house.open_event(**TERMS))
         ada = await office.paid("Ada", IBAN)
         await office.refund(ada)
-        made = await office.make()
-        path = f"{office.path}/refund-files/{made['id']}"
+        file = await office.make()
+        path = f"{office.path}/refund-files/{file['id']}"
         assert [(await house.organizer.delete(path)).status_code for _ in range(2)] == [204, 204]
         assert (await house.organizer.post(f"{path}/sent")).status_code == 409
         assert (await office.make())["people"] == 1
 
 
-async def test_money_that_went_back_otherwise_is_not_sent_again():
-    """Rules 10 do not set it aside. The file is refused, and once sent names who was paid twice."""
+async def test_manual_refund_makes_a_rules_10_file_outdated():
+    """Rules 10 do not reserve a file's money.
+
+    If the file is sent anyway, the response lists who was refunded twice.
+    """
     async with a_house(rules_version=10) as house:
         office = Office(house, await house.open_event(**TERMS))
         ada, bo = await office.paid("Ada", IBAN), await office.paid("Bo", OTHER)
@@ -163,8 +164,7 @@ async def test_money_that_went_back_otherwise_is_not_sent_again():
         assert (await office.due(ada), await office.due(bo)) == (0, 0)
 
 
-async def test_an_erased_person_takes_their_account_along():
-    """Nobody can read it any more."""
+async def test_erasure_removes_the_refund_account():
     async with a_house() as house:
         office = Office(house, await house.open_event(**TERMS))
         ada = await office.paid("Ada", IBAN)
@@ -173,8 +173,7 @@ async def test_an_erased_person_takes_their_account_along():
         assert await office.owed() == [(None, 2500, None, None)]
 
 
-async def test_people_enter_their_account_on_their_page():
-    """A wrong digit is explained, and later only a part of the account is shown."""
+async def test_account_entered_on_the_order_page_is_validated_and_masked():
     async with a_house() as house:
         office = Office(house, await house.open_event(**TERMS))
         ada = await office.paid("Ada")
@@ -185,50 +184,51 @@ async def test_people_enter_their_account_on_their_page():
         assert "Refund of €25 not decided yet" in text
         assert "Which account should a refund by bank transfer go to?" in text
         path, form = f"/r/{link}/refund-account", {"account_holder": "Ada", "iban": IBAN[:-1] + "1"}
-        answer = await house.public.post(path, data=form)
-        assert (answer.status_code, "not a valid IBAN" in answer.text) == (422, True)
-        assert "Please check the marked fields." in answer.text and "'errors'" not in answer.text
-        answer = await house.public.post(path, data=form | {"iban": IBAN})
-        assert answer.status_code == 303
-        text = (await house.public.get(answer.headers["location"])).text
+        response = await house.public.post(path, data=form)
+        assert (response.status_code, "not a valid IBAN" in response.text) == (422, True)
+        assert "Please check the marked fields." in response.text and "'errors'" not in response.text
+        response = await house.public.post(path, data=form | {"iban": IBAN})
+        assert response.status_code == 303
+        text = (await house.public.get(response.headers["location"])).text
         assert "Account saved." in text and "DE89 … 3000" in text and IBAN not in text
         await office.waive_fee(ada)
         assert (await office.make())["people"] == 1
 
 
-async def test_the_account_of_a_refund_in_a_file_stays():
-    """Everybody sees the one to which the money really goes. If the file is discarded, people change it."""
+async def test_account_cannot_change_while_its_refund_is_in_a_file():
     async with a_house() as house:
         office = Office(house, await house.open_event(**TERMS))
         ada = await office.paid("Ada", IBAN)
         await office.refund(ada)
-        made = await office.make()
+        file = await office.make()
         link = house.service.base.signer.link(ada["id"], 1)
         page = (await house.public.get(f"/r/{link}")).text
         assert "DE89 … 3000" in page and "can’t be changed" in page and 'name="iban"' not in page
         typed = {"account_holder": "Ada", "iban": OTHER}
-        answer = await house.public.post(f"/r/{link}/refund-account", data=typed)
-        assert (answer.status_code, "can no longer be changed" in answer.text) == (409, True)
+        response = await house.public.post(f"/r/{link}/refund-account", data=typed)
+        assert (response.status_code, "can no longer be changed" in response.text) == (409, True)
         path = f"/v1/registrations/{ada['id']}/refund-account"
         assert (await house.organizer.put(path, json=typed)).json()["type"].endswith("refund_in_file")
-        found = await house.ledger.registration(ada["id"])
+        stored = await house.ledger.registration(ada["id"])
         entered = EnteredAccount(BankAccount("Ada", OTHER), "ada@example.org", (), False, False)
         accounts = house.service.base.stores.refund_accounts
-        await accounts.save_entered("acme", order_of(found), found.box.key_id, entered, 1)  # at the same time
+        await accounts.save_entered("acme", order_of(stored), stored.box.key_id, entered, 1)  # a racing write
         assert (await house.organizer.get(path)).json()["account"]["iban"] == IBAN
         assert (await office.owed())[0][2] == IBAN
-        await house.organizer.delete(f"{office.path}/refund-files/{made['id']}")
+        await house.organizer.delete(f"{office.path}/refund-files/{file['id']}")
         assert (await house.public.post(f"/r/{link}/refund-account", data=typed)).status_code == 303
         assert (await office.owed())[0][2] == OTHER
 
 
-async def test_people_read_how_and_when_their_money_comes_back():
-    """Before they give a ticket back, while they wait for the money, and once it was sent."""
+async def test_order_page_explains_the_refund_at_each_stage():
     async with a_house() as house:
-        all_back = {"returning": True, "refund_steps": [{"hours": 24, "percent": 100}]}
-        office = Office(house, await house.open_event(**TERMS, **all_back))
+        full_refund = {"returning": True, "refund_steps": [{"hours": 24, "percent": 100}]}
+        office = Office(house, await house.open_event(**TERMS, **full_refund))
         ada, bo = await office.paid("Ada", IBAN), await office.paid("Bo")
-        pages = [f"/r/{house.service.base.signer.link(each['id'], 1)}?lang=en" for each in (ada, bo)]
+        pages = [
+            f"/r/{house.service.base.signer.link(registration['id'], 1)}?lang=en"
+            for registration in (ada, bo)
+        ]
 
         async def read(page):
             return (await house.public.get(page)).text
@@ -240,15 +240,14 @@ async def test_people_read_how_and_when_their_money_comes_back():
         assert "We’ll ask for your account next." in unknown
         await office.cancel(ada)
         assert "You get €25 back By bank transfer to DE89" in words_on(await read(pages[0]))
-        made = await office.make()
-        await house.organizer.post(f"{office.path}/refund-files/{made['id']}/sent")
+        file = await office.make()
+        await house.organizer.post(f"{office.path}/refund-files/{file['id']}/sent")
         text = await read(pages[0])
         assert "€25 was refunded to your bank account on" in text
         assert "You get back" not in sums(text)
 
 
 async def test_a_refund_outside_the_eea_needs_the_organizers_address(schema):
-    """It waits with a reason until the address is known. Then the file has it in structured form."""
     async with a_house() as house:
         office = Office(house, await house.open_event(**TERMS))
         await office.refund(await office.paid("Ada", "CH9300762011623852957"), await office.paid("Bob", IBAN))
@@ -266,7 +265,7 @@ async def test_a_refund_outside_the_eea_needs_the_organizers_address(schema):
 
 
 async def test_every_refund_in_a_file_has_a_name():
-    """If the statement names nobody, it is the payer's. A name without letters cannot be entered."""
+    """If the bank statement has no name, the buyer's is used. An entered name must contain letters."""
     async with a_house() as house:
         office = Office(house, await house.open_event(**TERMS))
         ada = await paid_by_transfer(house, office.event, "Ada")

@@ -1,4 +1,9 @@
-"""A refund by bank transfer goes to its payer, once, and to the account that paid unless the list says so."""
+"""A refund by bank transfer goes once to the person who paid.
+
+It uses the paying account, or else is flagged.
+
+From rules version 11, a refund file reserves its money in the journal. Release 0.7.0 uses version 10.
+"""
 
 import msgspec
 import pytest
@@ -36,7 +41,7 @@ async def enter(house, ref, iban):
 
 
 async def pots(house, registration):
-    """What is undecided, owed, being sent and refunded."""
+    """Return the undecided, owed, sending and refunded amounts."""
     stored = await house.ledger.registration(registration["id"])
     statement = statement_of((await house.ledger.event(stored.event)).event, stored)
     return statement.undecided_minor, statement.owed_minor, statement.sending_minor, statement.refunded_minor
@@ -50,8 +55,7 @@ async def adopt_journal(house):
 
 
 @pytest.mark.parametrize("rules_version", [10, 11])
-async def test_undecided_money_is_in_no_file(rules_version):
-    """It is listed once the organizer has waived the fee."""
+async def test_refund_is_listed_only_after_the_fee_is_decided(rules_version):
     async with a_house(rules_version=rules_version) as house:
         office = await an_office(house)
         ada = await office.paid("Ada", IBAN)
@@ -62,8 +66,7 @@ async def test_undecided_money_is_in_no_file(rules_version):
         assert await office.owed() == [("Ada", 2500, IBAN, None)]
 
 
-async def test_a_file_sets_its_money_aside():
-    """It cannot be refunded by hand as well, until the file is discarded."""
+async def test_file_reserves_its_money_until_it_is_sent_or_discarded():
     async with a_house() as house:
         office = await an_office(house)
         ada = await office.paid("Ada", IBAN)
@@ -89,8 +92,7 @@ async def test_a_file_sets_its_money_aside():
         ("discard", (0, 2500, 0, 0), []),
     ],
 )
-async def test_an_interrupted_step_is_finished(monkeypatch, step, expected, states, appended):
-    """Whether or not its command reached the log, and without another request."""
+async def test_interrupted_step_is_finished_in_the_background(monkeypatch, step, expected, states, appended):
     async with a_house() as house:
         office, gateway = await an_office(house), house.service.base.submitter.gateway
         ada = await office.paid("Ada", IBAN)
@@ -116,8 +118,7 @@ async def test_an_interrupted_step_is_finished(monkeypatch, step, expected, stat
         assert [file["state"] for file in (await house.organizer.get(files)).json()["items"]] == states
 
 
-async def test_a_new_file_loses_what_was_refunded_meanwhile(monkeypatch):
-    """Nothing can be downloaded whose money is not set aside."""
+async def test_new_file_omits_money_refunded_concurrently(monkeypatch):
     async with a_house() as house:
         office, records = await an_office(house), house.service.base.stores.refund_files.records
         ada, bo = await office.paid("Ada", IBAN), await office.paid("Bo", OTHER)
@@ -133,8 +134,10 @@ async def test_a_new_file_loses_what_was_refunded_meanwhile(monkeypatch):
 
 
 @pytest.mark.parametrize("is_sent", [True, False])
-async def test_a_file_of_release_0_7_is_set_aside_after_the_update(is_sent):
-    """Its entries name no payment and may have undecided money, which discarding it does not decide."""
+async def test_file_of_release_0_7_is_reserved_after_the_upgrade(is_sent):
+    """Old entries have no payment id and may include undecided money, which stays undecided if the file is
+    discarded.
+    """
     async with a_house(rules_version=10) as house:
         office, stores = await an_office(house), house.service.base.stores
         ada = await office.paid("Ada", IBAN)
@@ -157,7 +160,6 @@ async def test_a_file_of_release_0_7_is_set_aside_after_the_update(is_sent):
 
 
 async def test_release_0_7_reads_the_account_that_was_entered_under_rules_10():
-    """The account that paid is kept beside it."""
     async with a_house(rules_version=10) as house:
         office = await an_office(house)
         ada = await office.paid("Ada", IBAN)
@@ -235,7 +237,7 @@ async def test_a_refund_stays_the_payers_when_all_tickets_are_transferred():
     ],
 )
 async def test_a_transfer_that_is_not_due_is_refunded_to_its_sender(iban, account_holder, payer):
-    """Without a reference, its account or name tells which holder sent it, or else who has paid before."""
+    """Without a reference, the account or name identifies the sender. The fallback is the previous payer."""
     async with a_house() as house:
         office = await an_office(house)
         ada = await office.paid("Ada", IBAN)
@@ -249,8 +251,7 @@ async def test_a_transfer_that_is_not_due_is_refunded_to_its_sender(iban, accoun
 
 
 @pytest.mark.parametrize("new_holder", ["Bo", "Ada Bo"])
-async def test_a_first_transfer_that_arrives_after_passing_on_is_the_buyers(new_holder):
-    """Although the unpaid ticket has become the new holder's order, and whatever name they take."""
+async def test_payment_with_the_buyers_reference_after_a_ticket_transfer_is_the_buyers(new_holder):
     async with a_house() as house:
         office = await an_office(house)
         ada = await paid_by_transfer(house, office.event, "Ada")
@@ -262,8 +263,7 @@ async def test_a_first_transfer_that_arrives_after_passing_on_is_the_buyers(new_
         assert await office.owed() == [("Ada", 2500, IBAN, None)]
 
 
-async def test_another_account_is_marked():
-    """The list, the console and the history name the account that paid, until the person is erased."""
+async def test_refund_to_a_different_account_is_flagged_until_erasure():
     async with a_console() as (house, _, browser):
         office = await an_office(house)
         ada = await office.paid("Ada", IBAN)
@@ -298,8 +298,7 @@ async def in_a_file_of_a_cancelled_date(house):
 
 
 @pytest.mark.parametrize("made_under", [10, 11])
-async def test_money_in_a_file_pays_for_no_other_date(made_under):
-    """Also if the journal was adopted a moment ago. The refund is recorded, and the new date is due."""
+async def test_money_in_a_refund_file_cannot_pay_for_a_rebooking(made_under):
     async with a_house(rules_version=made_under) as house:
         office, ada, file, other_date = await in_a_file_of_a_cancelled_date(house)
         if made_under == 10:
@@ -315,8 +314,7 @@ async def test_money_in_a_file_pays_for_no_other_date(made_under):
         assert await pots(house, ada) == (0, 0, 0, 2500)
 
 
-async def test_both_accounts_follow_a_rebooking():
-    """The one that paid, and the one that was entered."""
+async def test_paying_and_entered_accounts_follow_a_rebooking():
     async with a_house() as house:
         _, events = await a_course(house, categories=EVENT["categories"], **TERMS)
         ada, office = await Office(house, events[0]).paid("Ada", IBAN), Office(house, events[1])
@@ -328,7 +326,7 @@ async def test_both_accounts_follow_a_rebooking():
 
 
 async def test_two_registrations_on_one_date_are_listed_once():
-    """A date of the booking was rebooked to another one of it. Each page of the list agrees."""
+    """One date of the booking is rebooked to the booking's other date."""
     async with a_house() as house:
         _, events = await a_course(house, categories=EVENT["categories"], **TERMS)
         dates = (await book(house, booking(events[:2], payment="at_door"))).json()["dates"]
@@ -347,8 +345,7 @@ async def test_two_registrations_on_one_date_are_listed_once():
         assert (await house.organizer.get(path, params={"cursor": cursor})).json()["items"] == []
 
 
-async def test_a_file_of_the_old_rules_is_not_outdated_before_it_is_set_aside():
-    """Unless its money was refunded in another way."""
+async def test_rules_10_file_is_outdated_only_for_money_refunded_otherwise():
     async with a_house(rules_version=10) as house:
         office = await an_office(house)
         ada, bo = await office.paid("Ada", IBAN), await office.paid("Bo", OTHER)
@@ -365,8 +362,8 @@ async def test_a_file_of_the_old_rules_is_not_outdated_before_it_is_set_aside():
 
 @pytest.mark.parametrize("entered_under", [10, 11])
 @pytest.mark.parametrize("paid_from", [IBAN, ""])
-async def test_a_refund_for_a_registration_that_0_7_transferred(paid_from, entered_under):
-    """It goes to the account that paid. If that is unknown, the holder's account is marked."""
+async def test_refund_after_a_0_7_ticket_transfer_goes_to_the_paying_account(paid_from, entered_under):
+    """If the paying account is unknown, the holder's account is used and flagged."""
     async with a_console(rules_version=10) as (house, _, browser):
         office = await an_office(house)
         ada = await office.paid("Ada", paid_from)
@@ -394,7 +391,7 @@ async def test_a_refund_for_a_registration_that_0_7_transferred(paid_from, enter
 
 
 async def test_the_refund_of_a_transferred_ticket_has_its_payers_reference():
-    """The payer has never seen that of the new holder."""
+    """The payer has never seen the new holder's reference."""
     async with a_house() as house:
         office = await an_office(house)
         ada = await office.paid("Ada", IBAN)
@@ -410,11 +407,11 @@ async def test_a_new_holder_is_not_notified_of_a_payment_for_the_buyers_other_oc
     """The buyer's reference is that of the first occurrence, which they have transferred unpaid."""
     async with a_house() as house:
         _, events = await courses.a_course(house, **TERMS | {"categories": EVENT["categories"]})
-        made = (await book(house, booking(events, payment="transfer"))).json()
-        first, *kept = [await shown(house, date["link"]) for date in made["dates"]]
+        created = (await book(house, booking(events, payment="transfer"))).json()
+        first, *kept = [await shown(house, date["link"]) for date in created["dates"]]
         body = {"contact": person("Bo")["contact"]}
         assert (await house.organizer.post(f"/v1/registrations/{first['id']}/transfer", json=body)).is_success
         before = await told(house)
         await Office(house, events[0]).import_transfer(first, IBAN, 25 * len(kept))
-        assert (await shown(house, made["dates"][-1]["link"]))["payment"]["paid_minor"] == 2500
+        assert (await shown(house, created["dates"][-1]["link"]))["payment"]["paid_minor"] == 2500
         assert [kind for event, kind in (await told(house))[len(before) :] if event == events[0]] == []

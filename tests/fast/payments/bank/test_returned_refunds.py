@@ -1,5 +1,7 @@
-"""A refund that the bank returns is a credit in the next statement. It is no payment, and its account is not
-used again."""
+"""A refund that the bank returns appears as a credit in the next statement.
+
+It must not count as a payment, and its account is not reused.
+"""
 
 import pytest
 
@@ -40,7 +42,7 @@ def credit(registration=None, iban=IBAN, day="2031-02-03"):
 
 @pytest.mark.parametrize(("marked", "has_reference"), [("before", True), ("after", False), ("never", True)])
 async def test_a_returned_refund_is_owed_once(marked, has_reference):
-    """Whether and whenever the organizer also marks it in its file."""
+    """The organizer may also mark the refund as returned, before or after the import."""
     async with a_console() as (house, _, browser):
         office, ada, file = await refunded(house)
         treasurer, member = Treasurer(house), await browser()
@@ -60,7 +62,7 @@ async def test_a_returned_refund_is_owed_once(marked, has_reference):
 
 
 async def test_each_credit_returns_its_own_refund():
-    """The first one arrives after the refund was sent again."""
+    """The first credit arrives after the refund was sent again."""
     async with a_house() as house:
         office, ada, file = await refunded(house)
         treasurer = Treasurer(house, office.event)
@@ -74,7 +76,7 @@ async def test_each_credit_returns_its_own_refund():
 
 
 async def test_other_credits_from_the_account_are_payments():
-    """One is older than the refund, one has another reference, and the organizer assigns the third."""
+    """One credit predates the refund, one has another reference, and the organizer assigns the third."""
     async with a_house() as house:
         office, ada, _ = await refunded(house)
         bo, cy = [await paid_by_transfer(house, office.event, name) for name in ("Bo", "Cy")]
@@ -87,7 +89,7 @@ async def test_other_credits_from_the_account_are_payments():
 
 
 async def test_the_account_of_a_returned_refund_must_be_entered_anew():
-    """Whether it had paid or was entered."""
+    """The first iteration covers the paying account, and the second an entered account."""
     async with a_house() as house:
         office, ada, file = await refunded(house)
         for _ in range(2):
@@ -102,7 +104,6 @@ async def test_the_account_of_a_returned_refund_must_be_entered_anew():
 
 
 async def test_the_mail_about_a_returned_refund_asks_for_an_account():
-    """Nothing is sent without one."""
     async with a_scene() as scene:
         office, (ada, _) = Office(scene.house, scene.event), await scene.register("std", invoice=False)
         await scene.pay(ada, 4000)

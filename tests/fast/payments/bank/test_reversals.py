@@ -1,4 +1,7 @@
-"""A payment that was recorded for the wrong person is reversed, and its bank transfer is assigned again."""
+"""Reversing a bank payment that was recorded for the wrong person.
+
+The transfer becomes an unmatched payment (a "question" in the API) and can be assigned again.
+"""
 
 import pytest
 
@@ -43,8 +46,7 @@ async def payments_of(house, registration):
     return view["registration"]["payment"]["money"]
 
 
-async def test_a_reversed_transfer_is_assigned_again():
-    """To a person of any event, and as often as needed. Its row follows it, and so does its account."""
+async def test_reversed_transfer_can_be_reassigned_repeatedly_across_events():
     async with a_house() as house:
         treasurer, ada, bo = await wrongly_assigned(house)
         for wrong, right in ((ada, bo), (bo, ada), (ada, bo)):
@@ -52,8 +54,10 @@ async def test_a_reversed_transfer_is_assigned_again():
             assert [(await reverse(house, wrong, key)).status_code for _ in range(2)] == [200, 200]
             assert (await Desk(house, "").balance(wrong))[1:] == (0, 2500)
             (question,) = await treasurer.questions()
-            shown = [question[name] for name in ("reason", "amount_minor", "day", "payer", "account", "text")]
-            assert shown == ["reversed", 2500, "2026-04-20", "Kim Miller", IBAN, "Concert"]
+            fields = [
+                question[name] for name in ("reason", "amount_minor", "day", "payer", "account", "text")
+            ]
+            assert fields == ["reversed", 2500, "2026-04-20", "Kim Miller", IBAN, "Concert"]
             assert await treasurer.results(ROW) == ["reversed"]
             await assign(treasurer, right)
             assert (await reverse(house, wrong, key)).status_code == 200
@@ -65,7 +69,6 @@ async def test_a_reversed_transfer_is_assigned_again():
 
 
 async def test_an_older_payment_is_reversed_by_its_id():
-    """The newer one stays, and no more than the named one can be taken."""
     async with a_house() as house:
         treasurer, ada, _ = await wrongly_assigned(house)
         await Office(house, ada["event"]).pay(ada, 1000)
@@ -81,7 +84,7 @@ async def test_an_older_payment_is_reversed_by_its_id():
 
 @pytest.mark.parametrize("appended", [False, True])
 async def test_an_interrupted_reversal_counts_the_money_once(monkeypatch, appended):
-    """It is either recorded or in question."""
+    """The money is either still recorded or unmatched, never both."""
     async with a_house() as house:
         treasurer, ada, _ = await wrongly_assigned(house)
         submitter = house.service.base.submitter
@@ -100,7 +103,7 @@ async def test_an_interrupted_reversal_counts_the_money_once(monkeypatch, append
 
 
 async def test_a_transfer_is_not_reversed_while_a_rollback_is_possible(monkeypatch):
-    """Release 0.7.0 could not read its question."""
+    """Release 0.7.0 could not read the resulting unmatched payment."""
     async with a_house(rules_version=10) as house:
         treasurer, ada, _ = await wrongly_assigned(house)
         monkeypatch.setattr(limits, "RULES_ADOPTION_WAIT_S", 0)
@@ -109,7 +112,6 @@ async def test_a_transfer_is_not_reversed_while_a_rollback_is_possible(monkeypat
 
 
 async def test_the_console_reverses_a_transfer_at_all_dates_of_a_booking():
-    """It becomes one question again."""
     async with a_console() as (house, _, browser):
         _, events = await a_course(house, categories=EVENT["categories"], **TERMS)
         dates = (await book(house, booking(events[:2], payment="at_door"))).json()["dates"]
@@ -129,8 +131,7 @@ async def test_the_console_reverses_a_transfer_at_all_dates_of_a_booking():
 
 
 @pytest.mark.parametrize("was_reversed", [False, True])
-async def test_a_dismissed_transfer_is_not_called_recorded(was_reversed):
-    """A later file says that it was dismissed."""
+async def test_dismissed_transfer_is_reported_as_dismissed_on_reimport(was_reversed):
     async with a_house() as house:
         treasurer = Treasurer(house)
         if was_reversed:
@@ -142,7 +143,7 @@ async def test_a_dismissed_transfer_is_not_called_recorded(was_reversed):
 
 
 async def test_a_reversed_transfer_names_whom_it_was_taken_from():
-    """Of one that release 0.7.0 imported, nothing else but amount and day is known."""
+    """For a transfer imported by release 0.7.0, the only other known details are amount and day."""
     async with a_console() as (house, _, browser):
         treasurer, ada, _ = await wrongly_assigned(house)
         await reverse(house, ada)
@@ -154,8 +155,7 @@ async def test_a_reversed_transfer_names_whom_it_was_taken_from():
 
 
 @pytest.mark.parametrize("was_reversed", [False, True])
-async def test_a_dismissed_transfer_can_be_reopened(was_reversed):
-    """It still has its account."""
+async def test_dismissed_transfer_can_be_reopened_with_its_account(was_reversed):
     async with a_console() as (house, _, browser):
         treasurer, member = Treasurer(house), await browser()
         if was_reversed:
@@ -176,8 +176,7 @@ async def test_a_dismissed_transfer_can_be_reopened(was_reversed):
         assert await office.owed() == [("Cy", 2500, IBAN, None)]
 
 
-async def test_a_reopened_transfer_that_was_recorded_elsewhere_says_so():
-    """It was dismissed for one event only."""
+async def test_reopened_transfer_recorded_for_another_event_is_flagged():
     async with a_house() as house:
         first, second = [Treasurer(house, await house.open_event(**TERMS)) for _ in range(2)]
         await first.results(ROW)
@@ -189,8 +188,7 @@ async def test_a_reopened_transfer_that_was_recorded_elsewhere_says_so():
         assert (await first.answer(question, "reopen")).json()["reason"] == "recorded_before"
 
 
-async def test_a_refund_is_named_as_the_obstacle_to_a_reversal():
-    """In an open file, and once that is sent."""
+async def test_reversal_is_refused_if_a_refund_file_is_open_or_sent():
     async with a_house() as house:
         office = Office(house, await house.open_event(**TERMS))
         ada = await office.paid("Ada", IBAN)

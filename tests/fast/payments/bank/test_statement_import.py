@@ -1,4 +1,7 @@
-"""One bank statement for all events, and how its payments are recognized in later files."""
+"""Importing one bank statement for all events, and recognizing its payments in later files.
+
+A "question" is an unmatched payment that waits for the organizer's decision.
+"""
 
 from __future__ import annotations
 
@@ -32,34 +35,33 @@ async def house():
 
 
 async def an_order(house, name="Ada", seats=2):
-    """An unpaid registration for an event of its own at 25 euros a seat, and its payment reference."""
+    """Return an unpaid registration for a new event, at 25 euros a ticket, and its payment reference."""
     event = await house.open_event(**TERMS, slug=f"event-{name.lower()}")
     registration = await paid_by_transfer(house, event, name, seats)
     return registration, registration["payment"]["reference"]
 
 
 async def rebooked(house, registration, event):
-    """The registration that replaces this one at another occurrence."""
+    """Rebook to another occurrence and return the new registration."""
     path = f"/v1/registrations/{registration['id']}/other-dates"
     new = (await house.organizer.post(path, json={"event": event})).json()["registration"]
     return (await house.organizer.get(f"/v1/registrations/{new}")).json()["registration"]
 
 
-async def test_one_file_pays_for_all_events_and_accounts_for_every_row(house):
-    """There is one report and one list of questions. Sending it again, also to one event, changes nothing."""
-    (ada, for_ada), (bob, for_bob), (cleo, _) = [
+async def test_import_covers_all_events_reports_every_row_and_is_idempotent(house):
+    (ada, ada_reference), (bob, bob_reference), (cleo, _) = [
         await an_order(house, name) for name in ("Ada", "Bob", "Cleo")
     ]
     file = statement(
-        f"2026-04-20,50.00,{ADA},{for_ada}",
-        f"2026-04-20,50.00,{BOB},{for_bob}",
+        f"2026-04-20,50.00,{ADA},{ada_reference}",
+        f"2026-04-20,50.00,{BOB},{bob_reference}",
         "2026-04-20,50.00,Cleo,,tickets",
         "2026-04-20,7.00,Dora,,a gift",
         "2026-04-20,-900.00,Landlord,,rent",
-        f"2026-04-20,about 25,{ADA},{for_ada}",
+        f"2026-04-20,about 25,{ADA},{ada_reference}",
     )
     treasurer = Treasurer(house)
-    trial = await treasurer.send(file, "?dry_run=true")
+    dry_run = await treasurer.send(file, "?dry_run=true")
     assert (await treasurer.paid(ada, bob), await treasurer.questions()) == ([0, 0], [])
     report = await treasurer.send(file)
     assert [(row["row"], row["result"], row.get("event", {}).get("id")) for row in report["payments"]] == [
@@ -70,25 +72,24 @@ async def test_one_file_pays_for_all_events_and_accounts_for_every_row(house):
     ]
     assert [(row["row"], row["reason"]) for row in report["ignored"]] == [(6, "outgoing"), (7, "unreadable")]
     counts = [report["summary"][name] for name in ("recorded", "questions", "skipped", "not_incoming")]
-    assert (counts, report["summary"]) == ([2, 2, 1, 1], trial["summary"])
+    assert (counts, report["summary"]) == ([2, 2, 1, 1], dry_run["summary"])
     again = await treasurer.send(file)
     assert [row["result"] for row in again["payments"]] == ["known", "known", "unmatched", "unmatched"]
-    for_one = await Treasurer(house, bob["event"]).send(file)
-    assert [row["result"] for row in for_one["payments"]][:2] == ["other_event", "known"]
+    event_report = await Treasurer(house, bob["event"]).send(file)
+    assert [row["result"] for row in event_report["payments"]][:2] == ["other_event", "known"]
 
     questions = {question["payer"]: question for question in await treasurer.questions()}
     assert len(await treasurer.questions()) == 2
     assert (await treasurer.answer(questions["Cleo"])).is_success
     assert (await treasurer.answer(questions["Dora"], "dismiss")).is_success
     assert await treasurer.paid(ada, bob, cleo) == [5000] * 3
-    assert await treasurer.questions() == [], "those of the single event are closed too"
+    assert await treasurer.questions() == [], "the per-event questions must be closed too"
     for event in ("", cleo["event"]):
         payments = (await Treasurer(house, event).send(file))["payments"]
         assert [row["result"] for row in payments][2:] == ["known", "dismissed"]
 
 
-async def test_two_people_pay_half_each_on_one_day(house):
-    """Their transfers are in two files, and differ in name and account."""
+async def test_equal_transfers_from_two_payers_are_both_recorded(house):
     ada, reference = await an_order(house)
     treasurer = Treasurer(house, ada["event"])
     rows = [f"2026-04-20,25.00,{payer},{reference}" for payer in (ADA, BOB)]
@@ -98,7 +99,6 @@ async def test_two_people_pay_half_each_on_one_day(house):
 
 
 async def test_equal_rows_of_one_file_are_separate_transfers(house):
-    """Also if an earlier file had only the first."""
     ada, reference = await an_order(house)
     treasurer, row = Treasurer(house), f"2026-04-20,25.00,{ADA},{reference}"
     assert await treasurer.results(row) == ["recorded"]
@@ -117,8 +117,8 @@ async def test_equal_rows_of_one_file_are_separate_transfers(house):
         (f"2026-04-05,25.00,{ADA},text was cut off", "dismiss", 2500),
     ],
 )
-async def test_a_similar_row_is_asked_about_once(house, similar, action, paid_minor):
-    """Day and month swapped, another text, another format, no day, no reference: only the organizer knows."""
+async def test_possible_duplicate_becomes_one_question(house, similar, action, paid_minor):
+    """The cases are swapped day and month, another text, another format, no day, and no reference."""
     ada, reference = await an_order(house)
     treasurer = Treasurer(house)
     first, second = f"2026-04-05,25.00,{ADA},{reference}", similar.format(reference)
@@ -132,14 +132,13 @@ async def test_a_similar_row_is_asked_about_once(house, similar, action, paid_mi
 
 
 async def test_an_instalment_of_another_day_is_recorded(house):
-    """Nobody is asked."""
     _, reference = await an_order(house)
     for day in ("2026-04-05", "2026-05-05"):
         assert await Treasurer(house).results(f"{day},25.00,{ADA},{reference}") == ["recorded"]
 
 
 async def test_the_files_of_an_archive_may_overlap(house):
-    """An identical row counts once, and a similar one is asked about."""
+    """An identical row counts once, and a similar row becomes a question."""
     ada, reference = await an_order(house)
     archive = io.BytesIO()
     with zipfile.ZipFile(archive, "w") as files:
@@ -152,7 +151,7 @@ async def test_the_files_of_an_archive_may_overlap(house):
 
 
 async def test_a_waiting_payment_is_not_recorded_by_a_later_file(house):
-    """It would be recorded again by the answer."""
+    """Otherwise, answering the question would record the payment a second time."""
     ada, reference = await an_order(house)
     treasurer, path = Treasurer(house), f"/v1/registrations/{ada['id']}/payments"
     await house.organizer.post(path, json={"amount_minor": 2500})
@@ -163,7 +162,7 @@ async def test_a_waiting_payment_is_not_recorded_by_a_later_file(house):
 
 
 async def test_a_refused_payment_is_never_called_known(house):
-    """Its registration has as many payments as it can have."""
+    """The payment is refused because the registration has reached `PAYMENTS_MAX`."""
     ada, reference = await an_order(house)
     for number in range(limits.PAYMENTS_MAX):
         body = {"amount_minor": 1, "reference": str(number)}
@@ -173,7 +172,7 @@ async def test_a_refused_payment_is_never_called_known(house):
 
 
 async def test_an_interrupted_import_is_completed_by_the_same_file(house, monkeypatch):
-    """Its payments were remembered, but neither recorded nor asked about."""
+    """The first import stores the rows as seen, but fails before recording them."""
     ada, reference = await an_order(house)
     rows = (f"2026-04-20,25.00,{ADA},{reference}", "2026-04-20,7.00,Dora,,a gift")
 
@@ -188,8 +187,7 @@ async def test_an_interrupted_import_is_completed_by_the_same_file(house, monkey
     assert (await Treasurer(house).paid(ada), len(await Treasurer(house).questions())) == ([2500], 1)
 
 
-async def test_an_import_that_ended_after_a_payment_still_learns_its_account(house, monkeypatch):
-    """The payment is known when the file comes again, and its refund goes to the account that paid."""
+async def test_reimport_stores_the_account_that_an_interrupted_import_missed(house, monkeypatch):
     ada, reference = await an_order(house)
     row = f"2026-04-20,50.00,{ADA},{reference}"
 
@@ -232,8 +230,7 @@ async def test_a_repeated_import_does_not_store_an_erased_account(monkeypatch, r
 
 
 @pytest.mark.parametrize("sent_to", [None, 0, 2])
-async def test_the_reference_of_an_earlier_occurrence_reaches_the_present_one(house, sent_to):
-    """After two rebookings, whichever event gets the file. What was recorded before a rebooking is known."""
+async def test_old_reference_matches_after_two_rebookings(house, sent_to):
     _, events = await a_course(house, **PRICED)
     first = await paid_by_transfer(house, events[0], "Ada", 2)
     rows = [f"2026-04-{day},25.00,{ADA},{first['payment']['reference']}" for day in (20, 21)]
@@ -247,7 +244,6 @@ async def test_the_reference_of_an_earlier_occurrence_reaches_the_present_one(ho
 
 
 async def test_a_question_follows_a_rebooking(house):
-    """It was asked before the rebooking, and is answered after it."""
     _, events = await a_course(house, **PRICED)
     first, treasurer = await paid_by_transfer(house, events[0], "Ada"), Treasurer(house, events[0])
     assert await treasurer.results(f"2026-04-20,24.00,{ADA},{first['payment']['reference']}") == [
@@ -265,8 +261,8 @@ async def test_a_question_follows_a_rebooking(house):
 @pytest.mark.parametrize("first_part_alone", [False, True])
 async def test_one_transfer_for_two_events_is_one_question(house, first_part_alone):
     """If one event has recorded its part, the question is about the rest."""
-    (ada, for_ada), (bob, for_bob) = await an_order(house, "Ada", 1), await an_order(house, "Bob")
-    row = f"2026-04-20,75.00,{ADA},{for_ada} {for_bob}"
+    (ada, ada_reference), (bob, bob_reference) = await an_order(house, "Ada", 1), await an_order(house, "Bob")
+    row = f"2026-04-20,75.00,{ADA},{ada_reference} {bob_reference}"
     for treasurer in [Treasurer(house, ada["event"])] * first_part_alone + [Treasurer(house)]:
         assert await treasurer.results(row) == ["several_references"]
         (question,) = await treasurer.questions()
@@ -276,25 +272,29 @@ async def test_one_transfer_for_two_events_is_one_question(house, first_part_alo
         assert await Treasurer(house, event).results(row) == ["known"]
 
 
-async def test_what_one_event_dismisses_may_be_for_another(house):
-    """So the file for all events asks about it again."""
+async def test_payment_dismissed_for_one_event_can_be_assigned_to_another(house):
     (ada, _), (bob, _) = await an_order(house, "Ada"), await an_order(house, "Bob")
-    one, everyone, row = Treasurer(house, ada["event"]), Treasurer(house), "2026-04-20,50.00,Bob,,tickets"
-    await one.results(row)
-    await one.answer((await one.questions())[0], "dismiss")
-    assert (await one.results(row), await everyone.results(row)) == (["dismissed"], ["no_reference"])
-    await everyone.answer((await everyone.questions())[0])
-    assert await everyone.paid(ada, bob) == [0, 5000]
+    one_event, all_events, row = (
+        Treasurer(house, ada["event"]),
+        Treasurer(house),
+        "2026-04-20,50.00,Bob,,tickets",
+    )
+    await one_event.results(row)
+    await one_event.answer((await one_event.questions())[0], "dismiss")
+    assert (await one_event.results(row), await all_events.results(row)) == (["dismissed"], ["no_reference"])
+    await all_events.answer((await all_events.questions())[0])
+    assert await all_events.paid(ada, bob) == [0, 5000]
 
 
 async def test_a_payment_is_recorded_only_in_its_currency_and_for_its_organizer(house):
-    """A file without currencies has that of each reference's event."""
+    """If a file has no currency column, each row takes the currency of its reference's event."""
     categories = [{"key": "std", "title": "Seat", "price": {"amount_minor": 2500, "currency": "CHF"}}]
     swiss = await paid_by_transfer(house, await house.open_event(**TERMS, categories=categories), "Urs")
-    ada, for_ada = await an_order(house)
+    ada, ada_reference = await an_order(house)
     treasurer = Treasurer(house)
     file = (
-        f"Date,Amount,Purpose\n2026-04-20,10.00,{swiss['payment']['reference']}\n2026-04-20,10.00,{for_ada}\n"
+        f"Date,Amount,Purpose\n2026-04-20,10.00,{swiss['payment']['reference']}\n"
+        f"2026-04-20,10.00,{ada_reference}\n"
     )
     rows = (await treasurer.send(file))["payments"]
     assert [(row["result"], row["currency"]) for row in rows] == [("recorded", "CHF"), ("recorded", "EUR")]
@@ -305,17 +305,17 @@ async def test_a_payment_is_recorded_only_in_its_currency_and_for_its_organizer(
 
     house.organizer = house.client(await house.new_key("write", organizer="other"))
     assert (await treasurer.answer(question, "dismiss")).status_code == 404
-    assert await treasurer.results(f"2026-04-20,40.00,{ADA},{for_ada}") == ["no_reference"]
+    assert await treasurer.results(f"2026-04-20,40.00,{ADA},{ada_reference}") == ["no_reference"]
     (question,) = await treasurer.questions()
     refused = await treasurer.answer(question, parts=[{"registration": ada["id"], "amount_minor": 4000}])
     assert refused.json()["errors"][0]["field"] == "/parts/0/registration"
 
 
 async def test_a_course_is_one_debtor_and_takes_its_instalments_in_order():
-    """Although each of its occurrences is an event of the organizer."""
+    """The course counts once although each of its occurrences is a separate event."""
     async with a_school() as house:
-        own, ids, _ = await booked(house)
-        treasurer, reference = Treasurer(house), reference_on((await house.public.get(own)).text)
+        order_path, ids, _ = await booked(house)
+        treasurer, reference = Treasurer(house), reference_on((await house.public.get(order_path)).text)
         await treasurer.results("2026-04-19,150.00,,,pottery")
         (question,) = await treasurer.questions()
         assert [(part["registration"], part["amount_minor"]) for part in question["suggestion"]] == [
@@ -325,8 +325,7 @@ async def test_a_course_is_one_debtor_and_takes_its_instalments_in_order():
         assert await balances(house, ids) == [2500] * 6
 
 
-async def test_too_many_questions_are_reported_and_asked_later(house, monkeypatch):
-    """Those that are not kept have no id."""
+async def test_questions_beyond_the_limit_are_created_by_a_later_import(house, monkeypatch):
     monkeypatch.setattr(limits, "PAYMENT_QUESTIONS_MAX", 1)
     await an_order(house)
     treasurer, file = Treasurer(house), statement("2026-04-20,7.00,Dora,,gift", "2026-04-20,8.00,Emil,,gift")
@@ -364,7 +363,7 @@ async def test_reads_grow_with_events_plus_rows(house, monkeypatch):
 
 
 async def test_an_erasure_deletes_a_statement_that_was_uploaded_for_all_events(house):
-    """It may have the person's name."""
+    """The uploaded file may contain the person's name."""
     ada, reference = await an_order(house)
     file = f"A1,B1,C1,D1\n2026-04-20,25.00,99.00,{reference}\n"
     upload = await house.organizer.post("/v1/bank-statements/uploads", content=file, headers=CSV)

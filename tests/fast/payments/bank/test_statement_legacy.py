@@ -1,4 +1,7 @@
-"""Payments that release 0.7.0 imported, and those that it must recognize after a rollback."""
+"""Bank statement imports stay compatible with release 0.7.0, after an upgrade and after a rollback.
+
+A "question" is an unmatched payment that waits for the organizer's decision.
+"""
 
 from __future__ import annotations
 
@@ -25,13 +28,13 @@ BOB = "Bob Sample,DE02120300000000202051"
 
 @pytest.fixture
 async def treasurer():
-    """The treasurer of one event for 25 euros."""
+    """Yield a client that imports statements for one event with 25-euro tickets."""
     async with a_house() as house:
         yield Treasurer(house, await house.open_event(**TERMS))
 
 
 async def as_left_by_0_7(house):
-    """Store only what 0.7.0 stores, and in its way. The ids are the same: see the first test."""
+    """Rewrite the stored records in the format of 0.7.0, which uses the same ids."""
     for document in await house.documents.documents(Selection("acme", "bank-payment"), 100):
         await house.documents.remove("acme", document.kind, document.id)
     questions = RecordStore(
@@ -52,8 +55,7 @@ async def as_left_by_0_7(house):
                 await house.documents.remove("acme", "paying-account", reference)
 
 
-async def test_ids_are_those_of_0_7(treasurer):
-    """For two payments with one reference, one with a name, and one with only a text."""
+async def test_payment_ids_match_release_0_7(treasurer):
     event = "evt_" + "a" * 32
     rows = ("Ada,T9TEH-39XJK", "Bob,T9TEH-39XJK", "Zoë Löwe,Hi", ",Thank you")
     file = "Date,Amount,Name,Purpose\n" + "".join(f"2026-05-04,25.00,{row}\n" for row in rows)
@@ -79,8 +81,12 @@ async def test_ids_are_those_of_0_7(treasurer):
         (2, [ADA], [BOB, ADA], ["recorded_before", "recorded_before"]),
     ],
 )
-async def test_what_0_7_recorded_is_known_or_asked_about(treasurer, seats, before, after, results):
-    """It is known if nothing is due, the account fits, and the file has no more of such rows."""
+async def test_payment_recorded_by_0_7_is_recognized_or_becomes_a_question(
+    treasurer, seats, before, after, results
+):
+    """A row is recognized if nothing is due, the account matches, and the file has no additional rows like
+    it.
+    """
     ada = await paid_by_transfer(treasurer.house, treasurer.event, "Ada", seats)
     row = f"2026-04-20,25.00,{{}},{ada['payment']['reference']}"
     await treasurer.results(*map(row.format, before))
@@ -91,8 +97,8 @@ async def test_what_0_7_recorded_is_known_or_asked_about(treasurer, seats, befor
     assert len(await treasurer.questions()) == results.count("recorded_before")
 
 
-async def test_a_transfer_after_the_day_of_the_import_is_another_one(treasurer):
-    """Here it shares the id because day and month are swapped."""
+async def test_transfer_dated_after_the_0_7_import_becomes_a_question(treasurer):
+    """Both rows have the same id because day and month are swapped."""
     house, year = treasurer.house, local_today().year
     ada = await paid_by_transfer(house, treasurer.event, "Ada")
     row = f"{year + 1}-{{}},25.00,{ADA},{ada['payment']['reference']}"
@@ -103,16 +109,16 @@ async def test_a_transfer_after_the_day_of_the_import_is_another_one(treasurer):
 
 
 async def test_open_questions_of_0_7_are_not_asked_twice(treasurer):
-    """It asked each event. They are listed once, and one answer closes both."""
+    """Release 0.7.0 created one question per event. They are listed once, and one answer closes all."""
     house, row = treasurer.house, "2026-04-20,25.00,Ada,,ticket"
-    ada, everyone = await paid_by_transfer(house, treasurer.event, "Ada"), Treasurer(house)
+    ada, all_events = await paid_by_transfer(house, treasurer.event, "Ada"), Treasurer(house)
     other = Treasurer(house, await house.open_event(**TERMS, slug="spring"))
     for sender in (treasurer, other):
         await sender.results(row)
     await as_left_by_0_7(house)
-    assert await everyone.results(row) == ["no_reference"]
-    (question,) = await everyone.questions()
-    assert (await everyone.answer(question)).is_success
+    assert await all_events.results(row) == ["no_reference"]
+    (question,) = await all_events.questions()
+    assert (await all_events.answer(question)).is_success
     assert (await other.questions(), await other.results(row), await other.paid(ada)) == (
         [],
         ["known"],
@@ -125,7 +131,7 @@ async def test_open_questions_of_0_7_are_not_asked_twice(treasurer):
     [(True, "dismiss", "recorded_before"), (True, "record", "known"), (False, "record", "known")],
 )
 async def test_answered_questions_of_0_7_stay_answered(treasurer, answered_by_0_7, action, for_all_events):
-    """What it dismissed may have been recorded by hand, or be for another event."""
+    """A payment dismissed in 0.7.0 may have been recorded manually, or belong to another event."""
     house, row = treasurer.house, "2026-04-20,25.00,Ada,,ticket"
     await paid_by_transfer(house, treasurer.event, "Ada", 2)
     await treasurer.results(row)
@@ -139,10 +145,13 @@ async def test_answered_questions_of_0_7_stay_answered(treasurer, answered_by_0_
 
 @pytest.mark.parametrize("first", ["list", "import", "answer"])
 @pytest.mark.parametrize("answered_by_0_7", [True, False])
-async def test_what_was_recorded_for_one_event_is_known_for_all(treasurer, answered_by_0_7, first):
-    """Release 0.7.0 asked each event. The questions that are left over are closed, whatever comes first."""
+async def test_payment_recorded_for_one_event_is_known_for_all(treasurer, answered_by_0_7, first):
+    """Release 0.7.0 created one question per event.
+
+    The next listing, import or answer closes the leftovers.
+    """
     house, row = treasurer.house, "2026-04-20,25.00,Ada,,ticket"
-    ada, everyone = await paid_by_transfer(house, treasurer.event, "Ada"), Treasurer(house)
+    ada, all_events = await paid_by_transfer(house, treasurer.event, "Ada"), Treasurer(house)
     other, later = [Treasurer(house, await house.open_event(**TERMS, slug=slug)) for slug in ("may", "june")]
     for sender in (treasurer, other):
         await sender.results(row)
@@ -152,16 +161,15 @@ async def test_what_was_recorded_for_one_event_is_known_for_all(treasurer, answe
     if answered_by_0_7:
         await as_left_by_0_7(house)
     if first == "list":
-        assert await everyone.questions() == []
+        assert await all_events.questions() == []
     elif first == "answer":
-        await everyone.answer(leftover, parts=[{"registration": ada["id"], "amount_minor": 2500}])
-    assert [await sender.results(row) for sender in (later, everyone, other)] == [["known"]] * 3
-    assert (await everyone.questions(), await everyone.paid(ada)) == ([], [2500])
+        await all_events.answer(leftover, parts=[{"registration": ada["id"], "amount_minor": 2500}])
+    assert [await sender.results(row) for sender in (later, all_events, other)] == [["known"]] * 3
+    assert (await all_events.questions(), await all_events.paid(ada)) == ([], [2500])
 
 
 @pytest.mark.parametrize("is_reversed", [False, True])
-async def test_what_0_7_dismissed_or_reversed_stays_a_question_of_other_events(is_reversed):
-    """Its money is recorded nowhere."""
+async def test_payment_dismissed_or_reversed_in_0_7_stays_open_for_other_events(is_reversed):
     async with a_house(rules_version=10) as house:
         treasurer, other = [Treasurer(house, await house.open_event(**TERMS)) for _ in range(2)]
         ada = await paid_by_transfer(house, treasurer.event, "Ada")

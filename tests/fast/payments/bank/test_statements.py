@@ -1,4 +1,7 @@
-"""Incoming payments in files of banks, as banks deliver them and programs save them."""
+"""Parsing incoming payments from bank statements in CSV, XLSX, CAMT, MT940 and ZIP format.
+
+A payment's `key` identifies it across repeated imports.
+"""
 
 import io
 import zipfile
@@ -26,33 +29,32 @@ ADA, BOB = (
 
 
 def asked(reader, kind, file, options):
-    """The answer of a reader."""
+    """Run a file reader and decode its output as `kind`."""
     raw = file.encode() if isinstance(file, str) else file
-    order = msgspec.json.encode(StatementParseParams(1_000, **({"events": {EVENT: "EUR"}} | options)))
+    params = msgspec.json.encode(StatementParseParams(1_000, **({"events": {EVENT: "EUR"}} | options)))
     output = io.BytesIO()
-    reader(io.BytesIO(order + b"\n" + raw), output, "")
+    reader(io.BytesIO(params + b"\n" + raw), output, "")
     return msgspec.json.decode(output.getvalue(), type=kind)
 
 
 def payments(file, **options):
-    """The payments in a file, which has no faults."""
-    found = asked(read_bank_file, ParsedStatement, file, options)
-    assert found.faults == []
-    return found.payments
+    """Return the payments in a file that must parse without faults."""
+    statement = asked(read_bank_file, ParsedStatement, file, options)
+    assert statement.faults == []
+    return statement.payments
 
 
 def amounts(file, **options):
-    """The amounts of the payments in a file."""
     return [row.amount_minor for row in payments(file, **options)]
 
 
 def ignored(file):
-    """Why the other rows of a file are no payments."""
+    """Return the reason for each ignored row."""
     return [row.reason for row in asked(read_bank_file, ParsedStatement, file, {}).ignored]
 
 
 def faults(file, **options):
-    """What is wrong with a file, by field."""
+    """Return the file's fault codes by field."""
     return {fault.field: fault.code for fault in asked(read_bank_file, ParsedStatement, file, options).faults}
 
 
@@ -93,17 +95,17 @@ def mt940(text=ADA, side="C", booking="X1"):
 
 
 def archive(*files):
-    """A ZIP archive, as macOS makes it."""
+    """Return a ZIP archive with the metadata files that macOS adds."""
     raw = io.BytesIO()
-    with zipfile.ZipFile(raw, "w") as made:
+    with zipfile.ZipFile(raw, "w") as zip_file:
         for number, file in enumerate(files):
-            made.writestr(f"statements/{number}.xml", file)
-            made.writestr(f"__MACOSX/._{number}.xml", b"\0")
+            zip_file.writestr(f"statements/{number}.xml", file)
+            zip_file.writestr(f"__MACOSX/._{number}.xml", b"\0")
     return raw.getvalue()
 
 
 def test_a_payment_is_read_in_every_format():
-    """It keeps its key with a column added, and when a spreadsheet saves it."""
+    """The key must survive an added column and re-saving by a spreadsheet program."""
     booked = SPARKASSE.format(ADA, "Umsatz gebucht")
     files = [
         booked,
@@ -121,16 +123,15 @@ def test_a_payment_is_read_in_every_format():
         mt940().replace("\n", "\r"),
         camt().replace("?>", ' encoding="utf-8"?>').encode("utf-16"),
     ]
-    found = [payments(file)[0] for file in files]
-    assert {(row.amount_minor, row.currency, tuple(row.references[EVENT])) for row in found} == {
+    rows = [payments(file)[0] for file in files]
+    assert {(row.amount_minor, row.currency, tuple(row.references[EVENT])) for row in rows} == {
         (102500, "EUR", (1,))
     }
-    assert len({row.key for row in found[:6]}) == 1
-    assert {row.day for row in found} <= {"2026-05-04", "2026-04-05"}
+    assert len({row.key for row in rows[:6]}) == 1
+    assert {row.day for row in rows} <= {"2026-05-04", "2026-04-05"}
 
 
-def test_everything_that_a_row_says_is_in_its_key():
-    """Day, amount, currency, name, account, text and the bank's id."""
+def test_every_payment_field_affects_the_key():
     changes = [
         ("2026-05-04", "2026-04-05"),
         ("1025.00", "1025.01"),
@@ -148,13 +149,13 @@ def test_everything_that_a_row_says_is_in_its_key():
 
 
 def test_an_unrecognized_column_is_in_the_key_if_no_other_names_the_payer():
-    """It may be the one with the names."""
+    """The unrecognized column may contain the payer's name."""
     files = [f"Date,Amount,Purpose,Von wem\n2026-05-04,25.00,{ADA},{name}\n" for name in ("Ada", "Bob")]
     assert len({payments(file)[0].key for file in files}) == 2
 
 
 def test_references_to_all_events_are_found():
-    """Also to two events whose references begin alike."""
+    """Two of the events have the same reference prefix."""
     by_key = {}
     for number in range(10_000):
         twin = f"evt_{number:032x}"
@@ -169,17 +170,15 @@ def test_references_to_all_events_are_found():
     assert first != twin
 
 
-def test_equal_payments_in_one_file_are_told_apart():
-    """Each is one payment, also when the file comes again with others."""
+def test_identical_rows_get_distinct_stable_keys():
     heading, row, _ = SPARKASSE.format(ADA, "").split("\n")
-    one, two, three = (payments("\n".join([heading, *[row] * count])) for count in (1, 2, 3))
-    assert [row.key for row in three][:2] == [row.key for row in two]
-    assert [row.key for row in two][:1] == [row.key for row in one]
-    assert len({row.key for row in three}) == 3
+    one_row, two_rows, three_rows = (payments("\n".join([heading, *[row] * count])) for count in (1, 2, 3))
+    assert [row.key for row in three_rows][:2] == [row.key for row in two_rows]
+    assert [row.key for row in two_rows][:1] == [row.key for row in one_row]
+    assert len({row.key for row in three_rows}) == 3
 
 
-def test_payments_without_a_reference_are_known_by_their_payer():
-    """Two people who forget it on the same day are two payments. The sender is the same in every format."""
+def test_payments_without_a_reference_are_distinguished_by_payer():
     files = [SPARKASSE.format("Hello", ""), camt("Hi"), camt("Hello you").replace("Zoë Löwe", "LOEWE, ZOE")]
     assert len({payments(file)[0].sender for file in files}) == 1
     rows = payments(
@@ -189,13 +188,13 @@ def test_payments_without_a_reference_are_known_by_their_payer():
 
 
 def test_payments_that_earlier_releases_recorded_are_recognized():
-    """By the identities that 0.1 gave them, booked or still pending."""
+    """`old_keys` are the keys that release 0.1 gave the booked and the pending row."""
     (row,) = payments(SPARKASSE.format("K7WMX-3FA9T", "Umsatz gebucht"))
     assert row.old_keys == ["4def1b3ae3140ea54be5ae665ca5209f", "4471fc663f5782e42a0068e93fee8f6f"]
 
 
 @pytest.mark.parametrize(
-    ("file", "found"),
+    ("file", "expected"),
     [
         ("Date,Text,Amount (GBP)\n2026-05-04,x,25.00\n", [(2500, "GBP")]),
         ("Datum;Text;Betrag in CHF\n04.05.2026;x;1'250.00\n", [(125000, "CHF")]),
@@ -214,15 +213,14 @@ def test_payments_that_earlier_releases_recorded_are_recognized():
         ("Datum;Objem;Měna;Zpráva pro příjemce\n04.05.2026;1 250,00;CZK;x\n", [(125000, "CZK")]),
     ],
 )
-def test_headings_of_many_countries_are_understood(file, found):
-    """With their currencies and decimals."""
+def test_headings_of_many_countries_are_understood(file, expected):
     for encoding in ("utf-8", "utf-8-sig", "utf-16"):
         rows = payments(file.encode(encoding))
-        assert [(row.amount_minor, row.currency) for row in rows] == found
+        assert [(row.amount_minor, row.currency) for row in rows] == expected
 
 
 @pytest.mark.parametrize(
-    ("heading", "came", "went"),
+    ("heading", "credit", "debit"),
     [
         (" ", "H", "S"),
         ("D/K", "K", "D"),
@@ -234,15 +232,14 @@ def test_headings_of_many_countries_are_understood(file, found):
         ("Dare/Avere", "Avere", "Dare"),
     ],
 )
-def test_the_direction_may_have_a_column_of_its_own(heading, came, went):
-    """Refunds and other debits are no payments."""
-    for rows, found in (((came,), [2500]), ((went,), []), ((went, came, went), [2500])):
-        lines = [f"04.05.2026;x;25,00;{each}" for each in rows]
-        assert amounts("\n".join([f"Datum;Zweck;Betrag;{heading}", *lines])) == found
+def test_the_direction_may_have_a_column_of_its_own(heading, credit, debit):
+    for rows, expected in (((credit,), [2500]), ((debit,), []), ((debit, credit, debit), [2500])):
+        lines = [f"04.05.2026;x;25,00;{direction}" for direction in rows]
+        assert amounts("\n".join([f"Datum;Zweck;Betrag;{heading}", *lines])) == expected
 
 
 def test_a_letter_in_another_column_is_no_direction():
-    """D may be a country."""
+    """ "D" can be a country code as well as "debit"."""
     assert amounts("Datum;Zweck;Betrag;Land\n04.05.2026;x;25,00;D\n") == [2500]
 
 
@@ -266,8 +263,7 @@ def test_a_letter_in_another_column_is_no_direction():
         ("04.05.2026;x;;Gebucht", "unreadable"),
     ],
 )
-def test_what_has_not_arrived_is_reported_as_no_payment(row, reason):
-    """Pending, reverted and planned money, debits, balances and broken amounts; the rows after it count."""
+def test_rows_other_than_booked_credits_are_ignored_with_a_reason(row, reason):
     file = f"Datum;Zweck;Betrag;Status\n{row}\n04.05.2026;pending;30,00;Gebucht\n\n04.05.2026;y;31,00;\n"
     assert (amounts(file), ignored(file)) == ([3000, 3100], [reason])
 
@@ -282,37 +278,37 @@ def test_what_has_not_arrived_is_reported_as_no_payment(row, reason):
         (("25", "30"), [2500, 3000]),
     ],
 )
-def test_all_rows_decide_about_the_decimal_sign(written, minor):
-    """Also about amounts with three decimals."""
-    assert amounts("\n".join(["Datum;Zweck;Betrag", *(f"04.05.2026;x;{each}" for each in written)])) == minor
+def test_decimal_separator_is_inferred_from_all_rows(written, minor):
+    assert (
+        amounts("\n".join(["Datum;Zweck;Betrag", *(f"04.05.2026;x;{amount}" for amount in written)])) == minor
+    )
 
 
-def test_what_no_row_decides_is_asked():
-    """1.250 alone may be both; then somebody says it."""
+def test_ambiguous_decimal_separator_must_be_specified():
     file = "Datum;Zweck;Betrag\n04.05.2026;x;1.250\n"
     assert faults(file) == {"/decimal": "two_readings"}
     assert [amounts(file, decimal=sign) for sign in (".", ",")] == [[125], [125000]]
 
 
-def test_columns_can_be_chosen():
-    """Where the headings say nothing, the cells are shown, and somebody says what they are."""
+def test_unrecognized_columns_can_be_mapped_manually():
     file = "A1,B1,C1,D1\n2026-05-04,25.00,99.00,Ada\n"
     assert faults(file) == {"/amount": "no_amounts"}
-    seen = asked(read_bank_file_columns, FileOverview, file, {})
-    assert [(each.column, each.samples[:1]) for each in seen.columns][1:3] == [("B", ["B1"]), ("C", ["C1"])]
+    overview = asked(read_bank_file_columns, FileOverview, file, {})
+    assert [(column.column, column.samples[:1]) for column in overview.columns][1:3] == [
+        ("B", ["B1"]),
+        ("C", ["C1"]),
+    ]
     assert amounts(file, columns={"A": "day", "B": "amount", "D": "payer"}) == [2500]
 
 
-def test_a_file_without_headings_is_read_if_it_is_clear():
-    """With one column of amounts, or one for each direction."""
+def test_unambiguous_file_without_headings_is_read():
     assert amounts("04.05.2026;Thanks;04.05.2026;25,00;EUR\n05.05.2026;Rent;05.05.2026;-900,00;EUR\n") == [
         2500
     ]
     assert amounts("04.05.2026;Thanks;;25,00\n05.05.2026;Rent;-900,00;\n") == [2500]
 
 
-def test_headings_in_an_unknown_language_are_no_obstacle():
-    """If the cells say what the columns are. Without signs, the direction is asked for."""
+def test_unknown_headings_are_inferred_from_cells_if_amounts_are_signed():
     heading = "Ημερομηνία;Περιγραφή;Ποσό"
     rows = ("04/05/2026;x;25,00", "05/05/2026;y;-30,00")
     assert amounts("\n".join((heading, *rows))) == [2500]
@@ -323,8 +319,8 @@ def test_headings_in_an_unknown_language_are_no_obstacle():
     assert faults(file, columns=chosen) == {"/direction": "unknown_direction"}
 
 
-def test_lines_with_single_quotation_marks_are_read():
-    """Some banks do not double those inside a text."""
+def test_unescaped_quotes_do_not_break_later_rows():
+    """Some banks do not double the quotation marks inside a field."""
     file = '"Date","Text","Amount"\n"2026-05-04","The "Inn", London","25.00"\n"2026-05-04","x","30.00"\n'
     assert amounts(file)[-1] == 3000
 
@@ -347,18 +343,15 @@ def test_lines_with_single_quotation_marks_are_read():
         (mt940(side="CR"), []),
     ],
 )
-def test_only_booked_credits_of_statements_count(file, reasons):
-    """In CAMT and MT940. All others are reported."""
+def test_only_booked_credits_count_in_camt_and_mt940(file, reasons):
     assert (len(payments(file)), ignored(file)) == (1 - len(reasons), reasons)
 
 
-def test_a_day_that_does_not_exist_is_left_out():
-    """The payment still counts."""
+def test_payment_with_an_invalid_date_is_kept_without_a_day():
     assert [row.day for row in payments(camt().replace("2026-05-04", "2026-13-45"))] == [""]
 
 
-def test_each_transfer_of_a_collective_entry_counts():
-    """With its own amount, text and payer."""
+def test_batch_entry_yields_one_payment_per_transfer():
     part = "<TxDtls><Amt Ccy='EUR'>{}</Amt><RmtInf><Ustrd>{}</Ustrd></RmtInf></TxDtls>"
     head, _, rest = camt().partition("<TxDtls>")
     tail = rest.partition("</TxDtls>")[2]
@@ -379,13 +372,11 @@ def test_each_transfer_of_a_collective_entry_counts():
         "\n \n",
     ],
 )
-def test_what_is_no_bank_file_is_refused(file):
-    """With a reason, and never an error of the reader."""
+def test_invalid_file_is_refused_as_no_bank_file(file):
     assert faults(file) == {"": "no_bank_file"}
 
 
-def test_a_file_has_a_limit():
-    """In every format."""
+def test_too_many_payments_are_refused_in_every_format():
     entry = camt()[camt().index("<Ntry>") : camt().index("</Stmt>")]
     many = "".join(entry.replace("1025.00", str(number)) for number in range(1, 1_100))
     line = ":61:2605040504C{},NTRFNONREF\n"
@@ -399,7 +390,7 @@ def test_a_file_has_a_limit():
 
 @pytest.mark.parametrize(("heading", "account"), [("Name,IBAN", "DE2"), ("IBAN,Payer IBAN", "FR1")])
 def test_a_column_named_iban_is_the_payers_account(heading, account):
-    """Refunds go there. Beside a column that surely is the payer's, it is the organizer's own."""
+    """If there is also an explicit payer column, "IBAN" is the organizer's own account."""
     row = "Ada,DE2" if heading.startswith("Name") else "DE2,FR1"
-    (found,) = payments(f"Date,Amount,Purpose,{heading}\n2026-05-04,25.00,x,{row}\n")
-    assert found.account == account
+    (payment,) = payments(f"Date,Amount,Purpose,{heading}\n2026-05-04,25.00,x,{row}\n")
+    assert payment.account == account

@@ -30,8 +30,11 @@ async def unconfirmed(office):
 
 
 @pytest.mark.parametrize("rules_version", [10, 11])
-async def test_only_what_was_not_sent_goes_into_a_file(rules_version):
-    """What was sent is recorded once and without a mail. Money that arrives later needs no answer."""
+async def test_only_refunds_confirmed_as_unsent_go_into_a_file(rules_version):
+    """A refund confirmed as sent is recorded once, without a mail.
+
+    Payments after the restore need no confirmation.
+    """
     async with a_house(rules_version=rules_version) as house:
         await house.adopted()
         office = Office(house, await house.open_event(**TERMS))
@@ -55,7 +58,7 @@ async def test_only_what_was_not_sent_goes_into_a_file(rules_version):
 
 @pytest.mark.parametrize("rules_version", [10, 11])
 async def test_an_open_file_is_not_downloaded_again(rules_version):
-    """It is marked as sent without mails. If it is discarded, a lost file may have had its refunds."""
+    """If the file is discarded, its refunds stay unconfirmed, because a lost file may have included them."""
     async with a_house(rules_version=rules_version) as house:
         await house.adopted()
         office, paths = Office(house, await house.open_event(**TERMS)), []
@@ -85,7 +88,7 @@ async def test_another_restore_asks_again():
 
 
 async def test_a_previous_holder_gets_no_second_mail():
-    """Their mails follow from the journal, not from the kind of fact."""
+    """Mails to previous holders are derived from journal entries, not from the kind of fact."""
     async with a_house() as house:
         office = Office(house, await house.open_event(**TERMS))
         ada = await office.paid("Ada", IBAN)
@@ -109,7 +112,10 @@ async def test_a_short_hold_is_extended_without_a_mail():
 
 
 async def test_a_bank_transfer_is_matched_by_an_invoice_number_with_a_range():
-    """The same number without the range is that of a lost invoice."""
+    """After a restore, invoice numbers include a new range.
+
+    The number without it belongs to a lost invoice.
+    """
     async with a_business(**TERMS) as (house, event):
         await restored(house)
         for name in ("Ada", "Bo", "Cy"):
@@ -124,8 +130,7 @@ async def test_a_bank_transfer_is_matched_by_an_invoice_number_with_a_range():
         assert sorted(cy in str(question) for question in questions) == [False, True]
 
 
-async def test_the_console_asks_the_organizer():
-    """The overview leads to the refunds page, which records the answers."""
+async def test_organizer_confirms_refunds_in_the_console():
     async with a_console() as (house, _, browser):
         office, owner = Office(house, await house.open_event(**TERMS)), await browser()
         ada, bo = await office.paid("Ada", IBAN), await office.paid("Bo", IBAN)
@@ -146,7 +151,7 @@ async def test_the_console_asks_the_organizer():
 
 
 async def test_the_task_to_upload_statements_ends_with_an_upload():
-    """A statement for one event says nothing about another, and a new restore asks again."""
+    """An upload for one event does not cover another, and a new restore reopens the task."""
     async with a_house() as house:
         events = [await house.open_event(**TERMS | {"slug": slug}) for slug in ("gala", "ball")]
         rows, headers = "Date,Amount,Payer,Purpose\n2031-01-02,7.00,X,Rent\n", {"content-type": "text/csv"}
@@ -164,8 +169,7 @@ async def test_the_task_to_upload_statements_ends_with_an_upload():
         assert await due_after() == [True, True]
 
 
-async def test_an_organizer_who_issues_invoices_is_warned_of_second_documents():
-    """Even if the backup has no invoice yet."""
+async def test_organizer_with_invoice_details_is_warned_of_duplicate_invoices():
     async with a_console() as (house, _, browser):
         page, owner = f"/console/events/{await house.open_event(**TERMS)}", await browser()
         await restored(house)

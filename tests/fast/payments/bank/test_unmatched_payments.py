@@ -1,4 +1,4 @@
-"""Payments in a bank's file that only the organizer can decide."""
+"""Bank payments that cannot be matched automatically become "questions", which the organizer resolves."""
 
 from __future__ import annotations
 
@@ -14,43 +14,40 @@ from veltrix.lab.simulator.payment_provider import SimulatedProvider
 
 @pytest.fixture
 async def desk():
-    """An open event for 25 euros by bank transfer."""
+    """Yield a client for an open event with 25-euro tickets paid by bank transfer."""
     async with a_house() as house:
         yield Desk(house, await house.open_event(**TERMS, pools=[{"key": "main", "capacity": 50}]))
 
 
-async def test_what_was_recorded_by_hand_is_not_recorded_again(desk: Desk):
-    """Nobody can tell it from a second payment, so nothing is recorded or mailed."""
+async def test_manually_recorded_payment_is_not_recorded_again(desk: Desk):
+    """The row could also be a second payment, so the organizer must decide."""
     ada = await paid_by_transfer(desk.house, desk.event, "Ada")
     path = f"/v1/registrations/{ada['id']}/payments"
     await desk.house.organizer.post(path, json={"amount_minor": 2500, "reference": "seen at the bank"})
     report = await desk.send(f"{ada['payment']['reference']};25,00")
-    assert [(each["result"], each["reason"]) for each in report["payments"]] == [
-        ("question", "recorded_before")
-    ]
+    assert [(row["result"], row["reason"]) for row in report["payments"]] == [("question", "recorded_before")]
     assert await desk.balance(ada) == ("confirmed", 2500, 0)
     (question,) = await desk.questions()
     assert (await desk.answer(question, "dismiss")).status_code == 200
     assert await desk.questions() == []
     again = await desk.send(f"{ada['payment']['reference']};25,00")
-    assert [each["result"] for each in again["payments"]] == ["known"]
+    assert [row["result"] for row in again["payments"]] == ["known"]
     assert await desk.balance(ada) == ("confirmed", 2500, 0)
 
 
-async def test_a_trial_run_changes_nothing_and_says_so(desk: Desk):
-    """Both runs end with the same summary."""
+async def test_dry_run_changes_nothing_and_has_the_same_summary(desk: Desk):
     ada = await paid_by_transfer(desk.house, desk.event, "Ada")
     rows = (f"{ada['payment']['reference']};25,00", "Spende;10,00", f"{ada['payment']['reference']};25,00")
-    trial = await desk.send(*rows, query="?dry_run=true")
-    assert [each["result"] for each in trial["payments"]] == ["would_record", "unmatched", "question"]
-    assert trial["dry_run"] is True
+    dry_run = await desk.send(*rows, query="?dry_run=true")
+    assert [row["result"] for row in dry_run["payments"]] == ["would_record", "unmatched", "question"]
+    assert dry_run["dry_run"] is True
     assert await desk.questions() == []
     assert await desk.balance(ada) == ("held", 0, 2500)
     real = await desk.send(*rows)
-    assert [each["result"] for each in real["payments"]] == ["recorded", "unmatched", "question"]
+    assert [row["result"] for row in real["payments"]] == ["recorded", "unmatched", "question"]
     assert (
         real["summary"]
-        == trial["summary"]
+        == dry_run["summary"]
         == {
             "recorded": 1,
             "known": 0,
@@ -66,13 +63,12 @@ async def test_a_trial_run_changes_nothing_and_says_so(desk: Desk):
     assert len(await desk.questions()) == 2
 
 
-async def test_a_short_payment_is_let_pass_or_the_rest_is_asked_for(desk: Desk):
-    """Either way it is recorded. One is confirmed; the other one still owes a euro."""
+async def test_underpayment_is_accepted_or_leaves_the_rest_due(desk: Desk):
     ada, bo = [await paid_by_transfer(desk.house, desk.event, name) for name in ("Ada", "Bo")]
-    report = await desk.send(*(f"{each['payment']['reference']};24,00" for each in (ada, bo)))
-    assert {each["reason"] for each in report["payments"]} == {"too_little"}
+    report = await desk.send(*(f"{registration['payment']['reference']};24,00" for registration in (ada, bo)))
+    assert {row["reason"] for row in report["payments"]} == {"too_little"}
     assert await desk.balance(ada) == ("held", 0, 2500)
-    questions = {each["suggestion"][0]["registration"]: each for each in await desk.questions()}
+    questions = {question["suggestion"][0]["registration"]: question for question in await desk.questions()}
     assert questions[ada["id"]]["suggestion"][0]["name"] == "Ada"
     await desk.answer(questions[ada["id"]], accept_less=True)
     await desk.answer(questions[bo["id"]])
@@ -80,52 +76,53 @@ async def test_a_short_payment_is_let_pass_or_the_rest_is_asked_for(desk: Desk):
     assert await desk.balance(bo) == ("held", 2400, 100)
 
 
-async def test_one_transfer_for_two_is_split(desk: Desk):
-    """With both references, or with none if only two people owe that together."""
+async def test_transfer_for_two_registrations_is_split(desk: Desk):
     ada, bo = [await paid_by_transfer(desk.house, desk.event, name) for name in ("Ada", "Bo")]
-    both = " und ".join(each["payment"]["reference"] for each in (ada, bo))
+    both = " und ".join(registration["payment"]["reference"] for registration in (ada, bo))
     await desk.send(f"{both};50,00")
     (question,) = await desk.questions()
     assert (question["reason"], question["suggested_by"]) == ("several_references", "reference")
-    parts = [{"registration": each["id"], "amount_minor": 2500} for each in (ada, bo)]
+    parts = [{"registration": registration["id"], "amount_minor": 2500} for registration in (ada, bo)]
     refused = await desk.answer(question, parts=parts[:1])
     assert refused.json()["errors"][0]["field"] == "/parts"
     assert (await desk.answer(question)).json()["parts"] == parts
-    for each in (ada, bo):
-        assert await desk.balance(each) == ("confirmed", 2500, 0)
+    for registration in (ada, bo):
+        assert await desk.balance(registration) == ("confirmed", 2500, 0)
     assert (await desk.answer(question)).json()["parts"] == [], "it was answered before"
     cleo, dora = [await paid_by_transfer(desk.house, desk.event, name) for name in ("Cleo", "Dora")]
     emil = await paid_by_transfer(desk.house, desk.event, "Emil")
     await desk.send("conference 2 persons;50,00", f"{emil['payment']['reference']};25,00")
     (question,) = await desk.questions()
     assert (question["reason"], question["suggested_by"]) == ("no_reference", "amount")
-    assert {each["registration"] for each in question["suggestion"]} == {cleo["id"], dora["id"]}
+    assert {part["registration"] for part in question["suggestion"]} == {cleo["id"], dora["id"]}
 
 
-async def test_somebody_is_found_by_name(desk: Desk):
-    """Among many who owe the same, however the bank writes the name."""
+async def test_registration_is_suggested_by_transliterated_name(desk: Desk):
     for name in ("Ada Löwe", "Bo Berg", "Günther Jäger"):
-        made = await desk.registered(name)
+        registration = await desk.registered(name)
     await desk.send("JAEGER, GUENTHER Ticket;25,00")
     (question,) = await desk.questions()
-    assert (question["suggested_by"], question["suggestion"][0]["registration"]) == ("name", made["id"])
+    assert (question["suggested_by"], question["suggestion"][0]["registration"]) == (
+        "name",
+        registration["id"],
+    )
 
 
 @pytest.mark.parametrize("text", ["Rechnung HC27-0002 vom 4.1.", "re hc27 0002", "HC270002"])
-async def test_somebody_is_found_by_the_number_of_their_invoice(desk: Desk, text: str):
-    """Companies write that instead of the reference, and their name is not the attendee's."""
+async def test_registration_is_suggested_by_invoice_number(desk: Desk, text: str):
+    """Companies often quote the invoice number, and their name differs from the attendee's."""
     organizer = desk.house.organizer
     await organizer.put("/v1/invoice-details", json=SELLER)
     await organizer.put(f"/v1/events/{desk.event}/invoice-prefix", json={"prefix": "HC27-"})
-    made = [await desk.registered(name) for name in ("Ada Löwe", "Bo Berg", "Günther Jäger")]
-    for each in made:
-        await organizer.post(f"/v1/registrations/{each['id']}/invoices", json={})
+    registrations = [await desk.registered(name) for name in ("Ada Löwe", "Bo Berg", "Günther Jäger")]
+    for registration in registrations:
+        await organizer.post(f"/v1/registrations/{registration['id']}/invoices", json={})
     await desk.send(f"{text};25,00")
     (question,) = await desk.questions()
-    assert [each["registration"] for each in question["suggestion"]] == [made[1]["id"]]
+    assert [part["registration"] for part in question["suggestion"]] == [registrations[1]["id"]]
 
 
-async def test_an_erased_persons_payment_says_no_more_who_it_was(desk: Desk):
+async def test_erasure_removes_payer_and_text_from_a_question(desk: Desk):
     """The amount stays, because the organizer still has that money."""
     await desk.registered("Ada Löwe")
     await desk.send("Ada Löwe;20,00")
@@ -138,61 +135,56 @@ async def test_an_erased_persons_payment_says_no_more_who_it_was(desk: Desk):
     assert question["suggestion"][0]["name"] is None
 
 
-async def test_money_for_a_ticket_that_was_passed_on_is_expected(desk: Desk):
-    """Ada pays for both, as her page said before she passed one on. That is not too much."""
+async def test_payment_that_covers_a_transferred_ticket_is_not_an_overpayment(desk: Desk):
     ada = await paid_by_transfer(desk.house, desk.event, "Ada", 2)
     path = f"/v1/registrations/{ada['id']}/transfer"
     gift = {"seat": ada["seats"][1]["number"], "contact": {"name": "Cleo", "email": "cleo@example.org"}}
-    answer = await desk.house.organizer.post(path, json=gift)
-    assert answer.status_code == 200, answer.text
+    response = await desk.house.organizer.post(path, json=gift)
+    assert response.status_code == 200, response.text
     report = await desk.send(f"{ada['payment']['reference']};50,00")
-    assert [each["result"] for each in report["payments"]] == ["recorded"]
+    assert [row["result"] for row in report["payments"]] == ["recorded"]
     listed = (await desk.house.organizer.get(f"/v1/events/{desk.event}/registrations")).json()["items"]
-    assert [(each["status"], each["payment"]["paid_minor"]) for each in listed] == [("confirmed", 2500)] * 2
+    assert [(row["status"], row["payment"]["paid_minor"]) for row in listed] == [("confirmed", 2500)] * 2
 
 
-async def test_a_transfer_for_another_event_is_left_to_it(desk: Desk):
-    """Both events use one account, so each sees the other's payments in its file. Nobody is asked about them,
-    even if somebody here owes just as much."""
+async def test_transfer_for_another_event_creates_no_question(desk: Desk):
+    """Both events use one bank account, so each statement contains the other event's payments."""
     other = Desk(desk.house, await desk.house.open_event(**TERMS, slug="spring"))
     ada = await paid_by_transfer(desk.house, desk.event, "Ada")
     bo = await paid_by_transfer(desk.house, other.event, "Bo")
     report = await desk.send(f"Ticket {bo['payment']['reference']};25,00")
-    assert [each["result"] for each in report["payments"]] == ["other_event"]
+    assert [row["result"] for row in report["payments"]] == ["other_event"]
     assert (report["summary"]["other_events"], report["payments"][0]["other_event"]["id"]) == (1, other.event)
     assert (await desk.questions(), await desk.balance(ada)) == ([], ("held", 0, 2500))
     report = await other.send(f"Ticket {bo['payment']['reference']};25,00")
-    assert [each["result"] for each in report["payments"]] == ["recorded"]
+    assert [row["result"] for row in report["payments"]] == ["recorded"]
 
 
 async def test_one_transfer_for_two_events_is_recorded_in_parts(desk: Desk):
-    """Each event records what is owed there."""
     other = Desk(desk.house, await desk.house.open_event(**TERMS, slug="spring"))
     ada = await paid_by_transfer(desk.house, desk.event, "Ada")
     bo = await paid_by_transfer(desk.house, other.event, "Bo", 2)
-    for each, made, owed_minor in ((desk, ada, 2500), (other, bo, 5000)):
-        await each.send(f"{ada['payment']['reference']} {bo['payment']['reference']};75,00")
-        (question,) = await each.questions()
+    for event_desk, registration, owed_minor in ((desk, ada, 2500), (other, bo, 5000)):
+        await event_desk.send(f"{ada['payment']['reference']} {bo['payment']['reference']};75,00")
+        (question,) = await event_desk.questions()
         assert (question["reason"], question["amount_minor"]) == ("several_references", 7500)
         assert [part["amount_minor"] for part in question["suggestion"]] == [owed_minor]
-        assert (await each.answer(question)).status_code == 200
-        assert await each.balance(made) == ("confirmed", owed_minor, 0)
+        assert (await event_desk.answer(question)).status_code == 200
+        assert await event_desk.balance(registration) == ("confirmed", owed_minor, 0)
 
 
-async def test_another_currency_is_never_shown_as_the_events(desk: Desk):
-    """Each payment has its currency, and the sums have only the event's."""
+async def test_foreign_currency_is_listed_but_excluded_from_totals(desk: Desk):
     text = "Date,Purpose,Amount,Currency\n2031-01-04,Gift,12.50,CHF\n2031-01-04,Gift,1.00,EUR\n"
     path = f"/v1/events/{desk.event}/payments"
     report = (await desk.house.organizer.post(path, content=text.encode(), headers=CSV)).json()
-    assert [(each["amount_minor"], each["currency"]) for each in report["payments"]] == [
+    assert [(row["amount_minor"], row["currency"]) for row in report["payments"]] == [
         (1250, "CHF"),
         (100, "EUR"),
     ]
     assert (report["summary"]["questions"], report["summary"]["questions_minor"]) == (2, 100)
 
 
-async def test_a_guess_ends_when_the_money_is_no_longer_owed(desk: Desk):
-    """Ada pays with her reference after a gift of the same amount. Nobody is told that she still owes it."""
+async def test_suggestion_is_withdrawn_once_the_registration_is_paid(desk: Desk):
     ada = await paid_by_transfer(desk.house, desk.event, "Ada")
     await desk.send("Gift;25,00")
     (question,) = await desk.questions()
@@ -206,8 +198,7 @@ async def test_a_guess_ends_when_the_money_is_no_longer_owed(desk: Desk):
 
 
 @pytest.mark.parametrize("provider", ["stripe", "practice"])
-async def test_a_transfer_after_an_online_payment_can_go_back(provider):
-    """Nobody recorded it by hand. The organizer records it, also if the ticket was for practice."""
+async def test_transfer_after_an_online_payment_is_a_question_and_can_be_recorded(provider):
     async with a_house(payment_providers={"stripe": (stripe := SimulatedProvider())}) as house:
         await house.adopted()
         account = {"provider": provider} | ({"secret": "rk_live_1"} if provider == "stripe" else {})
@@ -220,20 +211,19 @@ async def test_a_transfer_after_an_online_payment_can_go_back(provider):
         else:
             await house.public.post(f"/practice-payments/{payment}", data={"do": "pay"})
         await house.public.get(f"/r/{link}/paid")
-        made = (await house.organizer.get(f"/v1/registrations/{registration}")).json()["registration"]
-        assert made["status"] == "confirmed"
-        await desk.send(f"{made['payment']['reference']};25,00")
+        view = (await house.organizer.get(f"/v1/registrations/{registration}")).json()["registration"]
+        assert view["status"] == "confirmed"
+        await desk.send(f"{view['payment']['reference']};25,00")
         (question,) = await desk.questions()
         assert question["reason"] == "too_much"
         part = {"registration": registration, "amount_minor": 2500}
         recorded = await desk.answer(question, parts=[part])
         assert recorded.status_code == 200, recorded.text
         extra = 2500 if provider == "stripe" else 0
-        assert await desk.balance(made) == ("confirmed", 2500 + extra, -extra)
+        assert await desk.balance(view) == ("confirmed", 2500 + extra, -extra)
 
 
-async def test_one_cent_does_not_make_practice_tickets_valid():
-    """It can be recorded once they are cancelled."""
+async def test_real_payment_for_test_mode_tickets_is_refused_until_cancellation():
     async with a_house() as house:
         await house.adopted()
         await house.organizer.put("/v1/payment-account", json={"provider": "practice"})

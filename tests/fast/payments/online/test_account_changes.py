@@ -1,4 +1,6 @@
-"""Money stays with the account at which it was paid."""
+"""When an organizer changes the provider account or key, each payment stays with the account that received
+it.
+"""
 
 import pytest
 
@@ -56,8 +58,7 @@ async def test_a_new_key_of_the_same_account_continues_its_books(unreadable):
 
 
 @in_simulated_time
-async def test_money_at_a_removed_account_is_no_difference():
-    """The closing balance is that of the new account."""
+async def test_money_at_a_removed_account_is_not_reported_as_a_difference():
     async with a_restored_shop() as shop:
         await shop.buy("Ada")
         await shop.house.organizer.delete("/v1/payment-account")
@@ -69,7 +70,7 @@ async def test_money_at_a_removed_account_is_no_difference():
 @pytest.mark.parametrize("may_register", [True, False])
 @in_simulated_time
 async def test_saving_a_stripe_key_registers_the_webhook_once(may_register):
-    """Without the permission, the key is saved all the same."""
+    """The key is saved even if it lacks permission to register webhooks."""
     async with a_restored_shop() as shop:
         await shop.house.organizer.delete("/v1/payment-account")
         shop.double.read_only_resources = () if may_register else ("webhook_endpoints",)
@@ -117,7 +118,7 @@ async def test_payouts_of_an_earlier_account_stay_readable():
 
 @in_simulated_time
 async def test_nobody_is_sent_to_a_test_page_after_the_live_key_is_saved():
-    """That page would give a valid ticket without money."""
+    """A test checkout would issue a valid ticket without real money."""
     async with a_restored_shop() as shop:
         live = await shop.connect("rk_test_1")
         ada = await shop.buy("Ada")
@@ -149,8 +150,7 @@ async def test_a_test_page_that_is_paid_after_the_live_key_is_saved_pays_for_not
 
 
 @in_simulated_time
-async def test_the_list_of_changes_tells_test_money_from_revenue():
-    """A copy of the orders adds up to the event's summary."""
+async def test_change_feed_distinguishes_test_money_from_revenue():
     async with a_restored_shop() as shop:
         live = await shop.connect("rk_test_1")
         ada = await shop.buy("Ada")

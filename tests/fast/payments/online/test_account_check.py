@@ -1,4 +1,6 @@
-"""The account check names each fault of an account, and touches neither money nor books."""
+"""The payment account check reports each misconfiguration at Stripe or Mollie without changing real money
+or the books.
+"""
 
 import json
 
@@ -112,7 +114,7 @@ async def test_a_live_check_moves_nothing_and_reports_no_secret_or_person(provid
 @pytest.mark.parametrize("provider", TEST_KEYS)
 @in_simulated_time
 async def test_a_test_key_goes_through_payment_refund_dispute_and_balance(provider):
-    """Neither the books nor a comparison see these payments."""
+    """The check's payments appear neither in the books nor in the reconciliation."""
     async with a_restored_shop(provider) as shop:
         await shop.connect(TEST_KEYS[provider], listed=2)
         await set_up(shop)
@@ -130,7 +132,7 @@ async def test_a_test_key_goes_through_payment_refund_dispute_and_balance(provid
 
 @in_simulated_time
 async def test_test_payments_reveal_a_wrong_signing_secret_and_an_unlisted_fee(monkeypatch):
-    """Reading the account shows neither."""
+    """A read-only check cannot detect either fault."""
     async with a_restored_shop() as shop:
         await shop.connect("rk_test_1")
         await set_up(shop)

@@ -1,4 +1,7 @@
-"""Checkouts that are no longer wanted. Stripe closes their pages, and Mollie cannot."""
+"""Checkouts that are outdated or whose hold has expired.
+
+Stripe can close a checkout page, but Mollie cannot.
+"""
 
 import asyncio
 
@@ -17,7 +20,7 @@ HOLD_OVER_S = 5 * 60 + 10
 
 
 async def outdated_checkout(shop):
-    """A buyer who has opened the page for two tickets, and cancelled one."""
+    """Return a buyer who opened a checkout for two tickets and then cancelled one."""
     buyer = await shop.check_out(await shop.order("Ada", 2))
     await shop.cancel(buyer, last_seat=True)
     return buyer
@@ -30,8 +33,7 @@ async def new_checkout(shop, buyer):
 @PROVIDERS
 @RULES
 @in_simulated_time
-async def test_nobody_is_led_to_an_outdated_amount(provider, rules_version):
-    """Not by the button, the waiting page or the API's list."""
+async def test_outdated_checkout_is_never_offered(provider, rules_version):
     async with a_restored_shop(provider, rules_version) as shop:
         old = await outdated_checkout(shop)
         assert old.page not in (await shop.house.public.get(f"/r/{old.link}/pay")).text
@@ -45,7 +47,7 @@ async def test_nobody_is_led_to_an_outdated_amount(provider, rules_version):
 @PROVIDERS
 @in_simulated_time
 async def test_an_outage_does_not_lead_to_an_outdated_amount(provider):
-    """The old page may have been paid, so there is no new one either until the provider answers."""
+    """The old checkout may have been paid, so no new one opens until the provider responds."""
     async with a_restored_shop(provider) as shop:
         old = await outdated_checkout(shop)
         shop.reachable = False
@@ -57,8 +59,8 @@ async def test_an_outage_does_not_lead_to_an_outdated_amount(provider):
 
 @PROVIDERS
 @in_simulated_time
-async def test_a_hold_waits_for_a_provider_that_does_not_answer(provider):
-    """Its buyer may have paid."""
+async def test_hold_does_not_expire_during_a_provider_outage(provider):
+    """The buyer may already have paid."""
     async with a_restored_shop(provider, **ONE_SEAT) as shop:
         ada = await shop.check_out(await shop.order("Ada"))
         await shop.house.register(shop.event, person("Bo"))
@@ -73,8 +75,8 @@ async def test_a_hold_waits_for_a_provider_that_does_not_answer(provider):
 
 @pytest.mark.parametrize("pays_both", [False, True])
 @in_simulated_time
-async def test_too_much_from_an_old_tab_is_refunded(pays_both):
-    """Mollie still takes the old amount, also after the new one."""
+async def test_overpayment_through_an_outdated_checkout_is_refunded(pays_both):
+    """Mollie still accepts the old checkout, even after the new one was paid."""
     async with a_restored_shop("mollie") as shop:
         old = await outdated_checkout(shop)
         new = await new_checkout(shop, old)
@@ -89,7 +91,7 @@ async def test_too_much_from_an_old_tab_is_refunded(pays_both):
 @RULES
 @in_simulated_time
 async def test_a_hold_ends_on_time_while_its_page_is_open(provider, rules_version):
-    """The waitlist moves. Money that Mollie takes afterwards is refunded."""
+    """The seat goes to the waitlist. A payment that Mollie accepts afterwards is refunded."""
     async with a_restored_shop(provider, rules_version, **ONE_SEAT) as shop:
         ada = await shop.check_out(await shop.order("Ada"))
         waiting = (await shop.house.register(shop.event, person("Bo"))).json()["registration"]["id"]
@@ -115,8 +117,8 @@ async def test_a_late_payment_gets_a_free_seat_even_without_a_webhook():
 
 
 @in_simulated_time
-async def test_an_equal_refund_waits_for_mollies_hour():
-    """Without asking in between."""
+async def test_second_equal_refund_waits_an_hour_without_polling():
+    """Mollie rejects a refund of the same amount within an hour as a duplicate."""
     async with a_restored_shop("mollie") as shop:
         ada = await shop.buy("Ada", 2)
         await shop.cancel(ada, last_seat=True)

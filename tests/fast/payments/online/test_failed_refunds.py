@@ -1,4 +1,8 @@
-"""Online refunds that fail: their money is owed once, under current rules, pinned ones, and across both."""
+"""A failed online refund is owed exactly once: under the newest rules, under rules version 10, and across the
+upgrade.
+
+"Account" means the registration's record of payments and refunds in the ledger.
+"""
 
 from contextlib import asynccontextmanager
 
@@ -39,7 +43,7 @@ class Purchase:
         self.page = provider.page_of(payment)
 
     async def refund_seat(self, seat=2):
-        """Ada cancels a ticket, and the provider accepts its refund."""
+        """Cancel a ticket and wait until the provider accepts its refund."""
         assert (await give_back(self.house, self.link, seat)).is_success
         await refund_is(self.house, self.events[0], f"{self.payment}-1", "on_its_way", "done")
 
@@ -51,14 +55,14 @@ class Purchase:
         payments = self.house.service.features.online_payments
         await payments.due_now("acme", self.payment, {})
 
-        async def rests():
+        async def is_idle():
             record = await payments.records.get("acme", self.payment)
             return record.document.due_ms > self.house.clock.now_ms() + 3_600_000
 
-        await eventually(rests)
+        await eventually(is_idle)
 
     async def listed(self):
-        """The amounts that the organizer is told to send."""
+        """Return the amounts of the failed refunds that the organizer still owes."""
         problems = (await self.house.organizer.get(self.problems_path)).json()["items"]
         return [item["amount_minor"] for problem in problems for item in problem["refunds"] if item["owed"]]
 
@@ -80,7 +84,7 @@ class Purchase:
         return response.json()
 
     async def rebook(self, link=""):
-        """The response about the new registration at the second occurrence."""
+        """Rebook to the second occurrence and return the response body."""
         return await self.post("other-dates", {"event": self.events[1]}, link or self.link)
 
 
@@ -96,7 +100,7 @@ async def a_purchase(rules, seats=2, *, series=False, **changes):
 
 @both_rules
 async def test_a_refund_is_sent_once_with_one_mail(rules):
-    """The account has it as sent as soon as the provider has accepted it."""
+    """The refund counts as sent as soon as the provider accepts it."""
     async with a_purchase(rules) as ada:
         await ada.refund_seat()
         await ada.checked()
@@ -125,8 +129,7 @@ async def test_a_rejected_refund_waits_for_the_organizers_retry(rules, monkeypat
 
 
 @both_rules
-async def test_new_money_is_refunded_beside_a_failed_refund(rules):
-    """The failed one is not sent again with it."""
+async def test_new_refund_does_not_resend_a_failed_one(rules):
     async with a_purchase(rules) as ada:
         await ada.refund_seat()
         await ada.fail()
@@ -137,8 +140,10 @@ async def test_new_money_is_refunded_beside_a_failed_refund(rules):
 
 
 @both_rules
-async def test_a_failure_that_reached_only_the_log_is_not_sent_again(rules, monkeypatch):
-    """The worker's write of the record loses against a concurrent one."""
+async def test_failed_refund_is_not_resent_after_a_write_conflict(rules, monkeypatch):
+    """The failure reaches the log, but the worker's write of the payment record loses to a concurrent
+    write.
+    """
     async with a_purchase(rules) as ada:
         await ada.refund_seat()
         await ada.checked()
@@ -159,7 +164,6 @@ async def test_a_failure_that_reached_only_the_log_is_not_sent_again(rules, monk
 
 @both_rules
 async def test_a_failed_refund_shrinks_when_it_pays_for_an_addon(rules):
-    """Returning the rest in another way leaves nothing due."""
     async with a_purchase(rules) as ada:
         await ada.refund_seat()
         await ada.fail()
@@ -172,7 +176,7 @@ async def test_a_failed_refund_shrinks_when_it_pays_for_an_addon(rules):
 
 @both_rules
 async def test_a_failed_refund_that_was_made_by_hand_is_not_paid_twice(rules):
-    """It leaves the list, even in parts, and a late "returned in another way" records nothing."""
+    """Manual refunds reduce the listed amount, and a later "returned in another way" records nothing."""
     async with a_purchase(rules) as ada:
         await ada.refund_seat()
         await ada.fail()
@@ -187,7 +191,7 @@ async def test_a_failed_refund_that_was_made_by_hand_is_not_paid_twice(rules):
 
 @both_rules
 async def test_a_failed_refund_of_undecided_money_is_owed(rules):
-    """The organizer's refund was their decision."""
+    """By requesting the refund, the organizer decided that the money is owed."""
     async with a_purchase(rules, refund_steps=[], returning=True) as ada:
         await give_back(ada.house, ada.link, 2)
         await ada.post("refunds", {"payment": ada.payment, "amount_minor": 4000})
@@ -201,7 +205,7 @@ async def test_a_failed_refund_of_undecided_money_is_owed(rules):
 
 @both_rules
 async def test_a_failed_refund_that_pays_the_price_again_is_listed_but_not_owed(rules):
-    """Sending it would make the amount due again."""
+    """Resending the refund would leave the tickets underpaid."""
     async with a_purchase(rules) as ada:
         await ada.post("refunds", {"payment": ada.payment, "amount_minor": 500})
         assert await ada.balance() == (7500, 500)
@@ -213,8 +217,8 @@ async def test_a_failed_refund_that_pays_the_price_again_is_listed_but_not_owed(
 
 
 @both_rules
-async def test_a_failure_that_only_the_log_has_is_not_sent_again(rules):
-    """The worker that recorded it died, or was overtaken, before it stored the payment."""
+async def test_failed_refund_is_not_resent_if_the_payment_record_is_stale(rules):
+    """The worker logged the failure, but crashed or lost a race before it stored the payment."""
     async with a_purchase(rules) as ada:
         records = ada.house.service.features.online_payments.records
         await ada.refund_seat()
@@ -229,7 +233,7 @@ async def test_a_failure_that_only_the_log_has_is_not_sent_again(rules):
 
 
 async def test_only_what_is_owed_counts_as_returned_in_another_way():
-    """Not an earlier discount whose refund failed, and whose money paid the price again."""
+    """The first failed refund is not owed, because its money covers the ticket price again."""
     async with a_purchase(NEWEST_RULES) as ada:
         await ada.post("refunds", {"payment": ada.payment, "amount_minor": 500})
         await refund_is(ada.house, ada.events[0], f"{ada.payment}-1", "on_its_way", "done")
@@ -246,8 +250,7 @@ async def test_only_what_is_owed_counts_as_returned_in_another_way():
 
 @both_rules
 @pytest.mark.parametrize("action", ["release", "cancel the event"])
-async def test_a_payment_for_tickets_that_are_gone_is_refunded_as_too_late(rules, action):
-    """The organizer is not asked."""
+async def test_payment_for_released_or_cancelled_tickets_is_refunded_automatically(rules, action):
     async with a_shop(rules_version=rules) as (house, provider, event):
         registration, link = await bought(house, event)
         payment = (await begun(house, link))["id"]
@@ -266,7 +269,7 @@ async def test_a_payment_for_tickets_that_are_gone_is_refunded_as_too_late(rules
 
 @both_rules
 async def test_a_late_payment_for_a_transferred_ticket_of_a_cancelled_event_is_refunded(rules):
-    """Rules 10 pass its share on to the new holder even then."""
+    """Rules 10 assign part of the payment to the new holder even after the cancellation."""
     async with a_shop(rules_version=rules) as (house, provider, event):
         registration, link = await bought(house, event, seats=2)
         payment = (await begun(house, link))["id"]
@@ -284,7 +287,6 @@ async def test_a_late_payment_for_a_transferred_ticket_of_a_cancelled_event_is_r
 @pytest.mark.parametrize("updates", [False, True])
 @both_rules
 async def test_a_failed_refund_is_not_sent_again_after_rebooking(rules, updates):
-    """It stays listed, once."""
     async with a_purchase(rules, series=True) as ada:
         await ada.refund_seat()
         await ada.fail()
@@ -300,7 +302,7 @@ async def test_a_failed_refund_is_not_sent_again_after_rebooking(rules, updates)
 
 @both_rules
 async def test_a_failed_refund_of_a_cancelled_occurrence_pays_for_another(rules):
-    """Then nothing is owed. If that one is cancelled too, it is a new refund."""
+    """If the new registration is cancelled too, a new refund is sent."""
     async with a_purchase(rules, seats=1, series=True) as ada:
         await ada.house.organizer.post(f"/v1/events/{ada.events[0]}/cancel")
         await ada.post("money-returns", {})
@@ -337,7 +339,7 @@ async def test_a_new_holder_gets_their_own_money_back_after_rebooking():
 
 
 async def test_a_closed_checkout_that_is_paid_after_a_transfer_keeps_its_payer():
-    """The decider no longer knows who began it."""
+    """Once the checkout is closed, the ledger no longer records who started it."""
     async with a_shop() as (house, provider, event):
         registration, link = await bought(house, event)
         payment, payments = (await begun(house, link))["id"], house.service.features.online_payments
@@ -351,19 +353,19 @@ async def test_a_closed_checkout_that_is_paid_after_a_transfer_keeps_its_payer()
 
 
 async def test_a_new_holder_does_not_continue_the_previous_holders_checkout():
-    """It has the other's address, and their payment would count as the other's."""
+    """The checkout has Ada's e-mail address, and its payment would count as hers."""
     async with a_shop() as (house, provider, event):
         registration, link = await bought(house, event)
-        adas = await begun(house, link)
+        ada_checkout = await begun(house, link)
         assert (await house.organizer.post(f"/v1/registrations/{registration}/transfer", json=BO)).is_success
         link = house.signer.link(registration, 2)
-        assert adas["url"] not in (await house.public.get(f"/r/{link}/pay")).text
-        assert (await begun(house, link))["id"] != adas["id"]
-        assert not provider.pay(adas["id"])
+        assert ada_checkout["url"] not in (await house.public.get(f"/r/{link}/pay")).text
+        assert (await begun(house, link))["id"] != ada_checkout["id"]
+        assert not provider.pay(ada_checkout["id"])
 
 
 async def test_an_old_failure_enters_the_account_after_the_update():
-    """Promptly, without a mail, and only with what is still owed. A transferred ticket leaves it behind."""
+    """Only the amount still owed is entered, without a mail. It does not move with a transferred ticket."""
     async with a_purchase(10) as ada:
         await ada.refund_seat()
         await ada.fail()
@@ -382,8 +384,8 @@ async def test_an_old_failure_enters_the_account_after_the_update():
         assert await notices_of(ada.house) == mails
 
 
-async def test_a_refund_of_old_rules_fails_after_the_update():
-    """The account knows it under another id."""
+async def test_rules_10_refund_that_fails_after_the_upgrade_is_owed():
+    """The account records this refund under a different id."""
     async with a_purchase(10) as ada:
         await ada.refund_seat()
         await ada.house.adopt_newest_rules()
@@ -394,7 +396,7 @@ async def test_a_refund_of_old_rules_fails_after_the_update():
 
 
 async def test_an_old_refund_that_fails_is_not_mistaken_for_a_new_one():
-    """Both are of one payment and for the same amount."""
+    """Both refunds have the same payment and amount."""
     async with a_purchase(10) as ada:
         await ada.refund_seat()
         await ada.house.adopt_newest_rules()
@@ -409,7 +411,7 @@ async def test_an_old_refund_that_fails_is_not_mistaken_for_a_new_one():
 
 
 async def test_a_half_done_refund_is_finished_after_the_update(monkeypatch):
-    """Old rules had deducted it, but the provider was down."""
+    """Rules 10 had deducted the refund while the provider was down."""
 
     async def unavailable(*_):
         raise Unavailable("the provider is down")
@@ -428,8 +430,8 @@ async def test_a_half_done_refund_is_finished_after_the_update(monkeypatch):
         assert (ada.page.refunded_minor, await ada.balance()) == (4000, (4000, 0))
 
 
-async def test_commands_that_were_translated_just_before_the_update(monkeypatch):
-    """Rules 11 decide them. The failure is not entered a second time, with other money."""
+async def test_failure_in_rules_10_format_is_recorded_once_under_new_rules(monkeypatch):
+    """The commands were built for rules 10 just before the upgrade, but decided after it."""
 
     async with a_purchase(NEWEST_RULES) as ada:
         progress = ada.house.service.base.submitter.gateway.progress[0]

@@ -1,4 +1,7 @@
-"""Paying online: from the button to the ticket, and money that goes back."""
+"""Online payments from checkout to ticket, their refunds, and test mode (the provider `practice`).
+
+A provider's "notice" is its webhook.
+"""
 
 import pytest
 
@@ -25,8 +28,7 @@ from veltrix.payments.online.records import Stage
 from veltrix.texts import texts
 
 
-async def test_whoever_pays_has_the_ticket():
-    """After the provider's notice, or when the browser comes back. The same button leads to the same page."""
+async def test_payment_confirms_the_ticket_by_webhook_or_browser_return():
     async with a_shop() as (house, provider, event):
         registration, link = await bought(house, event)
         payment = await begun(house, link)
@@ -37,49 +39,48 @@ async def test_whoever_pays_has_the_ticket():
         await came(house, registration, "confirmed")
         second, link = await bought(house, event, "Bo")
         provider.pay((await begun(house, link))["id"])
-        back = await house.public.get(f"/r/{link}/paid")
-        assert back.headers["location"].endswith("done=paid")
+        redirect = await house.public.get(f"/r/{link}/paid")
+        assert redirect.headers["location"].endswith("done=paid")
         assert await status(house, second) == "confirmed"
         listed = (await house.organizer.get(f"/v1/events/{event}/online-payments")).json()["items"]
-        assert [each["state"] for each in listed] == ["paid", "paid"]
+        assert [item["state"] for item in listed] == ["paid", "paid"]
 
 
-async def test_people_come_back_in_the_language_that_they_chose():
-    """Not in their browser's. Of a payment that a program began, nobody knows it."""
+async def test_return_urls_keep_the_chosen_language():
+    """A payment started through the API has no chosen language."""
     async with a_shop() as (house, provider, event):
         _, link = await bought(house, event)
         await house.public.post(f"/r/{link}/pay?lang=fr", data={"key": strong_key()})
         opening = provider.page_of((await begun(house, link))["id"]).opening
         for url in (opening.success_url, opening.cancel_url):
-            back = await house.public.get(url, headers={"accept-language": "de"})
-            assert "lang=fr" in back.headers["location"]
+            redirect = await house.public.get(url, headers={"accept-language": "de"})
+            assert "lang=fr" in redirect.headers["location"]
         _, link = await bought(house, event, "Bo")
         payment = (await begun(house, link))["id"]
         assert provider.page_of(payment).opening.success_url.endswith(f"/paid?payment={payment}")
 
 
-async def test_who_comes_back_from_the_provider_is_promised_no_tickets_of_a_cancelled_event():
-    """Neither as theirs nor as reserved: the provider's page may have been open when it was cancelled."""
+async def test_return_page_promises_no_tickets_for_a_cancelled_event():
+    """The event may be cancelled while the buyer is on the provider's page."""
     async with a_shop() as (house, provider, event):
         (_, paid), (_, unpaid) = [await bought(house, event, name) for name in ("Ada", "Bo")]
         provider.pay((await begun(house, paid))["id"])
-        back = (await house.public.get(f"/r/{paid}/paid")).headers["location"]
-        assert "Payment received." in (await house.public.get(back)).text
+        redirect = (await house.public.get(f"/r/{paid}/paid")).headers["location"]
+        assert "Payment received." in (await house.public.get(redirect)).text
         await house.organizer.post(f"/v1/events/{event}/cancel")
-        assert "Payment received." not in (await house.public.get(back)).text
+        assert "Payment received." not in (await house.public.get(redirect)).text
         assert "wasn’t completed" not in (await house.public.get(f"/r/{unpaid}?done=unpaid")).text
 
 
-async def test_who_comes_back_without_a_payment_does_not_read_that_it_has_arrived():
-    """Tickets that are paid at the door are confirmed without one."""
+async def test_return_without_payment_does_not_claim_a_payment():
+    """Tickets paid at the door are confirmed without a payment."""
     async with a_shop(payment={"online": {}, "at_door": True}) as (house, _, event):
         link = (await house.register(event, person("Ada") | {"payment": "at_door"})).json()["link"]
-        back = (await house.public.get(f"/r/{link}/paid")).headers["location"]
-        assert "Your payment has arrived" not in (await house.public.get(back)).text
+        redirect = (await house.public.get(f"/r/{link}/paid")).headers["location"]
+        assert "Your payment has arrived" not in (await house.public.get(redirect)).text
 
 
-async def test_a_lost_answer_of_the_provider_costs_nothing():
-    """The payment is opened again, and a person pays once."""
+async def test_checkout_is_reopened_after_a_lost_provider_response():
     async with a_shop() as (house, provider, event):
         registration, link = await bought(house, event)
         provider.lost, provider.busy = 1, 0
@@ -87,8 +88,8 @@ async def test_a_lost_answer_of_the_provider_costs_nothing():
         assert payment["url"] is None
 
         async def opened():
-            found = await begun(house, link)
-            return found["url"] and found
+            checkout = await begun(house, link)
+            return checkout["url"] and checkout
 
         payment = await eventually(opened)
         provider.pay(payment["id"])
@@ -97,8 +98,8 @@ async def test_a_lost_answer_of_the_provider_costs_nothing():
         assert [page.refunded_minor for page in provider.pages.values()] == [0, 0]
 
 
-async def test_whoever_waited_for_an_hour_can_still_pay():
-    """The provider takes no payment that would close soon."""
+async def test_delayed_checkout_gets_a_new_expiry():
+    """The provider rejects a checkout that would expire soon."""
     async with a_shop() as (house, provider, event):
         _, link = await bought(house, event)
         provider.busy = 1
@@ -118,24 +119,22 @@ async def test_whoever_waited_for_an_hour_can_still_pay():
 @pytest.mark.parametrize(
     ("paid", "busy", "done"), [(True, 1, "paying"), (False, 1, "paying"), (False, 0, "unpaid")]
 )
-async def test_whoever_comes_back_is_not_asked_to_pay_twice(paid, busy, done):
-    """The provider does not answer now, so nobody knows yet whether they have paid."""
+async def test_returning_buyer_is_told_not_to_pay_again_while_the_status_is_unknown(paid, busy, done):
     async with a_shop() as (house, provider, event):
         registration, link = await bought(house, event)
         payment = await begun(house, link)
         if paid:
             provider.pay(payment["id"])
         provider.busy = busy
-        back = await house.public.get(f"/r/{link}/paid")
-        assert back.headers["location"].endswith(f"done={done}")
-        told = (await house.public.get(back.headers["location"])).text
-        assert ("wasn’t completed" in told, "Please don’t pay again" in told) == (not busy, bool(busy))
+        redirect = await house.public.get(f"/r/{link}/paid")
+        assert redirect.headers["location"].endswith(f"done={done}")
+        text = (await house.public.get(redirect.headers["location"])).text
+        assert ("wasn’t completed" in text, "Please don’t pay again" in text) == (not busy, bool(busy))
         if paid:
             await came(house, registration, "confirmed")
 
 
-async def test_a_lost_notice_costs_minutes_however_often_people_come_back():
-    """Each look on the way does not put off the next one."""
+async def test_repeated_visits_do_not_postpone_the_next_poll():
     async with a_shop() as (house, _, event):
         _, link = await bought(house, event)
         for _ in range(4):
@@ -144,8 +143,7 @@ async def test_a_lost_notice_costs_minutes_however_often_people_come_back():
         assert len(await house.documents.due("online_payment", soon_ms, 1)) == 1
 
 
-async def test_whoever_opens_their_page_has_the_ticket_although_the_notice_is_lost(monkeypatch):
-    """They closed the browser after paying, and come back from the mail."""
+async def test_opening_the_order_page_confirms_a_payment_whose_webhook_was_lost(monkeypatch):
     monkeypatch.setattr(lifecycle, "_JUST_LOOKED_MS", 0)
     async with a_shop() as (house, provider, event):
         registration, link = await bought(house, event)
@@ -154,8 +152,7 @@ async def test_whoever_opens_their_page_has_the_ticket_although_the_notice_is_lo
         await came(house, registration, "confirmed")
 
 
-async def test_a_refund_goes_back_the_way_the_money_came():
-    """It is taken from the registration first. One that the bank returns days later is owed again."""
+async def test_refund_is_deducted_once_and_restored_if_it_fails():
     async with a_shop() as (house, provider, event):
         registration, link = await bought(house, event)
         payment = await begun(house, link)
@@ -164,14 +161,14 @@ async def test_a_refund_goes_back_the_way_the_money_came():
         await came(house, registration, "confirmed")
         path = f"/v1/registrations/{registration}/refunds"
         body, key = {"payment": payment["id"], "amount_minor": 1000}, {"idempotency-key": strong_key()}
-        made = [await house.organizer.post(path, json=body, headers=key) for _ in range(2)][-1]
-        assert [each["amount_minor"] for each in made.json()["refunds"]] == [1000]
+        response = [await house.organizer.post(path, json=body, headers=key) for _ in range(2)][-1]
+        assert [item["amount_minor"] for item in response.json()["refunds"]] == [1000]
 
         async def paid_minor():
-            found = (await house.organizer.get(f"/v1/registrations/{registration}")).json()
-            return found["registration"]["payment"]["paid_minor"]
+            view = (await house.organizer.get(f"/v1/registrations/{registration}")).json()
+            return view["registration"]["payment"]["paid_minor"]
 
-        refund = made.json()["refunds"][0]["id"]
+        refund = response.json()["refunds"][0]["id"]
         await refund_is(house, event, refund, "on_its_way", "done")
         await noticed(house, payment["id"])
         await refund_is(house, event, refund, "done")
@@ -187,12 +184,11 @@ async def test_a_refund_goes_back_the_way_the_money_came():
         (fault,) = too_much.json()["errors"]
         assert fault["field"] == "/amount_minor"
         assert fault["remedy"] in ("give at most €25.00", "give at most €15.00"), (
-            "perhaps the failed one still counts"
+            "the failed refund may still be counted"
         )
 
 
-async def test_a_refund_is_taken_while_somebody_works_on_the_payment():
-    """The record changes between reading and writing it, which is no reason to refuse the organizer."""
+async def test_refund_request_succeeds_despite_a_concurrent_write():
     async with a_shop() as (house, provider, event):
         registration, link = await bought(house, event)
         payment = await begun(house, link)
@@ -201,20 +197,19 @@ async def test_a_refund_is_taken_while_somebody_works_on_the_payment():
         await came(house, registration, "confirmed")
         read, reads = house.documents.document, []
 
-        async def busy(organizer, kind, name):
-            found = await read(organizer, kind, name)
+        async def read_then_change(organizer, kind, name):
+            document = await read(organizer, kind, name)
             if kind == "online_payment" and not reads:
-                reads.append(await house.documents.change(found))
-            return found
+                reads.append(await house.documents.change(document))
+            return document
 
-        house.documents.document = busy
+        house.documents.document = read_then_change
         path = f"/v1/registrations/{registration}/refunds"
-        answer = await house.organizer.post(path, json={"payment": payment["id"]})
-        assert (answer.status_code, reads) == (200, [True]), answer.text
+        response = await house.organizer.post(path, json={"payment": payment["id"]})
+        assert (response.status_code, reads) == (200, [True]), response.text
 
 
-async def test_money_for_a_ticket_that_is_gone_goes_back_by_itself():
-    """Somebody gave up the hold while the provider took the money."""
+async def test_payment_for_a_released_hold_is_refunded_automatically():
     async with a_shop(pools=[{"key": "main", "capacity": 1}]) as (house, provider, event):
         registration, link = await bought(house, event)
         payment = await begun(house, link)
@@ -223,14 +218,13 @@ async def test_money_for_a_ticket_that_is_gone_goes_back_by_itself():
         await bought(house, event, "Bo")
         await noticed(house, payment["id"])
 
-        async def returned():
+        async def refunded_minor():
             return provider.page_of(payment["id"]).refunded_minor
 
-        assert await eventually(returned) == 2500
+        assert await eventually(refunded_minor) == 2500
 
 
-async def test_without_an_account_nobody_can_pay():
-    """The organizer enters one first, and a wrong key is refused."""
+async def test_payment_is_refused_without_a_valid_account():
     async with a_house(payment_providers={"stripe": SimulatedProvider()}) as house:
         await house.adopted()
         assert (
@@ -250,8 +244,7 @@ async def test_without_an_account_nobody_can_pay():
         assert refused.json()["type"].endswith("no_payment_account")
 
 
-async def test_money_that_moved_with_a_ticket_goes_back_to_the_card_that_paid():
-    """By itself if the friend's ticket becomes cheaper, and when the organizer decides it for the friend."""
+async def test_refund_of_a_transferred_ticket_goes_to_the_original_payment():
     async with a_shop() as (house, provider, event):
         buyer, link = await bought(house, event, category="vip")
         payment = (await begun(house, link))["id"]
@@ -260,49 +253,47 @@ async def test_money_that_moved_with_a_ticket_goes_back_to_the_card_that_paid():
         await came(house, buyer, "confirmed")
         seat = (await house.organizer.get(f"/v1/registrations/{buyer}")).json()["registration"]["seats"][0]
         friend = received_id(buyer, seat["number"])
-        given = {"seat": seat["number"], "contact": {"name": "Bo", "email": "bo@example.org"}}
-        assert (await house.organizer.post(f"/v1/registrations/{buyer}/transfer", json=given)).is_success
-        found = (await house.organizer.get(f"/v1/registrations/{friend}")).json()["registration"]
-        cheaper = {"seat": found["seats"][0]["number"], "category": "std"}
+        transfer = {"seat": seat["number"], "contact": {"name": "Bo", "email": "bo@example.org"}}
+        assert (await house.organizer.post(f"/v1/registrations/{buyer}/transfer", json=transfer)).is_success
+        view = (await house.organizer.get(f"/v1/registrations/{friend}")).json()["registration"]
+        cheaper = {"seat": view["seats"][0]["number"], "category": "std"}
         assert (await house.organizer.post(f"/v1/registrations/{friend}/move", json=cheaper)).is_success
 
-        async def returned():
+        async def refunded_minor():
             return provider.page_of(payment).refunded_minor
 
-        assert await eventually(returned) == 7400
+        assert await eventually(refunded_minor) == 7400
         await refund_recorded(house, provider, payment, 7400)
         body = {"payment": payment, "amount_minor": 1000}
         refused = await house.organizer.post(f"/v1/registrations/{buyer}/refunds", json=body)
         assert refused.json()["errors"][0]["field"] == "/amount_minor"
-        made = await house.organizer.post(f"/v1/registrations/{friend}/refunds", json=body)
-        assert [each["amount_minor"] for each in made.json()["refunds"]] == [7400, 1000]
-        assert await returned() == 8400
+        response = await house.organizer.post(f"/v1/registrations/{friend}/refunds", json=body)
+        assert [refund["amount_minor"] for refund in response.json()["refunds"]] == [7400, 1000]
+        assert await refunded_minor() == 8400
 
 
-async def test_after_passing_a_ticket_on_the_money_for_the_others_still_goes_back():
-    """The price of the ticket that is gone went along, so nothing of it is kept from its buyer."""
-    promised = {"returning": True, "refund_steps": [{"hours": 0, "percent": 100}]}
-    async with a_shop(**promised) as (house, provider, event):
+async def test_remaining_ticket_is_refunded_in_full_after_a_transfer():
+    refund_terms = {"returning": True, "refund_steps": [{"hours": 0, "percent": 100}]}
+    async with a_shop(**refund_terms) as (house, provider, event):
         buyer, link = await bought(house, event, seats=2)
         payment = (await begun(house, link))["id"]
         provider.pay(payment)
         await noticed(house, payment)
         await came(house, buyer, "confirmed")
         seats = (await house.organizer.get(f"/v1/registrations/{buyer}")).json()["registration"]["seats"]
-        given = {"seat": seats[0]["number"], "contact": {"name": "Bo", "email": "bo@example.org"}}
-        assert (await house.organizer.post(f"/v1/registrations/{buyer}/transfer", json=given)).is_success
+        transfer = {"seat": seats[0]["number"], "contact": {"name": "Bo", "email": "bo@example.org"}}
+        assert (await house.organizer.post(f"/v1/registrations/{buyer}/transfer", json=transfer)).is_success
         assert (await house.public.post(f"/v1/registrations/{link}/cancel", json={})).is_success
 
-        async def returned():
+        async def refunded_minor():
             return provider.page_of(payment).refunded_minor
 
-        assert await eventually(returned) == seats[1]["price"]["amount_minor"]
+        assert await eventually(refunded_minor) == seats[1]["price"]["amount_minor"]
 
 
-async def test_who_gets_no_refund_reads_that_it_comes_another_way():
-    """The card was closed meanwhile. A later dispute does not ask about that refund again."""
-    promised = {"returning": True, "refund_steps": [{"hours": 0, "percent": 100}]}
-    async with a_shop(**promised) as (house, provider, event):
+async def test_failed_refund_is_explained_and_stays_dismissed_after_a_dispute():
+    refund_terms = {"returning": True, "refund_steps": [{"hours": 0, "percent": 100}]}
+    async with a_shop(**refund_terms) as (house, provider, event):
         buyer, link = await bought(house, event)
         payment = (await begun(house, link))["id"]
         provider.pay(payment)
@@ -321,8 +312,8 @@ async def test_who_gets_no_refund_reads_that_it_comes_another_way():
         async def problems():
             return (await house.organizer.get(path)).json()["items"]
 
-        (found,) = await eventually(problems)
-        assert found["refunds"][0]["unsettled"]
+        (problem,) = await eventually(problems)
+        assert problem["refunds"][0]["unsettled"]
         text = (await house.public.get(f"/r/{link}")).text
         assert "The organizer will refund you another way." in text
         assert "To your card" not in text
@@ -330,20 +321,19 @@ async def test_who_gets_no_refund_reads_that_it_comes_another_way():
         assert await problems() == []
         page.disputed = True
         await noticed(house, payment)
-        (found,) = await eventually(problems)
-        assert (found["disputed"], found["refunds"][0]["unsettled"]) == (True, False)
+        (problem,) = await eventually(problems)
+        assert (problem["disputed"], problem["refunds"][0]["unsettled"]) == (True, False)
 
 
-async def test_what_was_paid_at_an_earlier_provider_goes_back_there(monkeypatch):
-    """With its own key. The new provider takes the next payments, and no provider sees a key of another."""
+async def test_refund_uses_the_original_provider_and_key_after_a_switch(monkeypatch):
     first, second, keys = SimulatedProvider(), SimulatedProvider(), []
     refund = first.refund
 
-    async def seen(account, order):
+    async def recording_refund(account, order):
         keys.append(account.secret)
         return await refund(account, order)
 
-    monkeypatch.setattr(first, "refund", seen)
+    monkeypatch.setattr(first, "refund", recording_refund)
     async with a_house(payment_providers={"stripe": first, "mollie": second}) as house:
         await house.adopted()
         event = await house.open_event(**TERMS)
@@ -354,16 +344,16 @@ async def test_what_was_paid_at_an_earlier_provider_goes_back_there(monkeypatch)
                 buyer, link = await bought(house, event)
                 payment = (await begun(house, link))["id"]
                 first.pay(payment)
-        await noticed(house, payment)  # the first provider says so after the change
+        await noticed(house, payment)  # Stripe's webhook arrives after the switch
         await came(house, buyer, "confirmed")
         body = {"payment": payment, "amount_minor": 500}
-        made = await house.organizer.post(f"/v1/registrations/{buyer}/refunds", json=body)
-        assert made.is_success
+        response = await house.organizer.post(f"/v1/registrations/{buyer}/refunds", json=body)
+        assert response.is_success
 
-        async def returned():
+        async def refunded_minor():
             return first.page_of(payment).refunded_minor
 
-        assert await eventually(returned) == 500
+        assert await eventually(refunded_minor) == 500
         assert set(keys) == {"rk_live_1"}
         _, link = await bought(house, event, "Bo")
         assert second.page_of((await begun(house, link))["id"])
@@ -372,8 +362,7 @@ async def test_what_was_paid_at_an_earlier_provider_goes_back_there(monkeypatch)
         assert "unknown_there" not in compared
 
 
-async def test_a_page_that_has_to_wait_speaks_of_no_key():
-    """That is for programs. Here, the ledger does not know the registration of a genuine link yet."""
+async def test_page_of_a_registration_not_yet_in_the_ledger_reloads_automatically():
     async with a_house() as house:
         registration = (await house.register(await house.open_event())).json()["registration"]["id"]
         link = house.service.base.signer.link(registration[:-4] + "0000", 1)
@@ -381,22 +370,25 @@ async def test_a_page_that_has_to_wait_speaks_of_no_key():
         assert (page.status_code, "This page will reload automatically.<" in page.text) == (503, True)
 
 
-async def test_who_pays_by_transfer_is_not_led_to_pay_twice():
-    """Their page has the account first, and then says that they can pay online instead."""
+async def test_bank_transfer_details_precede_the_online_alternative():
     async with a_house() as house:
         await house.adopted()
         await house.organizer.put("/v1/payment-account", json={"provider": "practice"})
         transfer = {"account_holder": "Acme", "iban": "DE89370400440532013000", "days": 14}
         event = await house.open_event(payment={"online": {}, "transfer": transfer})
         for method, instead in (("transfer", True), ("online", False)):
-            made = (await house.register(event, person(method) | {"payment": method})).json()["registration"]
-            text = (await house.public.get(f"/r/{house.service.base.signer.link(made['id'], 1)}")).text
+            registration = (await house.register(event, person(method) | {"payment": method})).json()[
+                "registration"
+            ]
+            text = (
+                await house.public.get(f"/r/{house.service.base.signer.link(registration['id'], 1)}")
+            ).text
             assert ("Pay online" in text) is instead
             assert text.find("Please transfer") < text.index('id="pay"')
 
 
-async def test_people_can_go_back_after_a_declined_practice_card():
-    """Browsers ask before they show the answer to a form again, so the page that says it is not one."""
+async def test_declined_test_mode_card_redirects_to_an_error_page():
+    """The redirect lets the buyer use the back button without resubmitting the form."""
     async with a_house() as house:
         await house.adopted()
         await house.organizer.put("/v1/payment-account", json={"provider": "practice"})
@@ -410,55 +402,54 @@ async def test_people_can_go_back_after_a_declined_practice_card():
         assert "The card was declined" not in (await house.public.get(page)).text
 
 
-@pytest.mark.parametrize(("provider", "practises"), [("practice", True), ("stripe", False)])
-async def test_an_event_says_that_payment_is_only_for_practice(provider, practises):
-    """Its page does, also in a frame, as soon as the organizer practises and until that ends."""
+@pytest.mark.parametrize(("provider", "is_test_mode"), [("practice", True), ("stripe", False)])
+async def test_event_page_shows_a_banner_only_in_test_mode(provider, is_test_mode):
     async with a_house(payment_providers={"stripe": SimulatedProvider()}) as house:
         await house.adopted()
         event = await house.open_event(payment={"online": {}, "at_door": True})
-        words = "Test mode: online payments are simulated, and their tickets aren’t valid. Other orders"
-        assert words not in (await house.public.get(f"/e/{event}")).text
+        banner = "Test mode: online payments are simulated, and their tickets aren’t valid. Other orders"
+        assert banner not in (await house.public.get(f"/e/{event}")).text
         account = {"provider": provider, "secret": "rk_live_1"}
         assert (await house.organizer.put("/v1/payment-account", json=account)).is_success
         for path in ("e", "embed"):
-            assert (words in (await house.public.get(f"/{path}/{event}")).text) is practises
+            assert (banner in (await house.public.get(f"/{path}/{event}")).text) is is_test_mode
         await house.organizer.delete("/v1/payment-account")
-        assert words not in (await house.public.get(f"/e/{event}")).text
+        assert banner not in (await house.public.get(f"/e/{event}")).text
 
 
-async def test_a_practice_ticket_says_what_it_is():
-    """On its page and in the PDF, whose texts are those of the wallets too."""
+async def test_test_mode_ticket_is_labelled_on_its_page_and_pdf():
     async with a_house() as house:
         await house.adopted()
         await house.organizer.put("/v1/payment-account", json={"provider": "practice"})
         event = await house.open_event(payment={"online": {}})
         _, link, _ = await practised(house, event)
-        for language, words in (("en", "Test ticket"), ("de", "Testticket"), ("fr", "Billet de test")):
+        for language, label in (("en", "Test ticket"), ("de", "Testticket"), ("fr", "Billet de test")):
             page = (await house.public.get(f"/r/{link}?lang={language}")).text
-            assert words in page and texts(language, "pages")["practice_ticket_note"] in page
+            assert label in page and texts(language, "pages")["practice_ticket_note"] in page
             assert "essai:" not in page
             (printed,) = pages_of(await house.public.get(f"/r/{link}/tickets.pdf?lang={language}"))
-            assert words in text_of(printed)
+            assert label in text_of(printed)
 
 
 @pytest.mark.parametrize("after", ["real", "none"])
-async def test_practice_tickets_are_gone_when_the_organizer_sells_in_earnest(after):
-    """Also those that were passed on. Others stay, and who has not paid yet can do so."""
+async def test_ending_test_mode_deletes_only_registrations_paid_in_test_mode(after):
     async with a_house(payment_providers={"stripe": SimulatedProvider()}) as house:
         await house.adopted()
         await house.organizer.put("/v1/payment-account", json={"provider": "practice"})
         event = await house.open_event(payment={"online": {}, "at_door": True})
         registration, link, ticket = await practised(house, event)
-        given, _, _ = await practised(house, event, "Bo")
-        passed_on = received_id(given, 2)
+        transferring, _, _ = await practised(house, event, "Bo")
+        passed_on = received_id(transferring, 2)
         seat = {"seat": 2, "contact": {"name": "Cleo", "email": "cleo@example.org"}}
-        assert (await house.organizer.post(f"/v1/registrations/{given}/transfer", json=seat)).is_success
-        unpaid, pays = await bought(house, event, "Dan")
-        old = await begun(house, pays)
+        assert (
+            await house.organizer.post(f"/v1/registrations/{transferring}/transfer", json=seat)
+        ).is_success
+        unpaid, unpaid_link = await bought(house, event, "Dan")
+        old_checkout = await begun(house, unpaid_link)
         at_door = (await house.register(event, person("Eve") | {"payment": "at_door"})).json()
         door = house.client(await house.new_key("door"))
         listed = (await door.get(f"/v1/events/{event}/check-ins")).json()["tickets"]
-        assert {each["status"] for each in listed if each["registration"] == registration} == {"practice"}
+        assert {row["status"] for row in listed if row["registration"] == registration} == {"practice"}
         assert (await house.organizer.get("/v1/payment-account")).json()["practised"] == 2
         scanned = await house.organizer.post(
             f"/v1/events/{event}/check-ins", json={"ticket": ticket, "scan_id": "1"}
@@ -470,33 +461,32 @@ async def test_practice_tickets_are_gone_when_the_organizer_sells_in_earnest(aft
         else:
             assert (await house.organizer.delete("/v1/payment-account")).status_code == 204
 
-        async def gone():
-            found = (await house.organizer.get(f"/v1/events/{event}/online-payments")).json()
-            return not found["items"]
+        async def payments_deleted():
+            payments = (await house.organizer.get(f"/v1/events/{event}/online-payments")).json()
+            return not payments["items"]
 
-        await eventually(gone)
-        for each in (registration, given, passed_on):
-            assert (await house.organizer.get(f"/v1/registrations/{each}")).status_code == 404
+        await eventually(payments_deleted)
+        for registration_id in (registration, transferring, passed_on):
+            assert (await house.organizer.get(f"/v1/registrations/{registration_id}")).status_code == 404
         assert (await house.public.get(f"/r/{link}")).status_code == 404
         listed = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
-        assert {each["id"] for each in listed} == {unpaid, at_door["registration"]["id"]}
+        assert {row["id"] for row in listed} == {unpaid, at_door["registration"]["id"]}
         summary = (await house.organizer.get(f"/v1/events/{event}/summary")).json()
         assert summary["registrations"] == {"held": 1, "confirmed": 1}
         if after == "real":
-            assert (await begun(house, pays))["id"] != old["id"]
+            assert (await begun(house, unpaid_link))["id"] != old_checkout["id"]
 
 
-async def test_a_notice_at_the_same_moment_hides_no_payment(monkeypatch):
-    """The record changes while the money is recorded. It is paid all the same, at the first look."""
+async def test_payment_is_recorded_despite_a_concurrent_webhook(monkeypatch):
     async with a_shop() as (house, provider, event):
         _, link = await bought(house, event)
         payment = await begun(house, link)
-        records, noticed_too = house.service.features.online_payments.records, []
+        records, concurrent_writes = house.service.features.online_payments.records, []
         change = records.change
 
         async def interrupted(record, value, **fields):
-            if value.stage is Stage.PAID and not noticed_too:
-                noticed_too.append(await change(record, record.value, due_ms=1))
+            if value.stage is Stage.PAID and not concurrent_writes:
+                concurrent_writes.append(await change(record, record.value, due_ms=1))
             return await change(record, value, **fields)
 
         monkeypatch.setattr(records, "change", interrupted)
@@ -504,44 +494,42 @@ async def test_a_notice_at_the_same_moment_hides_no_payment(monkeypatch):
         record = await house.service.features.online_payments.advance(
             await records.get("acme", payment["id"])
         )
-        assert noticed_too
+        assert concurrent_writes
         assert record.value.stage is Stage.PAID
 
 
-async def test_nobody_orders_what_they_cannot_pay():
-    """After the organizer has ended practice, the page says why nobody can buy. Other ways to pay go on."""
+async def test_online_orders_are_refused_without_an_account_but_other_methods_work():
 
-    def why(refused):
+    def problem_type(refused):
         return refused.json()["type"].rpartition(":")[2]
 
     async with a_house() as house:
         await house.adopted()
         await house.organizer.put("/v1/payment-account", json={"provider": "practice"})
-        only = await house.open_event(payment={"online": {}})
-        also = await house.open_event(payment={"online": {}, "at_door": True})
-        assert "Buy now" in (await house.public.get(f"/e/{only}?step=details")).text
+        online_only = await house.open_event(payment={"online": {}})
+        online_or_door = await house.open_event(payment={"online": {}, "at_door": True})
+        assert "Buy now" in (await house.public.get(f"/e/{online_only}?step=details")).text
         await house.organizer.delete("/v1/payment-account")
-        text = (await house.public.get(f"/e/{only}?step=details")).text
+        text = (await house.public.get(f"/e/{online_only}?step=details")).text
         assert "Buy now" not in text
         assert "because online payment isn’t set up" in text
-        assert why(await house.register(only, person("Ada"))) == "no_payment_account"
-        text = (await house.public.get(f"/e/{also}?step=details")).text
+        assert problem_type(await house.register(online_only, person("Ada"))) == "no_payment_account"
+        text = (await house.public.get(f"/e/{online_or_door}?step=details")).text
         assert "Buy now" in text
         assert "Card or online" not in text
         online = person("Ada") | {"payment": "online"}
-        assert why(await house.register(also, online)) == "no_payment_account"
-        made = (await house.register(also, person("Ada"))).json()["registration"]
-        assert (made["status"], made["payment"]["method"]) == ("confirmed", "at_door")
+        assert problem_type(await house.register(online_or_door, online)) == "no_payment_account"
+        registration = (await house.register(online_or_door, person("Ada"))).json()["registration"]
+        assert (registration["status"], registration["payment"]["method"]) == ("confirmed", "at_door")
 
 
-async def test_whoever_accepts_a_practice_ticket_reads_that_it_is_one():
-    """Before they enter their name."""
+async def test_transfer_offer_discloses_a_test_mode_ticket():
     async with a_house() as house:
         await house.adopted()
         await house.organizer.put("/v1/payment-account", json={"provider": "practice"})
         _, link, _ = await practised(house, await house.open_event(payment={"online": {}}))
         seat = (await house.public.get(f"/v1/registrations/{link}")).json()["registration"]["seats"][0]
-        made = await house.public.post(f"/v1/registrations/{link}/offers", json={"seat": seat["number"]})
-        assert made.is_success, made.text
-        page = await house.public.get(made.json()["url"].partition("//")[2].partition("/")[2])
+        offer = await house.public.post(f"/v1/registrations/{link}/offers", json={"seat": seat["number"]})
+        assert offer.is_success, offer.text
+        page = await house.public.get(offer.json()["url"].partition("//")[2].partition("/")[2])
         assert "test tickets aren’t valid at the door" in page.text

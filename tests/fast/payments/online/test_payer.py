@@ -1,4 +1,4 @@
-"""Who paid for a ticket that somebody else has now: they get the money, and hear of it."""
+"""After a ticket transfer, refunds and their mails go to the person who paid, not to the current holder."""
 
 import html
 import re
@@ -37,30 +37,30 @@ WITH_DINNER = STEPS | {
 
 
 async def refunded(house, registration, payment, minor=1000):
-    """The organizer gives a part back."""
+    """Refund part of a payment as the organizer and return the refund id."""
     body = {"payment": payment, "amount_minor": minor}
-    answer = await house.organizer.post(f"/v1/registrations/{registration}/refunds", json=body)
-    assert answer.status_code == 200, answer.text
-    return answer.json()["refunds"][-1]["id"]
+    response = await house.organizer.post(f"/v1/registrations/{registration}/refunds", json=body)
+    assert response.status_code == 200, response.text
+    return response.json()["refunds"][-1]["id"]
 
 
 @pytest.mark.parametrize("updates", [False, True])
 @pytest.mark.parametrize("whole", [True, False])
-async def test_who_paid_hears_of_refunds_for_a_ticket_that_was_passed_on(whole, updates):
-    """Under old rules, which did not record them. The mail does not say who has the ticket."""
+async def test_payer_is_mailed_about_refunds_of_a_transferred_ticket(whole, updates):
+    """Rules 10 did not record the payer. The mail must not name the new holder."""
     async with a_shop(rules_version=10) as (house, provider, event):
         registration, _, payment = await paid(house, provider, event)
-        own = await refunded(house, registration, payment, 100)
-        await refund_is(house, event, own, "on_its_way", "done")
-        assert letters(house) == [], "the registration's own mail says it"
+        first_refund = await refunded(house, registration, payment, 100)
+        await refund_is(house, event, first_refund, "on_its_way", "done")
+        assert letters(house) == [], "the regular refund notice is enough"
         seats = (await house.organizer.get(f"/v1/registrations/{registration}")).json()["registration"][
             "seats"
         ]
         path, seat = f"/v1/registrations/{registration}/transfer", seats[0]["number"]
-        given = await house.organizer.post(path, json=BO if whole else BO | {"seat": seat})
-        assert given.status_code == 200, given.text
+        response = await house.organizer.post(path, json=BO if whole else BO | {"seat": seat})
+        assert response.status_code == 200, response.text
         listed = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
-        (holder,) = [each["id"] for each in listed if each["contact"]["name"] == "Bo"]
+        (holder,) = [row["id"] for row in listed if row["contact"]["name"] == "Bo"]
         if updates:
             await house.adopt_newest_rules()
         refund = await refunded(house, holder, payment)
@@ -74,11 +74,11 @@ async def test_who_paid_hears_of_refunds_for_a_ticket_that_was_passed_on(whole, 
         await noticed(house, payment)
         await eventually(lambda: told(house, 2))
         assert letters(house)[-1][1] == "Refund failed: Party"
-        assert own != refund
+        assert first_refund != refund
 
 
-async def test_a_payer_whom_the_account_knows_gets_no_second_mail():
-    """The refund's fact notifies them."""
+async def test_payer_recorded_in_the_ledger_gets_no_extra_mail():
+    """The regular refund notice already reaches the payer."""
     async with a_shop() as (house, provider, event):
         registration, _, payment = await paid(house, provider, event)
         await house.organizer.post(f"/v1/registrations/{registration}/transfer", json=BO)
@@ -87,23 +87,22 @@ async def test_a_payer_whom_the_account_knows_gets_no_second_mail():
         assert letters(house) == []
 
 
-async def test_the_page_of_who_paid_says_what_became_of_the_money():
-    """Once the ticket that they passed on is cancelled, without a word about who had it."""
+async def test_payers_page_shows_the_refund_without_naming_the_holder():
     async with a_shop(**STEPS) as (house, provider, event):
         registration, link, payment = await paid(house, provider, event)
         page = f"/r/{link}?lang=en"
         (seat,) = (await house.organizer.get(f"/v1/registrations/{registration}")).json()["registration"][
             "seats"
         ]
-        given = await house.organizer.post(
+        response = await house.organizer.post(
             f"/v1/registrations/{registration}/transfer", json=BO | {"seat": seat["number"]}
         )
-        assert given.status_code == 200, given.text
+        assert response.status_code == 200, response.text
         assert "You get back" not in (await house.public.get(page)).text
         listed = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
-        (holder,) = [each["id"] for each in listed if each["contact"]["name"] == "Bo"]
+        (holder,) = [row["id"] for row in listed if row["contact"]["name"] == "Bo"]
         await house.organizer.post(f"/v1/registrations/{holder}/cancel")
-        await refund_recorded(house, provider, payment, 1250)  # as was promised
+        await refund_recorded(house, provider, payment, 1250)  # 50% under the refund terms
         text = html.unescape((await house.public.get(page)).text)
         assert "What you passed on" in text
         assert sums(text)["Not decided yet"] == "€12.50"
@@ -116,58 +115,55 @@ async def test_the_page_of_who_paid_says_what_became_of_the_money():
 
 
 async def with_own_dinner(house, provider, event):
-    """Ada pays for a ticket and passes it on to Bo, who pays for a dinner: the link and both payments."""
-    registration, _, adas = await paid(house, provider, event)
+    """Transfer Ada's paid ticket to Bo, who buys a dinner. Return Bo's link and both payment ids."""
+    registration, _, ada_payment = await paid(house, provider, event)
     await house.organizer.post(f"/v1/registrations/{registration}/transfer", json=BO)
     base = house.service.base
-    found = await base.ports.queries.registration(registration)
-    link = base.signer.link(found.id, found.holder)
-    body = {"seat": found.seats[0].number, "category": "dinner"}
+    stored = await base.ports.queries.registration(registration)
+    link = base.signer.link(stored.id, stored.holder)
+    body = {"seat": stored.seats[0].number, "category": "dinner"}
     chosen = await house.public.post(f"/v1/registrations/{link}/addons", json=body)
     assert chosen.is_success, chosen.text
-    bos = (await begun(house, link))["id"]
-    provider.pay(bos)
+    bo_payment = (await begun(house, link))["id"]
+    provider.pay(bo_payment)
     await house.public.get(f"/r/{link}/paid")
-    return link, adas, bos
+    return link, ada_payment, bo_payment
 
 
-async def test_an_extra_goes_back_to_the_card_of_the_holder_who_paid_it():
-    """Page and mail say whose money it is. Who paid for the ticket hears nothing."""
+async def test_addon_is_refunded_to_the_holder_who_paid_for_it():
     async with a_shop() as (house, provider, _):
         event = await house.open_event(payment={"online": {}}, **WITH_DINNER)
-        link, adas, bos = await with_own_dinner(house, provider, event)
+        link, ada_payment, bo_payment = await with_own_dinner(house, provider, event)
         page = (await house.public.get(f"/r/{link}?lang=en")).text
         assert "Someone else paid for this ticket" not in page
         dialog = await read(house, f"/r/{link}/cancel")
         assert "You get €5 back To your card" in dialog
         assert TO_OTHER_PAYER in dialog
         assert "€12.50" not in page + dialog
-        found = (await house.public.get(f"/v1/registrations/{link}")).json()["registration"]
-        await give_back(house, link, found["seats"][1]["number"])
-        await gone_back(provider, bos, 500)
-        assert (provider.page_of(adas).refunded_minor, letters(house)) == (0, [])
-        facts = [each.fact for each in await house.ledger.facts(0, -1, 1_000)]
-        (after,) = [each.registration for each in facts if each.kind == "registration.seat_cancelled"]
-        held = (await house.service.base.event_cache.latest(event)).event
-        balance = balance_of(after, held, house.clock.now_ms())
+        view = (await house.public.get(f"/v1/registrations/{link}")).json()["registration"]
+        await give_back(house, link, view["seats"][1]["number"])
+        await gone_back(provider, bo_payment, 500)
+        assert (provider.page_of(ada_payment).refunded_minor, letters(house)) == (0, [])
+        facts = [record.fact for record in await house.ledger.facts(0, -1, 1_000)]
+        (after,) = [fact.registration for fact in facts if fact.kind == "registration.seat_cancelled"]
+        event_state = (await house.service.base.event_cache.latest(event)).event
+        balance = balance_of(after, event_state, house.clock.now_ms())
         assert balance.sums()["refund"] == 500
 
 
-async def test_both_payers_get_their_part_after_another_date_was_taken():
-    """What each paid for is known there too."""
+async def test_each_payer_is_refunded_after_a_rebooking():
     async with a_shop() as (house, provider, _):
         _, events = await a_course(house, payment={"online": {}}, **WITH_DINNER)
-        link, adas, bos = await with_own_dinner(house, provider, events[0])
+        link, ada_payment, bo_payment = await with_own_dinner(house, provider, events[0])
         moved = await take(house, link, events[1])
         (link,) = re.findall(r"/r/(\w+)", moved.headers["location"])
         assert TO_OTHER_PAYER in (await house.public.get(f"/r/{link}/cancel?lang=en")).text
         await give_back(house, link)
-        await gone_back(provider, adas, 1250)
-        await gone_back(provider, bos, 500)
+        await gone_back(provider, ada_payment, 1250)
+        await gone_back(provider, bo_payment, 500)
 
 
-async def test_who_paid_reads_of_no_refund_when_the_ticket_takes_another_date():
-    """Their page follows the money there."""
+async def test_payers_page_follows_the_ticket_through_a_rebooking():
     async with a_shop() as (house, provider, _):
         _, events = await a_course(house, payment={"online": {}}, **WITH_DINNER)
         registration, link, payment = await paid(house, provider, events[0])
@@ -184,9 +180,11 @@ async def test_who_paid_reads_of_no_refund_when_the_ticket_takes_another_date():
 
 
 @pytest.mark.parametrize("rules", [10, NEWEST_RULES])
-async def test_a_refund_is_not_made_of_money_that_has_just_moved(monkeypatch, rules):
-    """It was paid twice, and the refund of one payment was requested. Then a ticket takes that money along
-    under old rules, or it is refunded by hand. Nothing is left for the organizer."""
+async def test_refund_is_dropped_if_its_money_moves_concurrently(monkeypatch, rules):
+    """The ticket is paid twice.
+
+    Before the automatic refund is recorded, a ticket transfer (rules 10) or a manual refund takes the excess.
+    """
     async with a_shop(rules_version=rules) as (house, provider, event):
         registration, link = await bought(house, event)
         payment, path = (await begun(house, link))["id"], f"/v1/registrations/{registration}"
@@ -214,20 +212,19 @@ async def test_a_refund_is_not_made_of_money_that_has_just_moved(monkeypatch, ru
 
 
 async def told(house, count=1):
-    """Whether so many letters were written."""
+    """Return whether at least `count` direct mails were written."""
     return len(letters(house)) >= count
 
 
-async def test_people_read_the_later_date_after_the_event_was_moved():
-    """What the event promises now counts for them too, so their page says so."""
+async def test_refund_deadline_moves_with_the_event():
     async with a_shop(**STEPS) as (house, provider, event):
         _, link, _ = await paid(house, provider, event)
         event_path, page = f"/v1/events/{event}", f"/r/{link}/cancel?lang=en"
-        shown = (await house.organizer.get(event_path)).json()
+        view = (await house.organizer.get(event_path)).json()
         before = until(await house.public.get(page))
         body = {"full_refund_until": None}
         for field in "starts_at", "ends_at":
-            body[field] = (datetime.fromisoformat(shown[field]) + timedelta(days=100)).isoformat()
+            body[field] = (datetime.fromisoformat(view[field]) + timedelta(days=100)).isoformat()
         moved = await house.organizer.patch(event_path, json=body)
         assert moved.status_code == 200, moved.text
         after = until(await house.public.get(page))
@@ -235,27 +232,26 @@ async def test_people_read_the_later_date_after_the_event_was_moved():
 
 
 def until(page):
-    """Until when half the price comes back, as a registration's page says it."""
-    found = re.search(r"50% refund until (\d+ \w+ \d+)", " ".join(page.text.split()))
-    assert found, page.text
-    return datetime.strptime(found[1], "%d %B %Y").replace(tzinfo=UTC)
+    """Return the deadline for a 50% refund shown on the page."""
+    match = re.search(r"50% refund until (\d+ \w+ \d+)", " ".join(page.text.split()))
+    assert match, page.text
+    return datetime.strptime(match[1], "%d %B %Y").replace(tzinfo=UTC)
 
 
 @pytest.mark.parametrize("whole", [True, False])
-async def test_practice_shows_the_mail_to_who_paid(whole):
-    """As with real money under old rules, but it says that none moves."""
+async def test_payers_refund_mail_in_test_mode_says_that_no_money_moved(whole):
     async with a_house(rules_version=10) as house:
         await house.adopted()
         await house.organizer.put("/v1/payment-account", json={"provider": "practice"})
         event = await house.open_event(payment={"online": {}})
         registration, _, _ = await practised(house, event)
-        seen = (await house.organizer.get(f"/v1/registrations/{registration}")).json()["registration"]
-        seat = {} if whole else {"seat": seen["seats"][0]["number"]}
+        view = (await house.organizer.get(f"/v1/registrations/{registration}")).json()["registration"]
+        seat = {} if whole else {"seat": view["seats"][0]["number"]}
         path = f"/v1/registrations/{registration}/transfer"
         assert (await house.organizer.post(path, json=BO | seat)).is_success
         listed = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
-        (holder,) = [each["id"] for each in listed if each["contact"]["name"] == "Bo"]
-        payment = seen["payment"]["money"][0]["reference"]
+        (holder,) = [row["id"] for row in listed if row["contact"]["name"] == "Bo"]
+        payment = view["payment"]["money"][0]["reference"]
         await refunded(house, holder, payment)
         await eventually(lambda: told(house))
         ((to, subject, text),) = letters(house)
@@ -263,28 +259,26 @@ async def test_practice_shows_the_mail_to_who_paid(whole):
         assert "This is a test order: no real money moved" in text
 
 
-async def test_a_moved_event_promises_the_money_to_who_paid():
-    """And not to whoever has the ticket now."""
+async def test_event_change_mail_promises_the_refund_to_the_payer():
     async with a_shop(returning=False) as (house, provider, event):
         registration, _, _ = await paid(house, provider, event)
-        made = await house.organizer.post(f"/v1/registrations/{registration}/transfer", json=BO)
-        assert made.status_code == 200, made.text
+        response = await house.organizer.post(f"/v1/registrations/{registration}/transfer", json=BO)
+        assert response.status_code == 200, response.text
         await house.organizer.patch(f"/v1/events/{event}", json={"venue": "New Barn"})
-        found = await house.service.base.ports.queries.registration(registration)
+        stored = await house.service.base.ports.queries.registration(registration)
         moved = (await house.service.base.event_cache.latest(event)).event
-        said = mail_text(NoticeKind.EVENT_CHANGED, found, moved, house.clock.now_ms())
-        assert re.search("a full refund until .* What someone else paid is refunded to them.", said)
-        assert "you get" not in said
+        text = mail_text(NoticeKind.EVENT_CHANGED, stored, moved, house.clock.now_ms())
+        assert re.search("a full refund until .* What someone else paid is refunded to them.", text)
+        assert "you get" not in text
 
 
-async def test_mails_after_the_event_do_not_speak_of_giving_back():
-    """Such as that with a corrected invoice, in an organizer's template."""
+async def test_mails_after_the_event_omit_the_refund_terms():
     async with a_shop(**STEPS) as (house, provider, event):
         registration, _, _ = await paid(house, provider, event)
-        found = await house.service.base.ports.queries.registration(registration)
-        held = (await house.service.base.event_cache.latest(event)).event
+        stored = await house.service.base.ports.queries.registration(registration)
+        event_state = (await house.service.base.event_cache.latest(event)).event
         before, after = (
-            mail_text(NoticeKind.INVOICE, found, held, at_ms, "{{ seats }}")
-            for at_ms in (house.clock.now_ms(), held.spec.ends_ms())
+            mail_text(NoticeKind.INVOICE, stored, event_state, at_ms, "{{ seats }}")
+            for at_ms in (house.clock.now_ms(), event_state.spec.ends_ms())
         )
         assert before.startswith(after) and "until" in before.removeprefix(after)

@@ -1,12 +1,11 @@
-"""Payments while something else happens to them. The simulator found each of these."""
+"""Regression tests for race conditions in online payments, all found by the simulator."""
 
 from tests.support.clock import wall_clock
 from tests.support.payments.shop import a_shop, begun, bought, eventually, noticed
 from veltrix.payments.online import purchases
 
 
-async def test_no_page_opens_for_places_that_were_given_up():
-    """Somebody waits for the provider, and gives up meanwhile. Nobody can pay for nothing after that."""
+async def test_checkout_is_not_opened_after_the_hold_was_released():
     async with a_shop() as (house, provider, event):
         registration, link = await bought(house, event)
         provider.busy = 1
@@ -17,15 +16,14 @@ async def test_no_page_opens_for_places_that_were_given_up():
 
         async def closed():
             service = house.service.features.online_payments
-            found = await service.advance(await service.records.get("acme", payment["id"]))
-            return found.value.stage == "closed"
+            record = await service.advance(await service.records.get("acme", payment["id"]))
+            return record.value.stage == "closed"
 
         await eventually(closed)
         assert provider.pages == {}
 
 
-async def test_places_stay_held_while_the_provider_fails(monkeypatch):
-    """However often it is asked. Whoever waits has time to pay afterwards."""
+async def test_hold_is_extended_while_the_provider_is_unavailable(monkeypatch):
     monkeypatch.setattr(purchases, "_WAITED_MS", 0)
     monkeypatch.setattr(purchases, "_EXTENDED_MS", 1)
     async with a_shop(payment={"online": {"minutes": 5}}) as (house, provider, event):
@@ -36,14 +34,13 @@ async def test_places_stay_held_while_the_provider_fails(monkeypatch):
         for _ in range(2):
             wall_clock.advance(2)
             await service.advance(await service.records.get("acme", payment["id"]))
-            shown = (await house.organizer.get(f"/v1/registrations/{registration}")).json()["registration"]
-            deadlines.append(shown["hold_deadline"])
+            view = (await house.organizer.get(f"/v1/registrations/{registration}")).json()["registration"]
+            deadlines.append(view["hold_deadline"])
         assert deadlines[0] < deadlines[1]
 
 
-async def test_what_the_organizer_gives_back_is_not_returned_twice():
-    """They refund a cent at the moment in which the money arrives for a ticket that is gone. The rest of it
-    goes back by itself, and nobody has to deal with anything."""
+async def test_manual_refund_racing_an_automatic_refund_does_not_refund_twice():
+    """The organizer refunds one cent just as the payment for a released ticket arrives."""
     async with a_shop() as (house, provider, event):
         registration, link = await bought(house, event)
         payment = (await begun(house, link))["id"]
@@ -55,23 +52,23 @@ async def test_what_the_organizer_gives_back_is_not_returned_twice():
         async def paid_and_refunded(*args):
             recorded, purchases.paid = await paid(*args), paid
             body = {"payment": payment, "amount_minor": 1}
-            answer = await house.organizer.post(f"/v1/registrations/{registration}/refunds", json=body)
-            assert answer.status_code == 200, answer.text
+            response = await house.organizer.post(f"/v1/registrations/{registration}/refunds", json=body)
+            assert response.status_code == 200, response.text
             return recorded
 
         purchases.paid = paid_and_refunded
         await noticed(house, payment)
 
-        async def returned():
+        async def is_fully_refunded():
             return provider.page_of(payment).refunded_minor == 2500
 
-        await eventually(returned)
+        await eventually(is_fully_refunded)
         problems = await house.organizer.get(f"/v1/events/{event}/online-payment-problems")
         assert problems.json()["items"] == []
 
 
 async def test_no_worker_claims_a_refund_that_a_request_is_sending():
-    """So the response has the result of the refund."""
+    """Otherwise the response would lack the refund's result."""
     async with a_shop() as (house, provider, event):
         registration, link = await bought(house, event)
         payment = (await begun(house, link))["id"]
@@ -86,5 +83,5 @@ async def test_no_worker_claims_a_refund_that_a_request_is_sending():
 
         provider.refund = refund_after_a_round
         body = {"payment": payment, "amount_minor": 500}
-        answer = await house.organizer.post(f"/v1/registrations/{registration}/refunds", json=body)
-        assert [each["state"] for each in answer.json()["refunds"]] == ["on_its_way"]
+        response = await house.organizer.post(f"/v1/registrations/{registration}/refunds", json=body)
+        assert [item["state"] for item in response.json()["refunds"]] == ["on_its_way"]

@@ -1,4 +1,7 @@
-"""A payment writes little, and a crash at any of its writes neither loses nor doubles it."""
+"""An online payment takes four writes of its record.
+
+A crash at any of them neither loses nor duplicates the payment.
+"""
 
 import asyncio
 from contextlib import asynccontextmanager
@@ -16,7 +19,10 @@ STAGES = ["waiting", "open", "open", "paid"]
 
 
 class Purchase:
-    """One buyer's payment, whose requests and workers die `crash_at` a write: (number, is_stored)."""
+    """A payment whose request and worker crash at one write.
+
+    `crash_at` is the index of that write and whether it is stored before the crash.
+    """
 
     def __init__(self, house, provider, link, crash_at):
         self.house, self.provider, self.link, self.crash_at = house, provider, link, crash_at
@@ -49,7 +55,7 @@ class Purchase:
         await self.payments.run()
 
     async def send(self, request, *arguments):
-        """Buyers and providers repeat a request that got no response."""
+        """Send a request and retry it after a crash, as buyers and providers do."""
         self.request = asyncio.create_task(request(self.house, *arguments))
         await asyncio.wait([self.request])
         return await request(self.house, *arguments) if self.request.cancelled() else self.request.result()
@@ -74,7 +80,7 @@ async def a_purchase(crash_at=None):
 
 @in_simulated_time
 async def test_an_ordinary_payment_is_written_four_times():
-    """It then rests until the poll that makes up for lost webhooks."""
+    """The next work is the poll for lost webhooks, one to two days later."""
     async with a_purchase() as (purchase, registration, payment):
         await purchase.send(noticed, payment)
         await asyncio.sleep(5)
@@ -88,7 +94,6 @@ async def test_an_ordinary_payment_is_written_four_times():
 @pytest.mark.parametrize("number", range(len(STAGES)))
 @in_simulated_time
 async def test_a_crash_at_any_write_records_the_payment_once(number, is_stored):
-    """Although the buyer never returns from the provider."""
     async with a_purchase((number, is_stored)) as (purchase, registration, payment):
         await purchase.send(noticed, payment)
         await asyncio.sleep(limits.WORK_LEASE_S + 5)
@@ -102,7 +107,10 @@ async def test_a_crash_at_any_write_records_the_payment_once(number, is_stored):
 
 @in_simulated_time
 async def test_money_that_became_owed_during_a_crash_is_refunded():
-    """The repeated command's decision does not show the cancellation, whose fact was lost too."""
+    """The retried command returns its original decision, which predates the cancellation.
+
+    The wake-up by the cancellation is lost too.
+    """
     async with a_purchase((STAGES.index("paid"), False)) as (purchase, _, payment):
         await purchase.send(noticed, payment)
         await purchase.crashed.wait()

@@ -1,4 +1,6 @@
-"""The lists of waiting and failed refunds follow the payment, also if a process dies or is overtaken."""
+"""The indexes of waiting and failed refunds stay consistent with the payment record after crashes and
+races.
+"""
 
 import asyncio
 
@@ -11,7 +13,7 @@ from veltrix.payments.online.refunds import OnlineRefundProcessor
 from veltrix.payments.online.unresolved_refunds import UnresolvedRefundIndex
 
 SLOW_S = 10
-"""Long enough for a worker to finish the same payment."""
+"""A delay in which a worker can finish the same payment."""
 
 
 async def waiting(shop):
@@ -44,7 +46,7 @@ async def retry(shop, buyer):
 
 
 def hang_before_indexing(patch):
-    """The process gets no further once it has stored a refund that waits."""
+    """Make the process hang after it stores a waiting refund, before it updates the index."""
     update = PaymentProblemIndex.update
 
     async def hang(self, record):
@@ -71,7 +73,6 @@ def delay_first_call(patch, owner, name, applies=lambda *_: True):
 @pytest.mark.parametrize("provider", ["stripe", "mollie"])
 @in_simulated_time
 async def test_a_waiting_refund_is_listed_after_a_crash(provider, monkeypatch):
-    """The process dies between the payment's record and the index."""
     async with a_restored_shop(provider) as shop:
         hang_before_indexing(monkeypatch)
         ada = await buy_and_cancel_without_balance(shop)
@@ -84,7 +85,7 @@ async def test_a_waiting_refund_is_listed_after_a_crash(provider, monkeypatch):
 
 @in_simulated_time
 async def test_a_retry_that_a_worker_overtakes_stays_listed_as_waiting(monkeypatch):
-    """The request ends last, with the payment as it was before the provider had the refund."""
+    """The request finishes last, holding a payment record from before the provider received the refund."""
     async with a_restored_shop() as shop:
         ada = await buy_and_cancel_without_balance(shop)
         await fail_last_refund(shop, ada)

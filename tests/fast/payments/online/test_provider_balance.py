@@ -1,5 +1,6 @@
-"""The organizer's account at Stripe or Mollie: an empty balance, refunds in the dashboard, another currency,
-manual payouts, and the allowance of reads."""
+"""Conditions of the organizer's account at Stripe or Mollie: refunds that wait for balance, refunds made
+in the provider's dashboard, currency conversion, manual payouts and API read quotas.
+"""
 
 from __future__ import annotations
 
@@ -55,9 +56,9 @@ async def page_of(shop, buyer):
 
 async def payout_parts(shop):
     (payout,) = (await shop.get("/v1/payouts"))["items"]
-    shown = await shop.get(f"/v1/payouts/{payout['id']}")
-    parts = {part["kind"]: part["amount_minor"] for part in shown["parts"] if part["event"] == shop.event}
-    return parts, shown["rest_minor"]
+    details = await shop.get(f"/v1/payouts/{payout['id']}")
+    parts = {part["kind"]: part["amount_minor"] for part in details["parts"] if part["event"] == shop.event}
+    return parts, details["rest_minor"]
 
 
 async def settle_in_euros(shop, currency, price_minor, rate):
@@ -73,8 +74,8 @@ async def settle_in_euros(shop, currency, price_minor, rate):
 
 @PROVIDERS
 @in_simulated_time
-async def test_a_refund_that_waits_for_balance_is_sent_only_when_it_leaves(provider):
-    """Meanwhile the organizer reads how much to top up, and the operator is not alarmed."""
+async def test_refund_that_waits_for_balance_counts_as_sent_only_after_a_top_up(provider):
+    """Meanwhile the console shows how much to top up, and the operator gets no alert."""
     async with a_restored_shop(provider) as shop:
         ada, bo, house = await shop.buy("Ada"), await shop.buy("Bo"), shop.house
         shop.double.has_balance = False
@@ -109,7 +110,7 @@ async def test_a_refund_that_waits_for_balance_is_sent_only_when_it_leaves(provi
 @PROVIDERS
 @in_simulated_time
 async def test_a_waiting_refund_that_fails_is_owed_again(provider):
-    """That is found within days even after weeks of waiting, and without a webhook."""
+    """Polling detects the failure within days, even after weeks of waiting."""
     async with a_restored_shop(provider) as shop:
         ada = await shop.buy("Ada")
         shop.double.has_balance = False
@@ -126,7 +127,7 @@ async def test_a_waiting_refund_that_fails_is_owed_again(provider):
 @pytest.mark.parametrize("rules_version", [10, 11])
 @in_simulated_time
 async def test_a_dispute_cancels_the_refund_that_waits_at_mollie(rules_version):
-    """The payer does not get the money twice, and other refunds still leave."""
+    """The payer must not get the money twice. Other refunds are still sent."""
     async with a_restored_shop("mollie", rules_version) as shop:
         ada, bo = await shop.buy("Ada"), await shop.buy("Bo")
         shop.double.has_balance = False
@@ -143,7 +144,7 @@ async def test_a_dispute_cancels_the_refund_that_waits_at_mollie(rules_version):
 
 @in_simulated_time
 async def test_the_organizer_is_warned_of_a_disputed_refund_that_waits_at_stripe():
-    """When it fails, the payer is not promised the money in another way."""
+    """If the refund fails, the payer is not promised the money in another way."""
     async with a_restored_shop() as shop:
         ada = await shop.buy("Ada")
         shop.double.has_balance = False
@@ -161,7 +162,7 @@ async def test_the_organizer_is_warned_of_a_disputed_refund_that_waits_at_stripe
 @PROVIDERS
 @in_simulated_time
 async def test_refunds_that_failed_for_lack_of_balance_are_sent_again_together(provider):
-    """Only once, and not what a bank has taken."""
+    """Each refund is resent only once, and the disputed payment is skipped."""
     async with a_restored_shop(provider) as shop:
         buyers = [await shop.buy(name) for name in ("Ada", "Bo", "Cleo")]
         shop.double.has_balance = False
@@ -186,7 +187,7 @@ async def test_refunds_that_failed_for_lack_of_balance_are_sent_again_together(p
 
 @in_simulated_time
 async def test_a_refund_that_mollie_postpones_is_not_counted_and_ends_with_a_dispute():
-    """Mollie takes an equal refund only after an hour."""
+    """Mollie accepts a second refund of the same amount only after an hour."""
     async with a_restored_shop("mollie") as shop:
         ada = await shop.buy("Ada", 2)
         await shop.cancel(ada, last_seat=True)
@@ -200,8 +201,7 @@ async def test_a_refund_that_mollie_postpones_is_not_counted_and_ends_with_a_dis
 
 
 @in_simulated_time
-async def test_a_former_provider_has_its_own_sum_and_is_compared():
-    """The organizer has changed from Stripe to Mollie."""
+async def test_former_provider_keeps_its_own_waiting_total_and_is_reconciled():
     async with a_restored_shop() as shop:
         ada = await shop.buy("Ada")
         shop.double.has_balance = False
@@ -222,8 +222,7 @@ async def test_a_former_provider_has_its_own_sum_and_is_compared():
 
 
 @in_simulated_time
-async def test_goodwill_in_the_dashboard_is_accepted_as_advised():
-    """The ticket stays valid at the lower price."""
+async def test_goodwill_refund_in_the_dashboard_can_leave_the_ticket_valid():
     async with a_restored_shop() as shop:
         ada = await shop.buy("Ada")
         shop.double.refund_in_dashboard(ada.page, 1000)
@@ -237,7 +236,7 @@ async def test_goodwill_in_the_dashboard_is_accepted_as_advised():
 
 @in_simulated_time
 async def test_the_organizer_is_asked_to_top_up_under_pinned_rules():
-    """They deduct a refund when it begins. It is not made again after the update."""
+    """Rules 10 deduct a refund when it begins. It must not be repeated after the upgrade."""
     async with a_restored_shop(rules_version=10) as shop:
         ada = await shop.buy("Ada")
         shop.double.has_balance = False
@@ -252,7 +251,7 @@ async def test_the_organizer_is_asked_to_top_up_under_pinned_rules():
 @pytest.mark.parametrize("loses_records", [False, True])
 @in_simulated_time
 async def test_a_dashboard_refund_may_wait_for_balance_too(loses_records):
-    """Stripe's webhooks about it do not have our id."""
+    """Stripe's webhooks for a dashboard refund do not carry a Veltrix id."""
     async with a_restored_shop() as shop:
         ada = await shop.buy("Ada")
         backup = await shop.back_up()
@@ -270,7 +269,7 @@ async def test_a_dashboard_refund_may_wait_for_balance_too(loses_records):
 
 @in_simulated_time
 async def test_the_refund_of_an_unknown_payment_may_wait_for_balance():
-    """It is not booked before it leaves."""
+    """The refund is not booked until the provider sends it."""
     async with a_restored_shop() as shop:
         backup = await shop.back_up()
         gus = await shop.buy("Gus")
@@ -289,7 +288,10 @@ async def test_the_refund_of_an_unknown_payment_may_wait_for_balance():
 @PROVIDERS
 @in_simulated_time
 async def test_tickets_that_were_refunded_in_the_dashboard_are_not_refunded_again(provider, has_webhook):
-    """Ada gets one of two tickets refunded there, and Bo all. Then these tickets are cancelled."""
+    """Ada gets one of two tickets refunded in the dashboard, and Bo both.
+
+    These tickets are then cancelled.
+    """
     async with a_restored_shop(provider) as shop:
         shop.event = await shop.house.open_event(**EVENT | FULL_REFUND | {"slug": "promised"})
         ada, bo = await shop.buy("Ada", 2), await shop.buy("Bo", 2)
@@ -314,7 +316,6 @@ async def test_tickets_that_were_refunded_in_the_dashboard_are_not_refunded_agai
 @PROVIDERS
 @in_simulated_time
 async def test_a_dashboard_refund_that_fails_is_noticed_by_its_webhook(provider):
-    """Its money is back in the account."""
     async with a_restored_shop(provider) as shop:
         ada = await shop.buy("Ada")
         shop.double.refund_in_dashboard(ada.page, 1000)
@@ -364,7 +365,7 @@ async def test_a_dispute_in_another_currency_blocks_refunds_until_it_is_won():
 
 @PROVIDERS
 @in_simulated_time
-async def test_what_a_bank_has_taken_is_no_refund_to_make(provider):
+async def test_charged_back_amount_is_not_listed_as_a_refund_to_make(provider):
     """Bo's refund failed for another reason, and still counts."""
     async with a_restored_shop(provider) as shop:
         ada, bo = await shop.buy("Ada"), await shop.buy("Bo")
@@ -386,7 +387,7 @@ async def test_what_a_bank_has_taken_is_no_refund_to_make(provider):
 
 
 @in_simulated_time
-async def test_a_dispute_names_the_refund_once_it_has_left():
+async def test_dispute_mentions_a_waiting_refund_once_it_is_sent():
     """Stripe cannot stop a refund that waits for balance."""
     async with a_restored_shop() as shop:
         ada = await shop.buy("Ada")
@@ -402,8 +403,8 @@ async def test_a_dispute_names_the_refund_once_it_has_left():
 
 
 @in_simulated_time
-async def test_a_manual_payout_opens_without_parts():
-    """The key is not blamed. Mollie itemizes all settlements."""
+async def test_manual_stripe_payout_is_shown_without_a_breakdown():
+    """Stripe itemizes only automatic payouts, so the page must not blame the API key."""
     async with a_restored_shop() as shop:
         await shop.buy("Ada")
         payout = shop.double.pay_out("EUR", automatic=False)
@@ -416,7 +417,7 @@ async def test_a_manual_payout_opens_without_parts():
 
 @PROVIDERS
 @in_simulated_time
-async def test_old_payments_are_read_ever_more_rarely(provider):
+async def test_polling_of_old_payments_backs_off(provider):
     """Stripe allows 10,000 reads in a month without sales. The account's statement takes four a day."""
     async with a_restored_shop(provider) as shop:
         buyers = [await shop.buy(name) for name in ("Ada", "Bo", "Cleo")]
@@ -427,9 +428,9 @@ async def test_old_payments_are_read_ever_more_rarely(provider):
             for _ in range(30 if month < 2 else 3):
                 await skip_days(1 if month < 2 else 10)
             reads = shop.double.asked[before:]
-            of_account = sum(read.steps[0].startswith(("balance", "disputes")) for read in reads)
-            assert of_account <= 4 * 31
-            reads_by_month.append(len(reads) - of_account)
+            account_reads = sum(read.steps[0].startswith(("balance", "disputes")) for read in reads)
+            assert account_reads <= 4 * 31
+            reads_by_month.append(len(reads) - account_reads)
         assert 0 < reads_by_month[0] <= 5 * len(buyers)
         assert max(reads_by_month[1:]) <= len(buyers)
         assert sum(reads_by_month) <= 10 * len(buyers)
@@ -438,7 +439,7 @@ async def test_old_payments_are_read_ever_more_rarely(provider):
 @PROVIDERS
 @in_simulated_time
 async def test_a_dispute_is_found_without_its_webhook(provider):
-    """At the latest when the payment is three times as old."""
+    """The next poll comes at the latest when the payment's age has tripled."""
     async with a_restored_shop(provider) as shop:
         ada = await shop.buy("Ada")
         await skip_days(20)

@@ -1,4 +1,4 @@
-"""Which prices payment providers refuse."""
+"""Detection of prices that a payment provider would refuse."""
 
 import pytest
 
@@ -6,7 +6,7 @@ from veltrix.payments.online.provider_limits import UnpayablePrice, refused_pric
 
 
 @pytest.mark.parametrize(
-    ("provider", "price", "why"),
+    ("provider", "price", "reason"),
     [
         ("stripe", (50, "EUR"), None),
         ("stripe", (49, "EUR"), "least"),
@@ -20,8 +20,8 @@ from veltrix.payments.online.provider_limits import UnpayablePrice, refused_pric
         ("practice", (1, "CUP"), None),
     ],
 )
-def test_a_price_is_refused_for_one_reason(provider, price, why):
-    """The least amount, the currency, or its last digits."""
-    found = refused_price(provider, [(10_000, "EUR"), price])
-    assert (found and found.why) == why
-    assert found is None or isinstance(found, UnpayablePrice)
+def test_unpayable_price_is_reported_with_its_reason(provider, price, reason):
+    """ "least" means below the minimum amount, and "coin" means finer than the provider's smallest unit."""
+    refusal = refused_price(provider, [(10_000, "EUR"), price])
+    assert (refusal and refusal.why) == reason
+    assert refusal is None or isinstance(refusal, UnpayablePrice)

@@ -1,4 +1,4 @@
-"""No webhook of a provider is lost, whenever it arrives."""
+"""A payment provider's webhook is processed regardless of when it arrives."""
 
 from unittest.mock import AsyncMock
 
@@ -18,8 +18,8 @@ async def until_disputed(house, payment):
     await eventually(is_disputed)
 
 
-async def test_a_webhook_right_after_the_payment_is_followed():
-    """It may already be about a refund or a dispute."""
+async def test_webhook_right_after_the_payment_is_processed():
+    """The webhook may already report a refund or a dispute."""
     async with a_shop() as (house, provider, event):
         _, link = await bought(house, event)
         payment = (await begun(house, link))["id"]
@@ -31,7 +31,7 @@ async def test_a_webhook_right_after_the_payment_is_followed():
 
 
 @pytest.mark.parametrize("is_recorded", [False, True])
-async def test_a_webhook_during_a_poll_is_followed(is_recorded):
+async def test_webhook_during_a_poll_is_processed(is_recorded):
     """The poll's response is older than the webhook."""
     async with a_shop() as (house, provider, event):
         _, link = await bought(house, event)
@@ -54,8 +54,8 @@ async def test_a_webhook_during_a_poll_is_followed(is_recorded):
         await until_disputed(house, payment)
 
 
-async def test_in_a_rush_a_paid_payment_is_polled_after_those_who_wait(monkeypatch):
-    """Each poll would delay somebody who has not paid yet."""
+async def test_poll_of_a_paid_payment_is_postponed_while_throttled(monkeypatch):
+    """The poll would delay buyers who are waiting for a checkout."""
     async with a_shop() as (house, provider, event):
         _, link = await bought(house, event)
         payment = (await begun(house, link))["id"]

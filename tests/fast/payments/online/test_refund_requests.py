@@ -1,4 +1,4 @@
-"""What a shop learns from `POST …/refunds`."""
+"""Idempotency and error messages of `POST /v1/registrations/{id}/refunds`."""
 
 from tests.support.house import strong_key
 from tests.support.payments.shop import a_shop, begun, bought, eventually, noticed
@@ -50,8 +50,7 @@ async def test_if_match_does_not_refuse_the_repetition_of_an_interrupted_refund(
         assert provider.page_of(payment).refunded_minor == 500
 
 
-async def test_a_refusal_says_why_nothing_can_be_refunded():
-    """All is refunded, or a bank has taken it."""
+async def test_refusal_distinguishes_disputed_from_fully_refunded_payments():
     async with a_shop() as (house, provider, event):
         path, payment = await paid(house, provider, event)
 

@@ -1,4 +1,4 @@
-"""A shop gets its buyer back after a payment."""
+"""The `return_url` of an online payment sends the buyer back to an external shop."""
 
 from __future__ import annotations
 
@@ -19,24 +19,23 @@ async def begin(client, ref, url=SHOP):
 
 
 @pytest.mark.parametrize("result", ["paid", "unpaid"])
-async def test_the_buyer_returns_through_us_and_the_shop_learns_only_the_result(result):
-    """Also if the provider's webhook was faster than the buyer."""
+async def test_buyer_is_redirected_to_the_shop_with_only_the_result(result):
     async with a_shop() as (house, provider, event):
         registration, link = await bought(house, event)
         payment = (await begin(house.organizer, registration)).json()["id"]
-        back = provider.page_of(payment).opening.success_url
-        assert f"/r/{link}/paid" in back
+        return_path = provider.page_of(payment).opening.success_url
+        assert f"/r/{link}/paid" in return_path
         if result == "paid":
             provider.pay(payment)
             await noticed(house, payment)
             await came(house, registration, "confirmed")
-        response = await house.public.get(back)
+        response = await house.public.get(return_path)
         assert response.headers["location"] == f"https://shop.example.org/orders?id=7&result={result}#top"
         assert response.headers["referrer-policy"] == "no-referrer"
 
 
 async def test_a_link_returns_only_to_a_website_of_the_organizer():
-    """Otherwise everybody who registers could make our address redirect anywhere."""
+    """Otherwise any buyer could use the platform as an open redirect."""
     async with a_shop() as (house, provider, event):
         _, link = await bought(house, event)
         await house.organizer.put("/v1/website", json={"sites": ["https://shop.example.org"]})
@@ -61,8 +60,8 @@ async def test_a_link_returns_only_to_a_website_of_the_organizer():
 
 
 @pytest.mark.parametrize(("action", "result"), [("pay", "paid"), ("back", "unpaid")])
-async def test_practice_returns_to_the_shop(action, result):
-    """Its form may lead there, which `form-action` would forbid."""
+async def test_test_mode_checkout_returns_to_the_shop(action, result):
+    """A `form-action` policy would block the form's redirect to the shop."""
     async with a_shop() as (house, _, event):
         await house.organizer.put("/v1/payment-account", json={"provider": "practice"})
         registration, _ = await bought(house, event)
@@ -70,25 +69,25 @@ async def test_practice_returns_to_the_shop(action, result):
         policy = (await house.public.get(url)).headers["content-security-policy"]
         assert "default-src 'none'" in policy
         assert "form-action" not in policy
-        back = (await house.public.post(url, data={"do": action})).headers["location"]
-        assert (await house.public.get(back)).headers[
+        return_path = (await house.public.post(url, data={"do": action})).headers["location"]
+        assert (await house.public.get(return_path)).headers[
             "location"
         ] == f"https://shop.example.org?result={result}"
 
 
 async def test_the_result_is_paid_once_the_registration_is_confirmed():
-    """The payment's record follows the log a moment later."""
+    """The payment record can lag behind the registration."""
     async with a_shop() as (house, provider, event):
         registration, _ = await bought(house, event)
         payment = (await begin(house.organizer, registration)).json()["id"]
         records = house.service.features.online_payments.records
         unpaid = await records.get("acme", payment)
-        back = provider.page_of(payment).opening.success_url
+        return_path = provider.page_of(payment).opening.success_url
         provider.pay(payment)
-        await house.public.get(back)
+        await house.public.get(return_path)
 
         async def is_set_back():
             return await records.change(await records.get("acme", payment), unpaid.value, due_ms=0)
 
         await eventually(is_set_back)
-        assert "result=paid" in (await house.public.get(back)).headers["location"]
+        assert "result=paid" in (await house.public.get(return_path)).headers["location"]

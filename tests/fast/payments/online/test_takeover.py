@@ -1,4 +1,8 @@
-"""After a restore, and after refunds in the provider's dashboard, the provider's money is taken over."""
+"""Reconciliation with the payment provider after a restore, or after a refund in the provider's dashboard.
+
+Missing payments and refunds are recorded ("taken over"), and the rest is reported as open items. A `RECORDS`
+restore resets the payment records but keeps the log.
+"""
 
 from __future__ import annotations
 
@@ -29,7 +33,7 @@ PARTS = pytest.mark.parametrize("parts", [EVERYTHING, RECORDS], ids=["everything
 
 
 def named(report):
-    """Kind, address and amount of the open items about payments."""
+    """Return the kind, e-mail address and amount of each open item about a payment."""
     details = [item.details for item in report.open_items if "payment" in item.details]
     return sorted((item["kind"], item["email"], item["amount_minor"]) for item in details)
 
@@ -38,8 +42,7 @@ def named(report):
     ("provider", "rules_version"), [("stripe", NEWEST_RULES), ("mollie", NEWEST_RULES), ("stripe", 10)]
 )
 @in_simulated_time
-async def test_a_restore_takes_over_what_happened_since_the_backup(provider, rules_version):
-    """Payments and refunds are recorded, the rest is named, and no refund is doubled or only claimed."""
+async def test_restore_records_provider_activity_since_the_backup(provider, rules_version):
     async with a_restored_shop(provider, rules_version) as shop:
         shop.double.listed = 2
         ada, bo, eve, fay = [await shop.buy(name) for name in ("Ada", "Bo", "Eve", "Fay")]
@@ -91,7 +94,7 @@ async def test_a_restore_takes_over_what_happened_since_the_backup(provider, rul
 @RULES
 @in_simulated_time
 async def test_records_that_are_older_than_the_log_are_completed(rules_version):
-    """A cluster's log still has every command, so nothing is booked twice and nobody is named."""
+    """A cluster's log still has every command, so nothing is booked twice or reported as open."""
     async with a_restored_shop(rules_version=rules_version) as shop:
         ada, bo = await shop.buy("Ada"), await shop.buy("Bo")
         backup = await shop.back_up()
@@ -123,7 +126,7 @@ async def test_records_that_are_older_than_the_log_are_completed(rules_version):
 @PROVIDERS
 @in_simulated_time
 async def test_a_refund_that_only_the_log_knows_is_sent(provider):
-    """Its money was set aside, and the provider had not taken the order yet."""
+    """The refund's money was reserved, but the provider had not yet accepted the request."""
     async with a_restored_shop(provider) as shop:
         ada = await shop.buy("Ada")
         backup = await shop.back_up()
@@ -137,8 +140,8 @@ async def test_a_refund_that_only_the_log_knows_is_sent(provider):
 
 @RULES
 @in_simulated_time
-async def test_an_unreachable_provider_is_compared_later_and_nothing_is_doubled_meanwhile(rules_version):
-    """The organizer learns that a refund which they repeated in ignorance was not made."""
+async def test_reconciliation_waits_for_an_unreachable_provider_without_double_refunds(rules_version):
+    """If the organizer unknowingly repeats a lost refund, it is not sent and is reported as a problem."""
     async with a_restored_shop(rules_version=rules_version) as shop:
         ada, bo, cleo = await shop.buy("Ada"), await shop.buy("Bo"), await shop.order("Cleo")
         backup = await shop.back_up()
@@ -175,7 +178,7 @@ async def test_an_unreachable_provider_is_compared_later_and_nothing_is_doubled_
 @PROVIDERS
 @in_simulated_time
 async def test_a_forgotten_checkout_may_be_paid_after_the_restore(provider):
-    """Also beside a new one with the same id: what is paid twice is refunded."""
+    """If a new checkout with the same id is paid too, the duplicate payment is refunded."""
     async with a_restored_shop(provider) as shop:
         ada, bo = await shop.order("Ada"), await shop.order("Bo")
         backup = await shop.back_up()
@@ -197,7 +200,7 @@ async def test_a_forgotten_checkout_may_be_paid_after_the_restore(provider):
 @RULES
 @in_simulated_time
 async def test_a_hold_ends_although_only_the_log_knows_its_checkout(rules_version):
-    """Also the holds of a booking. Money that still arrives is a late payment."""
+    """Money that arrives after the expiry is treated as a late payment."""
     async with a_restored_shop(rules_version=rules_version) as shop:
         ada = await shop.order("Ada")
         response = await book(shop.house, booking(await paid_dates(shop.house, [5, 5])))
@@ -217,7 +220,7 @@ async def test_a_hold_ends_although_only_the_log_knows_its_checkout(rules_versio
 @pytest.mark.parametrize("outage_s", [0, 600])
 @in_simulated_time
 async def test_a_hold_with_a_forgotten_checkout_waits_for_the_provider(outage_s):
-    """It was paid at the last moment, and no webhook came."""
+    """The buyer pays at the last moment, and no webhook arrives."""
     async with a_restored_shop() as shop:
         ada = await shop.order("Ada")
         ends_s = shop.clock.now_s() + 30 * 60
@@ -239,7 +242,6 @@ async def test_a_hold_with_a_forgotten_checkout_waits_for_the_provider(outage_s)
 @PROVIDERS
 @in_simulated_time
 async def test_a_payment_for_several_dates_is_divided_again(provider, parts):
-    """Each date gets its share once."""
     async with a_restored_shop(provider) as shop:
         response = await book(shop.house, booking(await paid_dates(shop.house, [5, 5])))
         links = [date["link"] for date in response.json()["dates"]]
@@ -251,10 +253,10 @@ async def test_a_payment_for_several_dates_is_divided_again(provider, parts):
         assert [await shop.balance(date) for date in dates] == [("confirmed", 2500)] * 2
 
 
-async def paid_booking(shop, **more):
-    """Three dates that were paid with one payment, of which 2000 each are refundable."""
+async def paid_booking(shop, **overrides):
+    """Return three dates paid with one payment, each refundable by 2000 minor units."""
     events = await paid_dates(shop.house, [5] * 3, refund_steps=EVENT["refund_steps"])
-    links = [date["link"] for date in (await book(shop.house, booking(events, **more))).json()["dates"]]
+    links = [date["link"] for date in (await book(shop.house, booking(events, **overrides))).json()["dates"]]
     dates = [Buyer(shop.house.signer.read_link(link).registration, link) for link in links]
     await shop.pay(await shop.check_out(dates[0]))
     return dates
@@ -268,8 +270,8 @@ async def cancel_together(shop, dates):
 
 @pytest.mark.parametrize("recorded", [0, 1, 3])
 @in_simulated_time
-async def test_the_parts_of_a_refund_are_found_in_the_accounts_if_its_record_is_lost(recorded, monkeypatch):
-    """However many were recorded as sent, nothing is refunded or booked twice, and a failure reaches all."""
+async def test_lost_record_of_a_combined_refund_is_rebuilt_from_the_ledger(recorded, monkeypatch):
+    """`recorded` is how many of the refund's three parts were recorded as sent before the restore."""
     async with a_restored_shop() as shop:
         dates = await paid_booking(shop)
         backup, record_result = await shop.back_up(), OnlineRefundProcessor._record_result
@@ -293,7 +295,6 @@ async def test_the_parts_of_a_refund_are_found_in_the_accounts_if_its_record_is_
 
 @in_simulated_time
 async def test_a_refund_of_several_dates_is_not_repeated_after_a_restore():
-    """Neither the record nor the accounts know it. Each date is booked what its cancellation refunds."""
     async with a_restored_shop() as shop:
         dates = await paid_booking(shop)
         backup = await shop.back_up()
@@ -307,7 +308,7 @@ async def test_a_refund_of_several_dates_is_not_repeated_after_a_restore():
 @pytest.mark.parametrize(("rules_version", "rest"), [(NEWEST_RULES, [5000]), (10, [1000, 2000, 2000])])
 @in_simulated_time
 async def test_a_refund_of_several_dates_leaves_out_what_the_dashboard_has_refunded(rules_version, rest):
-    """Under rules 10 each date is ordered alone, as release 0.7.0 would."""
+    """Under rules 10, each date is refunded separately, as in release 0.7.0."""
     async with a_restored_shop(rules_version=rules_version) as shop:
         dates = await paid_booking(shop)
         shop.double.refund_in_dashboard(dates[0].page, 1000)
@@ -318,7 +319,7 @@ async def test_a_refund_of_several_dates_leaves_out_what_the_dashboard_has_refun
 
 @in_simulated_time
 async def test_a_refund_in_the_dashboard_corrects_the_invoice_of_a_booking():
-    """Once for all its dates, or the invoice would ask for the refund again."""
+    """Without the correction, the invoice would demand the refunded amount again."""
     async with a_restored_shop() as shop:
         await shop.house.organizer.put("/v1/invoice-details", json=SELLER)
         dates = await paid_booking(shop, invoice=COMPANY)
@@ -333,7 +334,6 @@ async def test_a_refund_in_the_dashboard_corrects_the_invoice_of_a_booking():
 
 @in_simulated_time
 async def test_a_payment_is_divided_if_the_backup_has_the_checkout_of_only_one_date(monkeypatch):
-    """The other date gets its share too."""
     async with a_restored_shop() as shop:
         response = await book(shop.house, booking(await paid_dates(shop.house, [5, 5])))
         links = [date["link"] for date in response.json()["dates"]]
@@ -358,7 +358,7 @@ async def test_a_payment_is_divided_if_the_backup_has_the_checkout_of_only_one_d
 
 @in_simulated_time
 async def test_money_without_a_registration_is_in_the_books_until_it_is_assigned():
-    """A payment that was refunded in full is only in the books. One that is assigned brings its refunds."""
+    """A fully refunded payment is no open item. Assigning a payment also assigns its refunds."""
     async with a_restored_shop() as shop:
         backup = await shop.back_up()
         gus, hal = await shop.buy("Gus", 2), await shop.buy("Hal")
@@ -366,14 +366,14 @@ async def test_money_without_a_registration_is_in_the_books_until_it_is_assigned
         await shop.refund(hal, 2500)
         assert named(await shop.restore(backup)) == [("unknown_payment", "gus@example.org", 2500)]
         await shop.start()
-        (item,), anew = await shop.unaccounted(), await shop.order("Gus")
+        (item,), new_order = await shop.unaccounted(), await shop.order("Gus")
         path = f"/v1/unaccounted-payments/{item['id']}/settle"
         refused = await shop.house.organizer.post(path, json={"action": "assign", "registration": "reg_0"})
         assert refused.status_code == 404
-        assert (await shop.settle_item(item, "assign", registration=anew.id))["state"] == "assigned"
+        assert (await shop.settle_item(item, "assign", registration=new_order.id))["state"] == "assigned"
         assert (await shop.house.organizer.post(path, json={"action": "refund"})).is_client_error
         await shop.settle()
-        assert (await shop.balance(anew), shop.refunds(gus)) == (("confirmed", 2500), [2500])
+        assert (await shop.balance(new_order), shop.refunds(gus)) == (("confirmed", 2500), [2500])
         _, money, *_, unaccounted = (await workbook_rows(shop.house, "2031-03"))[:6]
         assert sorted(row[-1] for row in money) == [-25, 50]
         assert sorted(row[-1] for row in unaccounted) == [-25, -25, -25, 25, 50]
@@ -384,7 +384,7 @@ async def test_money_without_a_registration_is_in_the_books_until_it_is_assigned
 @PROVIDERS
 @in_simulated_time
 async def test_the_refund_of_an_unknown_payment_survives_faults(provider):
-    """It is made once after a lost answer, and waits for the organizer again if it fails."""
+    """The refund is sent once despite a lost response. If it fails, the item is reopened."""
     async with a_restored_shop(provider) as shop:
         backup = await shop.back_up()
         gus = await shop.buy("Gus")
@@ -405,8 +405,11 @@ async def test_the_refund_of_an_unknown_payment_survives_faults(provider):
 
 
 @in_simulated_time
-async def test_a_key_that_cannot_read_charges_and_payments_of_other_installations():
-    """Each payment is then read alone. A link that was not signed here belongs to somebody else."""
+async def test_restore_works_with_a_narrow_key_and_skips_other_installations():
+    """Without permission to read charges, each payment is read separately.
+
+    A return link that was not signed here marks another installation's payment.
+    """
     async with a_restored_shop() as shop:
         account = {"provider": "stripe", "secret": stripe.NARROW_KEY}
         assert (await shop.house.organizer.put("/v1/payment-account", json=account)).status_code == 200
@@ -424,7 +427,7 @@ async def test_a_key_that_cannot_read_charges_and_payments_of_other_installation
 @PROVIDERS
 @in_simulated_time
 async def test_a_refund_in_the_dashboard_is_not_made_again(provider, rules_version):
-    """It counts against what becomes owed, whether its webhook has arrived or not."""
+    """The dashboard refund is deducted from later refunds, whether or not its webhook has arrived."""
     async with a_restored_shop(provider, rules_version) as shop:
         ada, bo = await shop.buy("Ada", 2), await shop.buy("Bo", 2)
         shop.double.refund_in_dashboard(ada.page, 2000)
@@ -453,8 +456,7 @@ async def test_a_refund_that_the_organizer_has_recorded_is_not_booked_again(rule
 
 
 @in_simulated_time
-async def test_a_refund_of_money_that_was_already_returned_by_bank_is_named():
-    """The person has got it twice."""
+async def test_dashboard_refund_after_a_bank_refund_is_reported_as_excess():
     async with a_restored_shop() as shop:
         ada = await shop.buy("Ada")
         await shop.post(f"/v1/registrations/{ada.id}/payments", amount_minor=-2500, source="transfer")
@@ -467,7 +469,7 @@ async def test_a_refund_of_money_that_was_already_returned_by_bank_is_named():
 
 @in_simulated_time
 async def test_an_unknown_payer_is_exported_and_erased():
-    """The money stays open, also after another restore, without the name."""
+    """After the erasure and another restore, the item stays open without personal data."""
     async with a_restored_shop() as shop:
         backup = await shop.back_up()
         await shop.buy("Gus")
@@ -482,7 +484,6 @@ async def test_an_unknown_payer_is_exported_and_erased():
 @RULES
 @in_simulated_time
 async def test_the_payer_is_named_for_a_refunded_ticket_that_was_transferred(rules_version):
-    """The money went to her card, not to the holder."""
     async with a_restored_shop(rules_version=rules_version) as shop:
         cyd = await shop.buy("Cyd")
         await shop.post(f"/v1/registrations/{cyd.id}/transfer", contact=person("Gus")["contact"])
@@ -493,7 +494,6 @@ async def test_the_payer_is_named_for_a_refunded_ticket_that_was_transferred(rul
 
 @in_simulated_time
 async def test_the_refunded_dates_of_one_payment_are_one_item():
-    """It has the event's title, and is settled as a whole."""
     async with a_restored_shop() as shop:
         events = await paid_dates(shop.house, [5] * 3)
         link = (await book(shop.house, booking(events))).json()["dates"][0]["link"]
@@ -538,7 +538,7 @@ async def test_a_lost_booking_is_paid_again_by_assignment():
 
 @in_simulated_time
 async def test_the_link_of_a_lost_registration_leads_to_the_organizer():
-    """One that is newer than the restore may still appear."""
+    """An unknown link created after the restore gets 503, because its registration may still appear."""
     async with a_restored_shop() as shop:
         backup = await shop.back_up()
         lost = await shop.buy("Gus")
@@ -553,7 +553,6 @@ async def test_the_link_of_a_lost_registration_leads_to_the_organizer():
 
 @in_simulated_time
 async def test_the_bank_refund_of_a_booking_is_one_open_item():
-    """Not one for each date."""
     async with a_restored_shop() as shop:
         terms = {"transfer": {"account_holder": "Acme", "iban": "DE89370400440532013000", "days": 10}}
         _, events = await a_course(shop.house, payment=terms, categories=PLAIN_EVENT["categories"])

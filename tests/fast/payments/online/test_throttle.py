@@ -1,4 +1,6 @@
-"""Processes that do not know each other share what a payment provider takes."""
+"""`ProviderThrottle` shares a payment provider's rate limit among processes that do not coordinate, and
+estimates how long queued buyers wait.
+"""
 
 import asyncio
 from collections import Counter, defaultdict, deque
@@ -18,13 +20,15 @@ SECONDS = 120
 
 
 async def saturate(limit, endpoints, processes=1):
-    """Send as much as the throttles allow to a provider that enforces `limit`. Returns the accepted requests
-    by process and endpoint, and the number of refused ones."""
+    """Send as fast as the throttles allow to a provider that enforces `limit`.
+
+    Return the accepted requests by process and endpoint, and the number of refusals.
+    """
     clock = VirtualClock(asyncio.get_running_loop())
     accepted, refused, recent = Counter(), [], defaultdict(deque)
 
-    def is_full(key, most):
-        return len(recent[key]) >= most and recent[key][-most] > clock.monotonic_s() - 1
+    def is_full(key, maximum):
+        return len(recent[key]) >= maximum and recent[key][-maximum] > clock.monotonic_s() - 1
 
     async def send(process, endpoint):
         while clock.monotonic_s() < end_s:
@@ -46,8 +50,7 @@ async def saturate(limit, endpoints, processes=1):
 
 @pytest.mark.parametrize("limit", [RateLimit(), RateLimit(100, 25), RateLimit(100, 37), RateLimit(7, 7)])
 @in_simulated_time
-async def test_one_process_uses_nine_tenths_and_is_never_refused(limit):
-    """Whether the total limit or that of an endpoint is the lower one."""
+async def test_one_process_uses_90_percent_of_the_limit_without_refusals(limit):
     accepted, refused = await saturate(limit, [Endpoint.CHECKOUT, Endpoint.STATUS])
     assert refused == 0
     assert min(accepted.values()) > 0.9 * min(limit.endpoint, limit.total / 2) * SECONDS
@@ -64,16 +67,14 @@ async def test_confirmations_come_first_and_nothing_starves():
 
 @pytest.mark.parametrize("processes", [2, 4])
 @in_simulated_time
-async def test_processes_come_to_equal_shares(processes):
-    """Of the provider's limit they use most, few requests are refused, and nobody is left behind."""
+async def test_processes_converge_to_fair_shares_with_few_refusals(processes):
     accepted, refused = await saturate(RateLimit(), [Endpoint.CHECKOUT], processes)
     assert accepted.total() > 0.85 * RateLimit().total * SECONDS
     assert refused < 0.1 * accepted.total()
     assert min(accepted.values()) > 0.5 * max(accepted.values())
 
 
-def test_simultaneous_refusals_slow_down_once_and_not_for_long():
-    """A minute later, the process has its full rate again."""
+def test_simultaneous_refusals_slow_down_once_and_recover_within_a_minute():
     clock = ManualClock()
     throttle = ProviderThrottle(clock)
     full = throttle.per_s
@@ -87,7 +88,6 @@ def test_simultaneous_refusals_slow_down_once_and_not_for_long():
 
 @in_simulated_time
 async def test_a_buyer_who_has_paid_does_not_wait_behind_checkouts():
-    """The buyer returns to a ticket while many checkouts are still waiting."""
     provider = SimulatedProvider()
     async with a_simulated_house(payment_providers={"stripe": provider}) as house:
         await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"})
@@ -100,33 +100,32 @@ async def test_a_buyer_who_has_paid_does_not_wait_behind_checkouts():
         await asyncio.sleep(3)
         provider.pay(payment)
         await noticed(house, payment)
-        back = await house.public.get(f"/r/{link}/paid")
-        assert back.headers["location"].endswith("done=paid")
+        redirect = await house.public.get(f"/r/{link}/paid")
+        assert redirect.headers["location"].endswith("done=paid")
         assert await status(house, first) == "confirmed"
         records = house.service.features.online_payments.records
         assert sum([not (await records.get("acme", record.id)).value.url for record in waiting]) > 50
 
 
-def test_everybody_in_line_knows_how_long_it_takes():
-    """As long as the provider needs for those before them. On a slow machine it is what it took lately."""
+def test_wait_estimate_follows_queue_position_and_observed_rate():
     clock = ManualClock()
-    pace = ProviderThrottle(clock)
-    each_s = 1 / RateLimit().buyers_per_s
-    told_s = [pace.joined(f"pay_{number}") for number in range(100)]
-    assert told_s == pytest.approx([number * each_s for number in range(100)])
+    throttle = ProviderThrottle(clock)
+    per_buyer_s = 1 / RateLimit().buyers_per_s
+    estimates_s = [throttle.joined(f"pay_{number}") for number in range(100)]
+    assert estimates_s == pytest.approx([number * per_buyer_s for number in range(100)])
     for number in range(40):
         clock.ms += 1_000
-        pace.left(f"pay_{number}")
-    pace.left("pay_0")
-    assert pace.joined("pay_59") == pytest.approx(19, rel=0.1)
-    assert pace.wait_s == pytest.approx(60, rel=0.1)
-    assert pace.waits("pay_99")
-    pace.forget_until(clock.now_ms())
-    assert (pace.waits("pay_99"), pace.wait_s) == (False, 0)
+        throttle.left(f"pay_{number}")
+    throttle.left("pay_0")
+    assert throttle.joined("pay_59") == pytest.approx(19, rel=0.1)
+    assert throttle.wait_s == pytest.approx(60, rel=0.1)
+    assert throttle.waits("pay_99")
+    throttle.forget_until(clock.now_ms())
+    assert (throttle.waits("pay_99"), throttle.wait_s) == (False, 0)
 
 
-async def test_the_line_keeps_payments_that_are_not_due_yet(monkeypatch):
-    """In the first seconds of a rush, no work is due. Whoever comes then is still told the whole wait."""
+async def test_queue_keeps_payments_that_are_not_due_yet(monkeypatch):
+    """No work is due in the first seconds of a rush, but wait estimates must still be right."""
     async with a_shop() as (house, _, event):
         payments = house.service.features.online_payments
         links = [(await bought(house, event, name))[1] for name in ("Ada", "Bo")]
@@ -139,7 +138,7 @@ async def test_the_line_keeps_payments_that_are_not_due_yet(monkeypatch):
 
 
 async def waiting_payment(house, link):
-    """The record of a payment that has joined the line."""
+    """Start a payment that has to queue, and return its record."""
     payment = await begun(house, link)
     assert payment["url"] is None
     return await house.service.features.online_payments.records.get("acme", payment["id"])

@@ -1,4 +1,7 @@
-"""Requests to a provider over TLS. `Unavailable` promises that nothing was sent."""
+"""The HTTPS transport to payment providers.
+
+It raises `Unavailable` if nothing was sent, and `OutcomeUnknown` if the request may have arrived.
+"""
 
 import asyncio
 import ssl
@@ -24,7 +27,7 @@ RESPONSES = {
 
 @pytest.fixture
 async def provider(tmp_path):
-    """A server on loopback, and the paths that it was asked for."""
+    """Run a TLS server on loopback that records the requested paths."""
     authority, tls, paths = Authority(tmp_path), ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER), []
     tls.load_cert_chain(*authority.issue("provider"))
 
@@ -48,13 +51,12 @@ async def provider(tmp_path):
 
 @pytest.fixture
 def trusted(provider, monkeypatch):
-    """The server, with its CA in the bundle."""
+    """Return the server after adding its CA to the trusted certificates."""
     monkeypatch.setattr(certifi, "where", lambda: provider.ca_file)
     return provider
 
 
-async def test_an_unknown_authority_is_refused(provider):
-    """The key is not sent."""
+async def test_untrusted_certificate_is_refused_before_sending(provider):
     with pytest.raises(Unavailable, match="certificate"):
         await provider.post("/ok")
     assert provider.paths == []
@@ -67,7 +69,7 @@ async def test_a_line_break_in_a_key_sends_nothing(trusted):
 
 
 async def test_a_long_chunked_response_is_read_completely(trusted):
-    """Only webhooks stop after an excerpt."""
+    """The same HTTP client truncates responses to webhooks."""
     assert await trusted.post("/long") == (200, b"x" * 0x50000)
 
 
@@ -81,7 +83,6 @@ async def test_proxy_variables_and_redirects_are_ignored(trusted, monkeypatch):
 
 @pytest.mark.parametrize("path", ["/dropped", "/truncated", "/garbled"])
 async def test_a_request_with_a_broken_response_is_not_resent(trusted, path):
-    """Not even on a reused connection."""
     await trusted.post("/ok")
     with pytest.raises(OutcomeUnknown):
         await trusted.post(path)

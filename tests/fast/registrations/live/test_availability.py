@@ -1,4 +1,4 @@
-"""Server-sent events: seats left, and places in line."""
+"""Server-sent event streams of an event's free seats, and of a pending request's position in the queue."""
 
 from __future__ import annotations
 
@@ -13,52 +13,49 @@ FAST = quick(stream_coalesce_s=0.01, stream_heartbeat_s=0.02)
 
 
 async def test_seats_are_pushed_as_they_change():
-    """A watcher gets the numbers at once and after each change, with the offset they are as of."""
     async with a_house(FAST) as house:
         event = await house.open_event()
-        one = Listener(house, f"/v1/events/{event}/seats/stream")
-        await one.until(lambda: len(one.events) == 1)
-        assert one.status == 200
+        watcher = Listener(house, f"/v1/events/{event}/seats/stream")
+        await watcher.until(lambda: len(watcher.events) == 1)
+        assert watcher.status == 200
         await house.register(event, person("Ada", 2))
-        await one.until(lambda: len(one.events) == 2)
-        name, _, seats = one.events[1]
+        await watcher.until(lambda: len(watcher.events) == 2)
+        name, _, seats = watcher.events[1]
         assert name == "seats"
         assert seats["pools"] == [{"key": "main", "capacity": 3, "taken": 2, "free": 1}]
         assert seats["as_of"]["partition"] == partition_of(event)
-        assert one.events[0][2]["as_of"]["offset"] < seats["as_of"]["offset"]
-        one.leave()
+        assert watcher.events[0][2]["as_of"]["offset"] < seats["as_of"]["offset"]
+        watcher.leave()
         async with asyncio.timeout(30):
-            await one.task  # the next heartbeat finds that nobody is there
+            await watcher.task  # the next heartbeat detects the disconnect
         assert len(house.service.base.hub) == 0
 
 
-async def test_what_is_unchanged_is_not_told_again():
-    """Last-Event-ID resumes: the same numbers are not repeated, others are told."""
+async def test_resumed_stream_does_not_repeat_unchanged_counts():
     async with a_house(FAST) as house:
         event = await house.open_event()
         path = f"/v1/events/{event}/seats/stream"
-        one = Listener(house, path)
-        await one.until(lambda: one.events)
-        seen = one.events[0][1]
-        await house.organizer.post(f"/v1/events/{event}/open")  # moves the offset, and no number
-        again = Listener(house, path, seen)
-        await again.until(lambda: ": beat" in again.text)
-        assert again.events == []
+        watcher = Listener(house, path)
+        await watcher.until(lambda: watcher.events)
+        last_id = watcher.events[0][1]
+        await house.organizer.post(f"/v1/events/{event}/open")  # changes only the offset
+        resumed = Listener(house, path, last_id)
+        await resumed.until(lambda: ": beat" in resumed.text)
+        assert resumed.events == []
         await house.register(event)
-        await again.until(lambda: again.events)
-        assert again.events[0][2]["pools"][0]["taken"] == 1
-        for listener in (one, again):
+        await resumed.until(lambda: resumed.events)
+        assert resumed.events[0][2]["pools"][0]["taken"] == 1
+        for listener in (watcher, resumed):
             listener.leave()
             await listener.task
 
 
 async def test_many_watchers_cost_one_read():
-    """However many watch an event, a change of it is read and encoded once for all."""
     async with a_house(FAST) as house:
         event = await house.open_event()
-        many = [Listener(house, f"/v1/events/{event}/seats/stream") for _ in range(50)]
-        for one in many:
-            await one.until(lambda one=one: one.events)
+        watchers = [Listener(house, f"/v1/events/{event}/seats/stream") for _ in range(50)]
+        for watcher in watchers:
+            await watcher.until(lambda watcher=watcher: watcher.events)
         reads, read = [], house.ledger.event
 
         async def counted(*arguments):
@@ -67,16 +64,16 @@ async def test_many_watchers_cost_one_read():
 
         house.ledger.event = counted
         await house.register(event)
-        for one in many:
-            await one.until(lambda one=one: len(one.events) == 2)
+        for watcher in watchers:
+            await watcher.until(lambda watcher=watcher: len(watcher.events) == 2)
         assert len(reads) <= 2
-        for one in many:
-            one.leave()
-            await one.task
+        for watcher in watchers:
+            watcher.leave()
+            await watcher.task
 
 
 async def test_watchers_take_at_most_half_of_the_time():
-    """After it took long to tell all watchers, the next change waits as long, so that people can register."""
+    """After a slow broadcast, the next one waits equally long, which leaves time for registrations."""
     async with a_house(FAST) as house:
         event = await house.open_event()
         now_s, read, spent_s = house.clock.monotonic_s, house.ledger.event, [0.0]
@@ -87,39 +84,37 @@ async def test_watchers_take_at_most_half_of_the_time():
 
         house.clock.monotonic_s = lambda: now_s() + spent_s[0]
         house.ledger.event = slow
-        one = Listener(house, f"/v1/events/{event}/seats/stream")
-        await one.until(lambda: one.events)
+        watcher = Listener(house, f"/v1/events/{event}/seats/stream")
+        await watcher.until(lambda: watcher.events)
         assert (await house.register(event)).status_code == 201
-        beats = one.text.count(": beat")
-        await one.until(lambda: one.text.count(": beat") > beats + 3)
-        assert len(one.events) == 1
-        one.leave()
-        await one.task
+        beats = watcher.text.count(": beat")
+        await watcher.until(lambda: watcher.text.count(": beat") > beats + 3)
+        assert len(watcher.events) == 1
+        watcher.leave()
+        await watcher.task
 
 
-async def test_a_slow_watcher_skips_states():
-    """Who does not read holds up nobody, keeps no queue, and gets the latest when it reads again."""
-    patient = quick(stream_coalesce_s=0.01, stream_heartbeat_s=0.5)  # else it may be taken for stuck
-    async with a_house(patient) as house:
+async def test_slow_watcher_skips_to_the_latest_state_without_blocking_others():
+    settings = quick(stream_coalesce_s=0.01, stream_heartbeat_s=0.5)  # or the slow one is dropped
+    async with a_house(settings) as house:
         event = await house.open_event(pools=[{"key": "main", "capacity": 50}])
-        slow, quick_one = [Listener(house, f"/v1/events/{event}/seats/stream") for _ in range(2)]
-        for one in (slow, quick_one):
-            await one.until(lambda one=one: one.events)
+        slow, fast = [Listener(house, f"/v1/events/{event}/seats/stream") for _ in range(2)]
+        for watcher in (slow, fast):
+            await watcher.until(lambda watcher=watcher: watcher.events)
         slow.taking.clear()
         for number in range(5):
-            count = len(quick_one.events)
+            count = len(fast.events)
             await house.register(event, person(f"P{number}"))
-            await quick_one.until(lambda count=count: len(quick_one.events) > count)
+            await fast.until(lambda count=count: len(fast.events) > count)
         slow.taking.set()
-        await slow.until(lambda: slow.events[-1][2] == quick_one.events[-1][2])
-        assert len(slow.events) < len(quick_one.events)
-        for one in (slow, quick_one):
-            one.leave()
-            await one.task
+        await slow.until(lambda: slow.events[-1][2] == fast.events[-1][2])
+        assert len(slow.events) < len(fast.events)
+        for watcher in (slow, fast):
+            watcher.leave()
+            await watcher.task
 
 
-async def test_who_is_stuck_is_dropped():
-    """A client that takes nothing for several heartbeats is let go."""
+async def test_watcher_that_stops_reading_is_dropped():
     async with a_house(FAST) as house:
         event = await house.open_event()
         stuck = Listener(house, f"/v1/events/{event}/seats/stream")
@@ -131,99 +126,94 @@ async def test_who_is_stuck_is_dropped():
         assert len(house.service.base.hub) == 0
 
 
-async def test_a_place_in_line_moves_up():
-    """Who waits is told their place, when it changes, and at last the decision; then the stream ends."""
+async def test_pending_request_streams_its_position_and_then_its_decision():
     async with a_house(FAST) as house:
         event = await house.open_event()
         await house.pause()
-        answers = [await house.register(event, person(f"P{n}"), prefer="respond-async") for n in range(3)]
-        location = answers[2].headers["location"]
-        one = Listener(house, f"{location}/stream")
-        await one.until(lambda: one.events)
-        assert one.events[0][0] == "place"
-        assert one.events[0][2]["place_in_line"] == 2
+        responses = [await house.register(event, person(f"P{n}"), prefer="respond-async") for n in range(3)]
+        location = responses[2].headers["location"]
+        watcher = Listener(house, f"{location}/stream")
+        await watcher.until(lambda: watcher.events)
+        assert watcher.events[0][0] == "place"
+        assert watcher.events[0][2]["place_in_line"] == 2
         await house.decide()
         async with asyncio.timeout(30):
-            await one.task
-        name, identity, decision = one.events[-1]
-        assert (name, identity) == ("decision", "decided")
+            await watcher.task
+        name, event_id, decision = watcher.events[-1]
+        assert (name, event_id) == ("decision", "decided")
         assert decision == (await house.public.get(location)).json()
-        again = Listener(house, f"{location}/stream", identity)
-        await again.task
-        assert again.status == 204
+        resumed = Listener(house, f"{location}/stream", event_id)
+        await resumed.task
+        assert resumed.status == 204
         late = Listener(house, f"{location}/stream")
         await late.task
         assert [event[0] for event in late.events] == ["decision"]
 
 
 async def test_a_refusal_is_streamed_as_its_problem():
-    """The decision event of a refused request is its problem, in the reader's language."""
     async with a_house(FAST) as house:
         event = await house.open_event()
-        answer = await house.register(event, person(seats=11), prefer="respond-async")
-        one = Listener(house, f"{answer.headers['location']}/stream")
-        await one.task
-        assert one.events[-1][2]["refusal"] == "party_too_large"
+        response = await house.register(event, person(seats=11), prefer="respond-async")
+        watcher = Listener(house, f"{response.headers['location']}/stream")
+        await watcher.task
+        assert watcher.events[-1][2]["refusal"] == "party_too_large"
 
 
 async def test_a_decision_is_streamed_when_replies_are_lost():
-    """The line's own movement tells a waiting stream to look, even when its reply never comes."""
+    """The queue's progress makes the stream look up the decision."""
     async with a_house(FAST) as house:
         event = await house.open_event()
         await house.pause()
-        answer = await house.register(event, prefer="respond-async")
-        one = Listener(house, f"{answer.headers['location']}/stream")
-        await one.until(lambda: one.events)
+        response = await house.register(event, prefer="respond-async")
+        watcher = Listener(house, f"{response.headers['location']}/stream")
+        await watcher.until(lambda: watcher.events)
         house.replies.listen(lambda replies: None)
         await house.decide()
         async with asyncio.timeout(30):
-            await one.task
-        assert one.events[-1][0] == "decision"
+            await watcher.task
+        assert watcher.events[-1][0] == "decision"
 
 
-async def test_streams_end_with_the_process():
-    """Stopping ends every stream with a last event, so that clients come back elsewhere."""
+async def test_shutdown_sends_a_final_end_event():
+    """The event tells clients to reconnect to another process."""
     async with a_house(FAST) as house:
         event = await house.open_event()
-        one = Listener(house, f"/v1/events/{event}/seats/stream")
-        await one.until(lambda: one.events)
+        watcher = Listener(house, f"/v1/events/{event}/seats/stream")
+        await watcher.until(lambda: watcher.events)
         await house.service.stop()
         async with asyncio.timeout(30):
-            await one.task
-        assert one.events[-1][0] == "end"
+            await watcher.task
+        assert watcher.events[-1][0] == "end"
 
 
-async def test_there_are_no_more_streams_than_the_bound():
-    """Past the bound the answer is 503, and a client that goes makes room."""
+async def test_streams_beyond_the_limit_get_503_until_a_client_leaves():
     async with a_house(quick(stream_clients_max=1, stream_heartbeat_s=0.01)) as house:
         event = await house.open_event()
         path = f"/v1/events/{event}/seats/stream"
-        one = Listener(house, path)
-        await one.until(lambda: one.events)
+        watcher = Listener(house, path)
+        await watcher.until(lambda: watcher.events)
         refused = Listener(house, path)
         await refused.task
         assert refused.status == 503
-        one.leave()
-        await one.task
+        watcher.leave()
+        await watcher.task
         third = Listener(house, path)
         await third.until(lambda: third.events)
         third.leave()
         await third.task
 
 
-async def test_a_head_of_a_stream_ends():
-    """HEAD on a stream answers its head and holds nothing open."""
+async def test_head_request_does_not_keep_a_stream_open():
     async with a_house(FAST) as house:
         event = await house.open_event()
-        one = Listener(house, f"/v1/events/{event}/seats/stream", method="HEAD")
+        watcher = Listener(house, f"/v1/events/{event}/seats/stream", method="HEAD")
         async with asyncio.timeout(30):
-            await one.task
-        assert (one.status, one.text) == (200, "")
+            await watcher.task
+        assert (watcher.status, watcher.text) == (200, "")
         await until(lambda: not len(house.service.base.hub))
 
 
-async def test_a_failing_ledger_is_asked_again():
-    """When the numbers cannot be read, the stream stays and tells them as soon as they can."""
+async def test_stream_retries_a_failed_ledger_read():
     async with a_house(FAST) as house:
         event = await house.open_event()
         await house.register(event)
@@ -240,11 +230,11 @@ async def test_a_failing_ledger_is_asked_again():
             return await read(*arguments)
 
         house.ledger.event = once_failing
-        one = Listener(house, f"/v1/events/{event}/seats/stream")
-        await one.until(lambda: one.events)
+        watcher = Listener(house, f"/v1/events/{event}/seats/stream")
+        await watcher.until(lambda: watcher.events)
         assert failed == [1]
-        one.leave()
-        await one.task
+        watcher.leave()
+        await watcher.task
 
 
 async def test_a_stream_whose_client_has_left_ends_at_its_next_poll():
@@ -257,8 +247,7 @@ async def test_a_stream_whose_client_has_left_ends_at_its_next_poll():
         await asyncio.wait_for(page.task, 60)
 
 
-async def test_looking_whether_a_client_has_gone_disturbs_nothing():
-    """Asking without waiting leaves no waiter behind, and still sees the client go later."""
+async def test_is_disconnected_can_be_polled_repeatedly_without_blocking():
     left = asyncio.Event()
 
     async def receive():
@@ -271,23 +260,23 @@ async def test_looking_whether_a_client_has_gone_disturbs_nothing():
 
 
 async def test_every_frame_has_data_or_is_a_comment():
-    """Clients yield a frame without data as an empty event: `retry` comes with the first real event, once."""
+    """Clients treat a frame without data as an empty event, so `retry` is sent with the first real event."""
     async with a_house(FAST) as house:
         event = await house.open_event()
-        one = Listener(house, f"/v1/events/{event}/seats/stream")
-        await one.until(lambda: len(one.events) == 1)
-        back = Listener(house, f"/v1/events/{event}/seats/stream", last_id=one.events[0][1])
+        watcher = Listener(house, f"/v1/events/{event}/seats/stream")
+        await watcher.until(lambda: len(watcher.events) == 1)
+        resumed = Listener(house, f"/v1/events/{event}/seats/stream", last_id=watcher.events[0][1])
         await house.register(event)
-        await one.until(lambda: len(one.events) == 2)
-        await back.until(lambda: back.events)
-        for text in (one.text, back.text):
+        await watcher.until(lambda: len(watcher.events) == 2)
+        await resumed.until(lambda: resumed.events)
+        for text in (watcher.text, resumed.text):
             frames = [frame for frame in text.split("\n\n") if frame and not frame.startswith(":")]
             assert all("\ndata: " in frame for frame in frames)
             assert ["retry: 2000" in frame for frame in frames] == [True] + [False] * (len(frames) - 1)
 
 
 async def test_only_organizers_watch_the_pool_of_a_hidden_ticket():
-    """Both streams follow changes. An open page compares itself with the same pools that it polls."""
+    """The public page's `data-shows` must cover the same pools as the endpoint that it polls."""
     pools = [{"key": "press", "capacity": 2}, {"key": "main", "capacity": 3}]
     tickets = [{"key": "std", "pools": ["main"]}, {"key": "vip", "hidden": True, "pools": ["press"]}]
     async with a_house(FAST) as house:

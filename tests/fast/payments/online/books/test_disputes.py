@@ -1,4 +1,6 @@
-"""A dispute follows the provider, and its money is in the journal."""
+"""Disputes (chargebacks) track their status at the payment provider, and their money is booked in the
+journal.
+"""
 
 import pytest
 
@@ -21,10 +23,13 @@ async def lose(shop, buyer):
 
 
 async def totals(shop):
+    """Return the refunded, charged-back, due and refundable totals, and check them against the event
+    summary.
+    """
     (total,) = (await shop.get("/v1/journal/totals"))["items"]
-    of_event = (await shop.get(f"/v1/events/{shop.event}/summary"))["payments"]
+    event_totals = (await shop.get(f"/v1/events/{shop.event}/summary"))["payments"]
     for name in ("returned_minor", "withdrawn_minor", "due_minor", "refund_minor"):
-        assert of_event[name] == total[name]
+        assert event_totals[name] == total[name]
     return [total[f"{name}_minor"] for name in ("returned", "withdrawn", "due", "refund")]
 
 
@@ -32,7 +37,10 @@ async def totals(shop):
 @pytest.mark.parametrize(("action", "status"), [("cancel", "cancelled"), ("enough", "confirmed")])
 @in_simulated_time
 async def test_after_a_loss_the_organizer_decides_about_the_tickets(provider, action, status):
-    """Until then they are valid and nobody is mailed. Nothing is ever a refund."""
+    """Until the decision, the tickets stay valid and no mail is sent.
+
+    A chargeback never counts as a refund.
+    """
     async with a_restored_shop(provider) as shop:
         ada = await shop.buy("Ada")
         mails = await notices_of(shop.house)
@@ -71,8 +79,7 @@ async def test_a_refund_waits_for_the_end_of_a_dispute():
 
 
 @in_simulated_time
-async def test_an_inquiry_moves_no_money_and_ends():
-    """Each status has its own advice."""
+async def test_inquiry_moves_no_money_and_shows_advice_for_each_status():
     async with a_restored_shop() as shop:
         ada = await shop.buy("Ada")
         for status, advice, tasks in (
@@ -88,7 +95,7 @@ async def test_an_inquiry_moves_no_money_and_ends():
 
 @PROVIDERS
 @in_simulated_time
-async def test_disputes_under_earlier_rules_are_taken_over(provider):
+async def test_disputes_from_earlier_rules_are_booked_after_the_upgrade(provider):
     """A loss that was recorded as a refund does not count twice."""
     async with a_restored_shop(provider, 11) as shop:
         ada, bo = await shop.buy("Ada"), await shop.buy("Bo")
@@ -105,7 +112,6 @@ async def test_disputes_under_earlier_rules_are_taken_over(provider):
 
 @in_simulated_time
 async def test_a_key_that_may_not_read_disputes_is_reported():
-    """As soon as it is saved. A known chargeback stays in the books meanwhile."""
     async with a_restored_shop() as shop:
         ada = await shop.buy("Ada")
         await lose(shop, ada)
@@ -121,7 +127,7 @@ async def test_a_key_that_may_not_read_disputes_is_reported():
 @PROVIDERS
 @in_simulated_time
 async def test_a_cancellation_fee_returns_with_a_reversed_chargeback(provider):
-    """The loss waives it, but it is not refunded afterwards."""
+    """Losing the dispute waives the fee. After the reversal, the organizer keeps the fee again."""
     async with a_restored_shop(provider) as shop:
         ada = await shop.buy("Ada")
         await shop.cancel(ada)
@@ -133,8 +139,7 @@ async def test_a_cancellation_fee_returns_with_a_reversed_chargeback(provider):
 
 
 @in_simulated_time
-async def test_the_order_offers_no_refund_of_money_that_the_bank_has():
-    """The offer returns with the money."""
+async def test_console_offers_no_refund_while_the_payment_is_disputed():
     async with a_restored_shop() as shop:
         ada, owner = await shop.buy("Ada"), await signed_in(shop.house, shop._members)
         for step, is_offered in ((shop.double.dispute, False), (shop.double.win_dispute, True)):

@@ -1,4 +1,7 @@
-"""Test money stays out of books, invoices and overviews, or is reversed if an earlier release booked it."""
+"""Payments made with a provider's test key ("test money") stay out of books, invoices and overviews.
+
+If an earlier release booked them, they are reversed.
+"""
 
 import pytest
 from msgspec.structs import replace
@@ -27,7 +30,7 @@ async def invoice(shop, buyer):
 
 
 async def cash_minor(shop):
-    """What the journal has, which the event's overview must agree with."""
+    """Return the journal's net amount, and check it against the event summary."""
     (totals,) = (await shop.get("/v1/journal/totals"))["items"]
     net_minor = totals["received_minor"] - totals["returned_minor"] - totals["withdrawn_minor"]
     assert (totals["due_minor"], totals["refund_minor"]) == (0, 0)
@@ -36,7 +39,7 @@ async def cash_minor(shop):
 
 
 async def store_without_mode(shop, buyer, provider_id):
-    """As 0.9.0 stored payments."""
+    """Store the payment as release 0.9.0 did, without its live or test mode."""
     payments = shop.house.service.base.stores.payments
     await payments.update(
         "acme", buyer.payment, lambda value: replace(value, account="", provider_id=provider_id), 0
@@ -48,7 +51,7 @@ async def store_without_mode(shop, buyer, provider_id):
 )
 @in_simulated_time
 async def test_purchases_with_a_test_key_leave_no_trace_in_the_books(provider, key, fee):
-    """Their tickets stay valid, and can be refunded after the live key is saved."""
+    """The tickets stay valid, and can be refunded after the live key is saved."""
     async with a_restored_shop(provider) as shop:
         live = await shop.connect(key)
         kept, refunded = await shop.buy("Kept"), await shop.buy("Refunded")
@@ -77,7 +80,6 @@ async def test_purchases_with_a_test_key_leave_no_trace_in_the_books(provider, k
 
 @in_simulated_time
 async def test_real_money_in_a_test_order_is_booked_and_invoiced():
-    """Only the part that test money pays for is free."""
     async with a_restored_shop() as shop:
         await shop.connect("rk_test_1")
         ada = await shop.buy("Ada")
@@ -96,20 +98,20 @@ async def test_real_money_in_a_test_order_is_booked_and_invoiced():
 async def test_stored_test_money_is_reversed_in_the_open_month_on_stripes_evidence(history):
     """The closed month stays as it was, and the invoice gets a credit note."""
     async with a_restored_shop() as shop:
-        trial = await shop.buy("Trial")
-        await invoice(shop, trial)
+        test_buyer = await shop.buy("Trial")
+        await invoice(shop, test_buyer)
         if history == "refunded":
-            await shop.cancel(trial)
+            await shop.cancel(test_buyer)
         elif history != "paid":
-            shop.double.dispute(trial.page)
+            shop.double.dispute(test_buyer.page)
         if history == "lost":
-            shop.double.lose_dispute(trial.page)
+            shop.double.lose_dispute(test_buyer.page)
             await shop.settle()
-            await shop.post(f"/v1/registrations/{trial.id}/cancel")
+            await shop.post(f"/v1/registrations/{test_buyer.id}/cancel")
         await shop.settle()
         await shop.skip_days(30)
         march = await shop.books(MARCH)
-        await store_without_mode(shop, trial, "cs_test_1")
+        await store_without_mode(shop, test_buyer, "cs_test_1")
         shop.double.moved.clear()
         progress = shop.house.service.features.online_payments.statements._progress
         await progress.update("acme", "stripe", lambda value: replace(value, is_searched=False), 0)
@@ -127,10 +129,13 @@ async def test_stored_test_money_is_reversed_in_the_open_month_on_stripes_eviden
 
 @in_simulated_time
 async def test_a_payment_without_evidence_is_reversed_only_on_confirmation():
-    """Mollie's ids have no mode. A payment that Mollie shows as live cannot be marked."""
+    """Mollie's ids do not reveal test mode.
+
+    A payment that Mollie shows as live cannot be marked as a test.
+    """
     async with a_restored_shop("mollie") as shop:
-        trial, real = await shop.buy("Trial"), await shop.buy("Ada")
-        await store_without_mode(shop, trial, "tr_unknown")
+        test_buyer, real = await shop.buy("Trial"), await shop.buy("Ada")
+        await store_without_mode(shop, test_buyer, "tr_unknown")
         await shop.skip_days(5)
         await store_without_mode(shop, real, real.page)
         path = f"/v1/events/{shop.event}/online-payments/{real.payment}/mark-as-test"
@@ -141,12 +146,12 @@ async def test_a_payment_without_evidence_is_reversed_only_on_confirmation():
         await owner.send({})
         assert "The payment of €25 is reversed" in owner.asked
         await shop.settle()
-        assert (await cash_minor(shop), await shop.balance(trial)) == (2500, ("confirmed", 2500))
+        assert (await cash_minor(shop), await shop.balance(test_buyer)) == (2500, ("confirmed", 2500))
 
 
 @in_simulated_time
 async def test_a_test_key_sells_under_pinned_rules_and_is_reversed_afterwards():
-    """Rules 12 know no test money."""
+    """Rules version 12 does not distinguish test money."""
     async with a_restored_shop(rules_version=12) as shop:
         await shop.connect("rk_test_1")
         assert await shop.balance(await shop.buy("Trial")) == ("confirmed", 2500)
@@ -177,8 +182,8 @@ async def test_the_order_page_marks_test_money():
     async with a_restored_shop() as shop:
         real = await shop.buy("Ada")
         await shop.connect("rk_test_1")
-        trial = await shop.buy("Trial")
-        await invoice(shop, trial)
-        page = await shop.console(f"/people/{trial.id}")
+        test_buyer = await shop.buy("Trial")
+        await invoice(shop, test_buyer)
+        page = await shop.console(f"/people/{test_buyer.id}")
         assert ("no real money" in page, "two decimals" in page) == (True, False)
         assert "no real money" not in await shop.console(f"/people/{real.id}")

@@ -1,4 +1,6 @@
-"""The month's workbook, Finances and the event's list agree with the provider, or show the difference."""
+"""The monthly workbook, the Finances page and the event's payment list reconcile with the payment
+provider's statement, or show the difference.
+"""
 
 from decimal import Decimal
 
@@ -52,8 +54,7 @@ async def test_the_workbook_leads_from_opening_to_closing_balance(provider, fees
 
 
 @in_simulated_time
-async def test_a_balance_that_cannot_be_read_is_not_invented():
-    """A task and the export say so, and the closed month gets its statement later."""
+async def test_unreadable_balance_is_reported_and_added_to_the_closed_month_later():
     async with a_restored_shop() as shop:
         shop.double.unreadable_resources = ("balance",)
         await shop.buy("Ada")
@@ -76,8 +77,7 @@ async def test_a_balance_that_cannot_be_read_is_not_invented():
 
 
 @in_simulated_time
-async def test_what_only_the_provider_knows_is_a_difference():
-    """Here the webhook about a refund in the dashboard is lost."""
+async def test_refund_with_a_lost_webhook_shows_as_a_difference():
     async with a_restored_shop() as shop:
         shop.double.refund_in_dashboard((await shop.buy("Ada")).page, 500)
         shop.double.notices.clear()
@@ -102,7 +102,7 @@ async def test_sales_open_amounts_and_a_failed_refund_are_listed():
 
 @in_simulated_time
 async def test_finances_explains_money_that_came_after_the_closing():
-    """In the month of its day, and in the month whose books have it."""
+    """The note appears in the month of the payment and in the month in which it is booked."""
     async with a_restored_shop() as shop:
         ada = await shop.order("Ada")
         await shop.skip_days(30)
@@ -117,7 +117,7 @@ async def test_finances_explains_money_that_came_after_the_closing():
 
 @in_simulated_time
 async def test_a_month_that_an_earlier_release_closed_keeps_its_sheets():
-    """Its money at the provider is part of the next opening balance."""
+    """The closed month's provider balance becomes the next opening balance."""
     async with a_restored_shop() as shop:
         await shop.buy("Ada")
         await shop.skip_days(30)
@@ -130,7 +130,7 @@ async def test_a_month_that_an_earlier_release_closed_keeps_its_sheets():
 
 @in_simulated_time
 async def test_money_for_an_expired_reservation_is_no_negative_receivable():
-    """It arrives in March, and the ticket is restored only when it is recorded in April."""
+    """The money arrives in March, but the ticket is restored only when the payment is recorded in April."""
     async with a_restored_shop() as shop:
         ada = await shop.order("Ada")
         await shop.skip_days(2)
@@ -172,8 +172,8 @@ async def test_the_console_asks_before_it_closes_a_month_without_its_statement()
 
 
 @in_simulated_time
-async def test_a_reserve_is_no_fee():
-    """Mollie withholds it from a payment, and releases it in the next month."""
+async def test_reserve_is_not_booked_as_a_fee():
+    """Mollie withholds the reserve from a payment and releases it in the next month."""
     async with a_restored_shop("mollie") as shop:
         await shop.buy("Ada")
         shop.double.moved[0].reserve = Decimal(10)
@@ -201,7 +201,7 @@ async def test_paypal_at_mollie_bypasses_the_balance():
 @pytest.mark.parametrize(("provider", "currency", "fee"), [("mollie", "CHF", 0.01), ("stripe", "BGN", 0.5)])
 @in_simulated_time
 async def test_a_conversion_leaves_one_currency_and_enters_the_other(provider, currency, fee):
-    """So does its refund. BGN is a retired currency."""
+    """The refund is converted too. BGN is a retired currency."""
     async with a_restored_shop(provider) as shop:
         shop.double.account_currency, shop.double.exchange_rate = currency, Decimal(2)
         await shop.cancel(await shop.buy("Ada"))
