@@ -1,8 +1,7 @@
-"""Every route and page with every kind of visitor: who is let in, and whose data they see.
+"""Calls every route as every kind of visitor, and checks who has access and whose data they see.
 
-What is expected follows from the declarations (`web/authorization.py`), so a new route is tried without a
-change here. Everybody in the house has a name that nobody else's data contains. Whatever somebody gets, it
-has only the names that they may know.
+Expected access is derived from the declarations in `web/authorization.py`, so new routes are covered
+automatically. Each sample person has a unique name, which makes a leak detectable in any response.
 """
 
 from __future__ import annotations
@@ -34,7 +33,7 @@ pytestmark = pytest.mark.timeout(300)  # so that this long file begins early
 CONTACT, GUEST, OTHER_GUEST, RECEIVER, NOTE = "Adalind", "Gustave", "Halfdan", "Rosalba", "Notabene"
 PEOPLE = {CONTACT, GUEST, OTHER_GUEST, RECEIVER}
 LAST = ("console_openDoor", "transferRegistration", "console_signOut")
-"""What changes one's own rights. Only what it shows is checked."""
+"""Operations that change the caller's rights. They run last and are only checked for leaks."""
 KEPT_OUT = {
     "organizer_must_change",
     "unauthorized",
@@ -59,8 +58,11 @@ BODIES = {
 
 @dataclass
 class Visitor:
-    """Somebody who tries everything. `knows`: the names in what they may see. `places`: the parameters of
-    paths that they know; of others they only guess."""
+    """A caller of all routes.
+
+    `visible_names` are the names that responses may contain, and `path_params` the ids that the caller knows.
+    A `foreign` caller belongs to another organizer.
+    """
 
     who: Audience = Audience.NOBODY
     scopes: frozenset[Scope] = frozenset()
@@ -71,7 +73,7 @@ class Visitor:
     foreign: bool = False
 
     def may(self, operation: Operation) -> bool | None:
-        """Whether the declaration lets them in; None if that depends on what it is about."""
+        """Return whether the declaration grants access, or None if that depends on the resource."""
         open_to = operation.open_to or Audience.NOBODY
         if Audience.EVERYBODY in open_to:  # a key that does not suffice may be refused
             return None if operation.scope is not None else True
@@ -89,61 +91,56 @@ class Visitor:
 
 
 class Away:
-    """An identity provider that does not answer."""
-
     name = "Away"
 
     async def address(self, _: object) -> str:
-        """Where to sign in."""
         raise Unavailable("away")
 
 
 class NoPictures(MemoryIsolation):
-    """Draws no posters: nobody reads a name in a picture, and nothing here takes as long."""
+    """Task runner that skips poster images, which are slow to render and cannot be searched for names."""
 
     async def run(self, task, content, limits):
-        """Do a task, unless it is to draw."""
-        sent = b"".join([chunk async for chunk in content])
-        if task is write_pdf and json.loads(sent)["dpi"]:
+        payload = b"".join([chunk async for chunk in content])
+        if task is write_pdf and json.loads(payload)["dpi"]:
             return BytesIO(b"a picture")
 
-        async def again():
-            yield sent
+        async def replay_content():
+            yield payload
 
-        return await super().run(task, again(), limits)
+        return await super().run(task, replay_content(), limits)
 
 
 class NoEntropy:
-    """Makes keys that are never used."""
+    """Entropy source for API keys that are only used to evaluate scopes."""
 
     def token(self, size: int) -> bytes:
-        """Zeros."""
         return bytes(size)
 
 
 class NoClock:
-    """The clock of such keys."""
-
     def now_ms(self) -> int:
-        """The beginning."""
         return 0
 
 
 class Places(dict):
-    """Parameters of paths; what is not named does not exist."""
+    """Path parameters, with placeholder values for missing ones."""
 
     def __missing__(self, name: str) -> str:
         return {"kind": "reminder", "locale": "en", "name": "badges"}.get(name, "nobody")
 
 
 def operations(house: House) -> list[Operation]:
-    """Everything that the platform answers. Reading comes first, because changes leave less to see."""
-    found = [each for end in house.service.app.paths.endpoints for each in end.operations.values()]
-    return sorted(found, key=lambda each: (each.name in LAST, each.method != "GET"))
+    """Return all operations, with reads first because writes may remove data that could leak."""
+    all_operations = [
+        operation
+        for endpoint in house.service.app.paths.endpoints
+        for operation in endpoint.operations.values()
+    ]
+    return sorted(all_operations, key=lambda operation: (operation.name in LAST, operation.method != "GET"))
 
 
 async def tried(house: House, visitor: Visitor, operation: Operation) -> httpx.Response:
-    """What a visitor gets."""
     path = operation.path.format_map(Places(visitor.places))
     client, method = visitor.client or house.public, "HEAD" if operation.streams else operation.method
     if method in ("GET", "HEAD"):
@@ -158,23 +155,22 @@ async def tried(house: House, visitor: Visitor, operation: Operation) -> httpx.R
     return await client.request(method, path, json=body, headers=headers)
 
 
-def is_refusal(answer: httpx.Response) -> bool:
-    """Whether somebody was kept out."""
-    if answer.headers.get("location", "").startswith("/console/sign-in"):
+def is_refusal(response: httpx.Response) -> bool:
+    if response.headers.get("location", "").startswith("/console/sign-in"):
         return True
-    if answer.content and answer.headers.get("content-type", "").startswith("application/problem"):
-        return answer.json()["type"].rpartition(":")[2] in KEPT_OUT
-    return answer.status_code in (401, 403)
+    if response.content and response.headers.get("content-type", "").startswith("application/problem"):
+        return response.json()["type"].rpartition(":")[2] in KEPT_OUT
+    return response.status_code in (401, 403)
 
 
 class Town:
-    """A house with a registration of three, and what an organizer can have about it."""
+    """A platform with a three-person registration, a note, an export job and a helper link."""
 
     def __init__(self, house: House, sign_ins, browser) -> None:
         self.house, self.sign_ins, self.browser = house, sign_ins, browser
 
     async def build(self) -> None:
-        """Register everybody, and make everything that a path can name."""
+        """Create the registration and the other resources that paths refer to."""
         house = self.house
         await house.adopted()
         questions = {"questions": [{"key": "diet", "label": "Diet", "scope": "seat"}]}
@@ -187,9 +183,9 @@ class Town:
             for name in (GUEST, OTHER_GUEST)
         ]  # fmt: skip
         body = person(CONTACT, metadata={"from": CONTACT}) | {"seats": [{"category": "std"}, *seats]}
-        made = (await house.register(self.event, body, prefer="wait=10")).json()
-        self.link, self.ref = made["link"], made["registration"]["id"]
-        photo = {"code": short_event(self.event), "ticket": made["registration"]["seats"][0]["ticket"]}
+        created = (await house.register(self.event, body, prefer="wait=10")).json()
+        self.link, self.ref = created["link"], created["registration"]["id"]
+        photo = {"code": short_event(self.event), "ticket": created["registration"]["seats"][0]["ticket"]}
         path = f"/v1/registrations/{self.ref}"
         await house.organizer.patch(f"{path}/note", json={"text": NOTE, "tags": [NOTE]})
         job = await house.organizer.post(f"/v1/events/{self.event}/exports", json={"format": "csv"})
@@ -205,209 +201,221 @@ class Town:
         } | photo
         self.public = {"event": self.event} | photo
 
-    def holder(self, link: str, who: Audience, *knows: str) -> Visitor:
-        """Somebody with the link of a registration or ticket."""
-        return Visitor(who, places=self.public | {"ref": link, "link": link, "seat": "2"}, knows={*knows})
+    def holder(self, link: str, audience: Audience, *visible_names: str) -> Visitor:
+        """Return a visitor who has the link of a registration or ticket."""
+        return Visitor(
+            audience, places=self.public | {"ref": link, "link": link, "seat": "2"}, knows={*visible_names}
+        )
 
     async def with_key(self, *scopes: Scope, organizer: str = "acme") -> Visitor:
-        """A program with an API key."""
+        """Return a visitor who has an API key with these scopes."""
         client = self.house.client(await self.house.new_key(*scopes, organizer=organizer))
-        knows = PEOPLE | {NOTE} if has_any(scopes, Scope.READ, Scope.WRITE) else PEOPLE
-        return Visitor(scopes=frozenset(scopes), client=client, places=self.places, knows=knows)
+        visible_names = PEOPLE | {NOTE} if has_any(scopes, Scope.READ, Scope.WRITE) else PEOPLE
+        return Visitor(scopes=frozenset(scopes), client=client, places=self.places, knows=visible_names)
 
     async def member(self, role: Role, organizer: str = "acme") -> Visitor:
-        """A signed-in member."""
+        """Return a visitor who is signed in to the console with this role."""
         browser: Browser = await self.browser(role, organizer)
         await browser.open("/console/account")
         csrf = browser.hidden()["csrf"]
-        knows = PEOPLE | ({NOTE} if role is not Role.DOOR else set())
-        return Visitor(Audience.MEMBER, SCOPES[role], browser.client, self.places, knows, csrf)
+        visible_names = PEOPLE | ({NOTE} if role is not Role.DOOR else set())
+        return Visitor(Audience.MEMBER, SCOPES[role], browser.client, self.places, visible_names, csrf)
 
 
 def has_any(scopes: tuple[Scope, ...], *wanted: Scope) -> bool:
-    """Whether one of the scopes is wanted."""
     return bool({*scopes} & {*wanted})
 
 
-async def contact(town: Town) -> Visitor:
-    """Registered everybody, and entered their names."""
-    return town.holder(town.link, Audience.CONTACT, CONTACT, GUEST, OTHER_GUEST)
+async def contact(scenario: Town) -> Visitor:
+    """Return the person who registered the group and entered all its names."""
+    return scenario.holder(scenario.link, Audience.CONTACT, CONTACT, GUEST, OTHER_GUEST)
 
 
-async def guest(town: Town) -> Visitor:
-    """Was registered by the contact, and knows nobody's data but their own."""
-    return town.holder(town.house.signer.seat_link(town.ref, 2, 1), Audience.GUEST, GUEST)
+async def guest(scenario: Town) -> Visitor:
+    """Return an attendee whom the contact registered, and who may see only their own data."""
+    return scenario.holder(scenario.house.signer.seat_link(scenario.ref, 2, 1), Audience.GUEST, GUEST)
 
 
-async def stranger(town: Town) -> Visitor:
-    """Knows all ids, and has nothing that proves a right."""
-    forged = town.link[:-1] + ("a" if town.link[-1] != "a" else "b")
-    return Visitor(places=town.places | {"link": forged})
+async def stranger(scenario: Town) -> Visitor:
+    """Return a visitor who knows all ids but has no credential."""
+    forged = scenario.link[:-1] + ("a" if scenario.link[-1] != "a" else "b")
+    return Visitor(places=scenario.places | {"link": forged})
 
 
-async def passed_on(town: Town) -> Visitor:
-    """Has the link of a ticket that somebody else has by now."""
-    link = town.house.signer.seat_link(town.ref, 2, 1)
-    new = {"seat": 2, "contact": {"name": RECEIVER, "email": f"{RECEIVER}@example.org"}}
-    answer = await town.house.public.post(f"/v1/registrations/{town.link}/transfer", json=new)
-    assert answer.status_code == 200, answer.text
-    return town.holder(link, Audience.NOBODY)
+async def passed_on(scenario: Town) -> Visitor:
+    """Return a visitor with the old link of a transferred ticket."""
+    link = scenario.house.signer.seat_link(scenario.ref, 2, 1)
+    transfer = {"seat": 2, "contact": {"name": RECEIVER, "email": f"{RECEIVER}@example.org"}}
+    response = await scenario.house.public.post(f"/v1/registrations/{scenario.link}/transfer", json=transfer)
+    assert response.status_code == 200, response.text
+    return scenario.holder(link, Audience.NOBODY)
 
 
-async def giver(town: Town) -> Visitor:
-    """Has passed on a ticket. They typed the name of the receiver, who has a registration of their own."""
-    await passed_on(town)
-    return town.holder(town.link, Audience.CONTACT, CONTACT, GUEST, OTHER_GUEST)
+async def giver(scenario: Town) -> Visitor:
+    """Return a contact who transferred one ticket and must not see the recipient's data."""
+    await passed_on(scenario)
+    return scenario.holder(scenario.link, Audience.CONTACT, CONTACT, GUEST, OTHER_GUEST)
 
 
-async def former_contact(town: Town) -> Visitor:
-    """Has passed on the whole registration."""
-    new = {"contact": {"name": RECEIVER, "email": f"{RECEIVER}@example.org"}}
-    answer = await town.house.public.post(f"/v1/registrations/{town.link}/transfer", json=new)
-    assert answer.status_code == 200, answer.text
-    return town.holder(town.link, Audience.NOBODY)
+async def former_contact(scenario: Town) -> Visitor:
+    """Return a contact who transferred the whole registration."""
+    transfer = {"contact": {"name": RECEIVER, "email": f"{RECEIVER}@example.org"}}
+    response = await scenario.house.public.post(f"/v1/registrations/{scenario.link}/transfer", json=transfer)
+    assert response.status_code == 200, response.text
+    return scenario.holder(scenario.link, Audience.NOBODY)
 
 
-async def cancelled(town: Town) -> Visitor:
-    """Cancelled everything, and still sees it."""
-    answer = await town.house.public.post(f"/v1/registrations/{town.link}/cancel", json={})
-    assert answer.status_code == 200, answer.text
-    return town.holder(town.link, Audience.CONTACT, CONTACT, GUEST, OTHER_GUEST)
+async def cancelled(scenario: Town) -> Visitor:
+    """Return a contact who cancelled the registration and may still view it."""
+    response = await scenario.house.public.post(f"/v1/registrations/{scenario.link}/cancel", json={})
+    assert response.status_code == 200, response.text
+    return scenario.holder(scenario.link, Audience.CONTACT, CONTACT, GUEST, OTHER_GUEST)
 
 
-async def erased(town: Town) -> Visitor:
-    """Was erased, with what they had entered. Their guests have data of their own."""
+async def erased(scenario: Town) -> Visitor:
+    """Return a contact whose data was erased. The guests' data remains."""
     body = {"email": f"{CONTACT}@example.org"}
-    answer = await town.house.organizer.post(f"/v1/events/{town.event}/erasures", json=body)
-    assert answer.status_code == 200, answer.text
-    return town.holder(town.link, Audience.CONTACT, GUEST, OTHER_GUEST)
+    response = await scenario.house.organizer.post(f"/v1/events/{scenario.event}/erasures", json=body)
+    assert response.status_code == 200, response.text
+    return scenario.holder(scenario.link, Audience.CONTACT, GUEST, OTHER_GUEST)
 
 
-async def revoked(town: Town) -> Visitor:
-    """A program whose key was revoked."""
-    key = (await town.house.organizer.post("/v1/keys", json={"scopes": ["write", "admin"]})).json()
-    await town.house.organizer.delete(f"/v1/keys/{key['key']['id']}")
-    return Visitor(client=town.house.client(key["secret"]), places=town.places)
+async def revoked(scenario: Town) -> Visitor:
+    key = (await scenario.house.organizer.post("/v1/keys", json={"scopes": ["write", "admin"]})).json()
+    await scenario.house.organizer.delete(f"/v1/keys/{key['key']['id']}")
+    return Visitor(client=scenario.house.client(key["secret"]), places=scenario.places)
 
 
-async def foreign_key(town: Town) -> Visitor:
-    """Another organizer's program may do everything there."""
-    made = await town.with_key(*Scope, organizer="other")
-    made.foreign, made.knows = True, set()
-    return made
+async def foreign_key(scenario: Town) -> Visitor:
+    """Return a visitor with another organizer's API key, which has all scopes."""
+    visitor = await scenario.with_key(*Scope, organizer="other")
+    visitor.foreign, visitor.knows = True, set()
+    return visitor
 
 
-async def foreign_member(town: Town) -> Visitor:
-    """An owner of another organizer."""
-    made = await town.member(Role.OWNER, "other")
-    made.foreign, made.knows = True, set()
-    return made
+async def foreign_member(scenario: Town) -> Visitor:
+    """Return an owner of another organizer."""
+    visitor = await scenario.member(Role.OWNER, "other")
+    visitor.foreign, visitor.knows = True, set()
+    return visitor
 
 
-async def removed(town: Town) -> Visitor:
-    """Was a manager, with the console open."""
-    made = await town.member(Role.MANAGER)
-    (manager,) = [each for each in await town.sign_ins.members.members("acme") if each.role is Role.MANAGER]
-    assert (await town.house.organizer.delete(f"/v1/members/{manager.id}")).status_code == 204
-    return Visitor(client=made.client, places=town.places, csrf=made.csrf)
+async def removed(scenario: Town) -> Visitor:
+    """Return a manager who was removed while signed in."""
+    visitor = await scenario.member(Role.MANAGER)
+    (manager,) = [
+        colleague
+        for colleague in await scenario.sign_ins.members.members("acme")
+        if colleague.role is Role.MANAGER
+    ]
+    assert (await scenario.house.organizer.delete(f"/v1/members/{manager.id}")).status_code == 204
+    return Visitor(client=visitor.client, places=scenario.places, csrf=visitor.csrf)
 
 
-async def signed_out(town: Town) -> Visitor:
-    """Left the console, and kept the cookie."""
-    made = await town.member(Role.OWNER)
-    cookies = dict(made.client.cookies)
-    await made.client.post(
+async def signed_out(scenario: Town) -> Visitor:
+    """Return an owner who signed out but kept the session cookie."""
+    visitor = await scenario.member(Role.OWNER)
+    cookies = dict(visitor.client.cookies)
+    await visitor.client.post(
         "/console/sign-out",
-        content=urlencode({"csrf": made.csrf}),
+        content=urlencode({"csrf": visitor.csrf}),
         headers={"content-type": FORM_MEDIA_TYPES[0]},
     )
-    client = town.house.client()
+    client = scenario.house.client()
     client.cookies.update(cookies)
-    return Visitor(client=client, places=town.places, csrf=made.csrf)
+    return Visitor(client=client, places=scenario.places, csrf=visitor.csrf)
 
 
-async def demoted(town: Town) -> Visitor:
-    """Was a manager, and may only read since."""
-    made = await town.member(Role.MANAGER)
-    (manager,) = [each for each in await town.sign_ins.members.members("acme") if each.role is Role.MANAGER]
-    await town.house.organizer.patch(f"/v1/members/{manager.id}", json={"role": "viewer"})
-    made.scopes = SCOPES[Role.VIEWER]
-    return made
+async def demoted(scenario: Town) -> Visitor:
+    """Return a manager who was demoted to viewer while signed in."""
+    visitor = await scenario.member(Role.MANAGER)
+    (manager,) = [
+        colleague
+        for colleague in await scenario.sign_ins.members.members("acme")
+        if colleague.role is Role.MANAGER
+    ]
+    await scenario.house.organizer.patch(f"/v1/members/{manager.id}", json={"role": "viewer"})
+    visitor.scopes = SCOPES[Role.VIEWER]
+    return visitor
 
 
-async def helper(town: Town) -> Visitor:
-    """Checks people in with a phone."""
-    phone = Browser(town.house.client())
-    await phone.open(f"/door/{town.event}/join/{town.helper_link}")
+async def helper(scenario: Town) -> Visitor:
+    """Return a helper whose phone is authorized to check people in."""
+    phone = Browser(scenario.house.client())
+    await phone.open(f"/door/{scenario.event}/join/{scenario.helper_link}")
     text = await phone.send({"name": "Tom"})
     phone.client.headers["x-door"] = re.search(r"csrf&#34;: ?&#34;(\w+)|csrf&#34;:&#34;(\w+)", text)[1]
     return Visitor(
         Audience.DOOR,
         client=phone.client,
-        places=town.places,
+        places=scenario.places,
         knows=PEOPLE,
         csrf=phone.client.headers["x-door"],
     )
 
 
-async def locked_out(town: Town) -> Visitor:
-    """Was a helper, until the link was ended."""
-    made = await helper(town)
-    await town.house.organizer.delete(f"/v1/events/{town.event}/doors/{town.places['door']}")
-    return Visitor(client=made.client, places=town.places)
+async def locked_out(scenario: Town) -> Visitor:
+    visitor = await helper(scenario)
+    await scenario.house.organizer.delete(f"/v1/events/{scenario.event}/doors/{scenario.places['door']}")
+    return Visitor(client=visitor.client, places=scenario.places)
 
 
 def key(*scopes: Scope):
-    """A program with these scopes."""
+    """Return a factory for a visitor whose API key has these scopes."""
 
-    async def made(town: Town) -> Visitor:
-        return await town.with_key(*scopes)
+    async def create_visitor(scenario: Town) -> Visitor:
+        return await scenario.with_key(*scopes)
 
-    made.__name__ = "key_" + "_".join(scopes)
-    return made
+    create_visitor.__name__ = "key_" + "_".join(scopes)
+    return create_visitor
 
 
 def member(role: Role):
-    """A member with this role."""
+    """Return a factory for a member with this role."""
 
-    async def made(town: Town) -> Visitor:
-        return await town.member(role)
+    async def create_visitor(scenario: Town) -> Visitor:
+        return await scenario.member(role)
 
-    made.__name__ = f"member_{role}"
-    return made
+    create_visitor.__name__ = f"member_{role}"
+    return create_visitor
 
 
 VISITORS = [
     *(stranger, contact, guest, passed_on, giver, former_contact, cancelled, erased),
-    *(key(each) for each in Scope),
+    *(key(scope) for scope in Scope),
     *(revoked, foreign_key),
-    *(member(each) for each in Role),
+    *(member(role) for role in Role),
     *(removed, signed_out, demoted, foreign_member, helper, locked_out),
 ]
 
 
-@pytest.mark.parametrize("comes", VISITORS, ids=lambda each: each.__name__)
-async def test_everybody_gets_what_the_declarations_say_and_only_what_is_theirs(comes):
-    """Whoever is not let in gets a refusal, and nobody reads a name that is not for them."""
+@pytest.mark.parametrize("create_visitor", VISITORS, ids=lambda factory: factory.__name__)
+async def test_every_route_enforces_its_declared_access_and_leaks_no_names(create_visitor):
     async with a_console(provider=Away(), isolation=NoPictures()) as (house, sign_ins, browser):
-        town = Town(house, sign_ins, browser)
-        await town.build()
-        visitor = await comes(town)
-        wrong = []
-        for each in operations(house):
-            answer = await tried(house, visitor, each)
-            may, refused = visitor.may(each), is_refusal(answer)
-            if each.name in ("seatsRegistration", "companionForm") and comes in (
+        scenario = Town(house, sign_ins, browser)
+        await scenario.build()
+        visitor = await create_visitor(scenario)
+        violations = []
+        for operation in operations(house):
+            response = await tried(house, visitor, operation)
+            allowed, refused = visitor.may(operation), is_refusal(response)
+            if operation.name in ("seatsRegistration", "companionForm") and create_visitor in (
                 contact,
                 giver,
                 cancelled,
                 erased,
             ):
-                may = False  # they have no invitation
-            if may == refused and each.name not in LAST and answer.status_code not in (404, 410):
-                wrong.append((each.name, "is let in" if may else "is kept out", answer.status_code))
-            told = answer.text + json.dumps(dict(answer.headers))
-            seen = {name for name in (*PEOPLE, NOTE) if name.lower() in told.lower()}
+                allowed = False  # they have no invitation
+            if allowed == refused and operation.name not in LAST and response.status_code not in (404, 410):
+                violations.append(
+                    (
+                        operation.name,
+                        "should be allowed" if allowed else "should be denied",
+                        response.status_code,
+                    )
+                )
+            response_text = response.text + json.dumps(dict(response.headers))
+            seen = {name for name in (*PEOPLE, NOTE) if name.lower() in response_text.lower()}
             if seen - visitor.knows:
-                wrong.append((each.name, "shows", sorted(seen - visitor.knows)))
-        assert not wrong, "\n".join(map(str, wrong))
+                violations.append((operation.name, "shows", sorted(seen - visitor.knows)))
+        assert not violations, "\n".join(map(str, violations))

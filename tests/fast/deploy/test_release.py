@@ -1,4 +1,4 @@
-"""`make release`, and the package that it builds."""
+"""Checks that the Helm chart is released with the package's version."""
 
 import tomllib
 
@@ -10,7 +10,6 @@ from tests.support.paths import ROOT
 VERSION = tomllib.loads((ROOT / "pyproject.toml").read_text("utf-8"))["project"]["version"]
 
 
-def test_versions_agree():
-    """The chart installs the version that it is released with. Its own version is that one as SemVer."""
+def test_helm_chart_versions_match_the_package_version():
     chart = yaml.safe_load((DEPLOY / "helm" / "veltrix" / "Chart.yaml").read_text("utf-8"))
     assert (chart["version"], chart["appVersion"]) == (VERSION.replace(".dev", "-dev"), VERSION)

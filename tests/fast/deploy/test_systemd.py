@@ -1,4 +1,4 @@
-"""The systemd units."""
+"""Checks of the systemd unit files."""
 
 from tests.support.deploy.tools import DEPLOY
 

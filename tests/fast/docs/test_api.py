@@ -12,12 +12,12 @@ METHODS = frozenset({"get", "post", "patch", "put", "delete"})
 
 
 def manual() -> str:
-    """The prose of all its pages."""
+    """Return the prose of all pages of the API manual."""
     return "\n".join(pages.prose(pages.read(page)) for page in pages.api_pages())
 
 
-async def test_the_reference_pages_are_what_the_code_says(request):
-    """The lists of operations, statuses and kinds are generated; `pytest --regenerate` writes them anew."""
+async def test_generated_reference_pages_are_up_to_date(request):
+    """Run `pytest --regenerate` to update the pages."""
     async with a_console() as (house, _, _browser):
         operations = [
             operation
@@ -32,27 +32,26 @@ async def test_the_reference_pages_are_what_the_code_says(request):
         assert page.read_text(encoding="utf-8") == text, REGENERATE
 
 
-async def test_the_tables_say_who_may_call_an_operation():
-    """In the words of the column `scope`."""
+async def test_scope_columns_match_the_declared_access():
     async with a_console() as (house, _, _browser):
         declared = {
-            (each.method, each.path): who(each)
+            (operation.method, operation.path): who(operation)
             for endpoint in house.service.app.paths.endpoints
-            for each in endpoint.operations.values()
-            if each.documented and not each.always
+            for operation in endpoint.operations.values()
+            if operation.documented and not operation.always
         }
-    found = {}
+    documented = {}
     for methods, path, scopes in re.findall(
         r"^\| `([A-Z, ]+) (/v1/[^`]+)` \| ([^|]+) \|", manual(), re.MULTILINE
     ):
         names, words = methods.split(", "), scopes.strip().split("; ")
         words += words[-1:] * (len(names) - len(words))
-        found |= {(method, path): word for method, word in zip(names, words, strict=True)}
-    assert found
-    assert found == {each: declared.get(each) for each in found}
+        documented |= {(method, path): word for method, word in zip(names, words, strict=True)}
+    assert documented
+    assert documented == {route: declared.get(route) for route in documented}
 
 
-async def test_every_operation_is_named_and_no_other():
+async def test_manual_names_exactly_the_operations_of_the_openapi_document():
     """The manual writes an operation as `GET /path` or `GET, POST /path`."""
     async with a_console() as (house, _, _browser):
         paths = (await house.client().get("/openapi.json")).json()["paths"]

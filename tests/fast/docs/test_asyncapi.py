@@ -1,4 +1,4 @@
-"""docs/api/asyncapi.yaml describes what is posted, all of it, and nothing else."""
+"""Checks that docs/api/asyncapi.yaml describes exactly the webhook messages that are sent."""
 
 from __future__ import annotations
 
@@ -22,20 +22,17 @@ BASE = "https://tickets.example"
 
 @cache
 def described() -> dict[str, Any]:
-    """The document as a program reads it."""
-    found: dict[str, Any] = yaml.safe_load(FILE.read_text(encoding="utf-8"))
-    return found
+    spec: dict[str, Any] = yaml.safe_load(FILE.read_text(encoding="utf-8"))
+    return spec
 
 
 def payload(name: str) -> jsonschema_rs.Validator:
-    """What validates the payload of a message."""
-    found = described()
-    schema = found["components"]["messages"][name]["payload"]
-    return jsonschema_rs.validator_for({**schema, "components": found["components"]})
+    spec = described()
+    schema = spec["components"]["messages"][name]["payload"]
+    return jsonschema_rs.validator_for({**schema, "components": spec["components"]})
 
 
-def test_the_document_is_what_the_shapes_say(request):
-    """The file is the document that is made from the code; `pytest --regenerate` writes it anew."""
+def test_generated_document_is_up_to_date(request):
     if request.config.getoption("--regenerate"):
         text = yaml.safe_dump(
             document(), sort_keys=False, allow_unicode=True, width=160, default_flow_style=None
@@ -44,8 +41,7 @@ def test_the_document_is_what_the_shapes_say(request):
     assert described() == document(), "pytest --regenerate tests/fast/docs/test_asyncapi.py"
 
 
-def test_every_kind_is_a_message():
-    """Each kind of fact that an endpoint can ask for has a message with a meaning, and so has the ping."""
+def test_every_subscribable_kind_and_the_ping_have_a_described_message():
     messages = described()["components"]["messages"]
     assert set(messages) == {kind.value for kind in PUBLIC_KINDS} | CHANGE_KINDS | {"endpoint.ping"}
     assert {message["name"] for message in messages.values()} == set(types())
@@ -53,8 +49,7 @@ def test_every_kind_is_a_message():
 
 
 @pytest.mark.parametrize("kind", sorted(PUBLIC_KINDS))
-def test_what_is_posted_is_valid(kind):
-    """A fact of each kind, as it is posted, fits the schema of its message and of no other."""
+def test_posted_fact_matches_only_its_own_schema(kind):
     posted = json.loads(encode_public_fact(FACTS[kind], BASE))
     payload(kind).validate(posted)
     other = "event.created" if kind != "event.created" else "event.ended"
@@ -62,27 +57,25 @@ def test_what_is_posted_is_valid(kind):
     assert not payload(kind).is_valid({**posted, "sequence": 7})
 
 
-def test_a_ping_is_valid():
-    """A ping fits the schema of its message."""
+def test_ping_matches_its_schema():
     posted = json.loads(encode_ping("ntc_1", "acme", "ep_1", 0, BASE))
     assert posted["type"] == PING
     payload("endpoint.ping").validate(posted)
 
 
-def test_every_reference_leads_somewhere():
-    """Each $ref of the document names a part of it."""
-    found = described()
+def test_every_reference_resolves():
+    spec = described()
 
     def follow(value: Any) -> None:
         if isinstance(value, dict):
             if "$ref" in value:
-                at: Any = found
+                target: Any = spec
                 for part in value["$ref"].removeprefix("#/").split("/"):
-                    at = at[part]
-            for inner in value.values():
-                follow(inner)
+                    target = target[part]
+            for child in value.values():
+                follow(child)
         elif isinstance(value, list):
-            for inner in value:
-                follow(inner)
+            for child in value:
+                follow(child)
 
-    follow(found)
+    follow(spec)

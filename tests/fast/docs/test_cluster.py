@@ -1,4 +1,4 @@
-"""The settings in docs/operators/cluster.md are those that a cluster on this machine is started with."""
+"""Checks docs/operators/cluster.md against the settings with which a local cluster is started."""
 
 from __future__ import annotations
 
@@ -11,25 +11,24 @@ CLUSTER = pages.DOCS / "operators/cluster.md"
 
 
 def started() -> dict[str, dict[str, str]]:
-    """Every setting that a cluster with three of each engine starts with, by engine."""
-    here = Path("/nowhere")
-    nodes = [kafka.KafkaNode(at, "127.0.0.1", 9092, 9093, here) for at in (1, 2, 3)]
-    members = [etcd.EtcdMember(f"etcd-{at}", "127.0.0.1", 2379, 2380, here) for at in (1, 2, 3)]
-    agreed = postgres.shared_settings()
+    """Return the settings of a three-node cluster, by engine."""
+    directory = Path("/nowhere")
+    nodes = [kafka.KafkaNode(number, "127.0.0.1", 9092, 9093, directory) for number in (1, 2, 3)]
+    members = [etcd.EtcdMember(f"etcd-{number}", "127.0.0.1", 2379, 2380, directory) for number in (1, 2, 3)]
+    patroni = postgres.shared_settings()
     flags = etcd.flags(members[0], members, "token")
     return {
         "Kafka": kafka.properties(nodes[0], nodes),
         "etcd": {f"--{name}": value for name, value in flags.items()},
-        "Patroni": {name: str(value).lower() for name, value in agreed.items()},
-        "PostgreSQL": agreed["postgresql"]["parameters"],
+        "Patroni": {name: str(value).lower() for name, value in patroni.items()},
+        "PostgreSQL": patroni["postgresql"]["parameters"],
     }
 
 
-def test_the_settings_are_those_that_run():
-    """Each setting of the table has the value that the cluster's own files give it."""
+def test_documented_settings_match_the_generated_configuration():
     rows = list(pages.rows(pages.section(pages.read(CLUSTER), "Engine settings")))
-    known = started()
-    said = {(row[0], pages.code(row[1])): pages.code(row[2]) for row in rows}
-    assert said == {(engine, name): known[engine].get(name) for engine, name in said}
-    assert {engine for engine, _ in said} == set(known)
+    actual = started()
+    documented = {(row[0], pages.code(row[1])): pages.code(row[2]) for row in rows}
+    assert documented == {(engine, name): actual[engine].get(name) for engine, name in documented}
+    assert {engine for engine, _ in documented} == set(actual)
     assert all(row[3] for row in rows)

@@ -1,4 +1,4 @@
-"""Commands in the documents can be typed as they stand: each command, option and named setting exists."""
+"""Checks that every command, option and setting named in the documentation exists."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ NAMES = [page.relative_to(ROOT).as_posix() for page in pages.pages()]
 
 
 def written(text: str) -> list[str]:
-    """What follows `veltrix` in code spans and in fenced blocks of shell commands."""
+    """Return the arguments of each `veltrix` command in code spans and fenced shell blocks."""
     spans = re.findall(r"`(veltrix [^`]+)`", pages.prose(text).replace("\n", " "))
     lines = [
         line
@@ -30,15 +30,13 @@ def written(text: str) -> list[str]:
 
 
 @pytest.mark.parametrize("name", NAMES)
-def test_commands_exist(name):
-    """Each `veltrix` command of a page exists, with its options."""
-    found = written(pages.read(ROOT / name))
-    assert [(command, word) for command in found if (word := unknown(command))] == []
+def test_documented_commands_and_options_exist(name):
+    commands = written(pages.read(ROOT / name))
+    assert [(command, word) for command in commands if (word := unknown(command))] == []
 
 
 @pytest.mark.parametrize("name", NAMES)
-def test_settings_exist(name):
-    """Each setting that a page names in backticks exists."""
+def test_documented_settings_exist(name):
     named = set(_SETTING.findall(pages.read(ROOT / name)))
     assert {
         setting
@@ -47,8 +45,7 @@ def test_settings_exist(name):
     } == set()
 
 
-def test_a_wrong_command_is_found():
-    """The check notices a command, a subcommand and an option that do not exist."""
+def test_check_detects_unknown_commands_subcommands_and_options():
     assert written("Run `veltrix notice list --held`.") == ["notice list --held"]
     assert [unknown(line) for line in ("notice list --held", "notices", "notice lost", "audit --fast")] == [
         "", "notices", "lost", "--fast",

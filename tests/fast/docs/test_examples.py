@@ -1,4 +1,4 @@
-"""The stand-in for curl can run the examples of the README and the API manual."""
+"""Checks that our curl substitute can parse the examples of the README and the API manual."""
 
 from __future__ import annotations
 
@@ -17,8 +17,8 @@ _COMMAND = re.compile(r"\b(?:curl|api) ((?:[^|>\n'\"]|'[^']*'|\"(?:[^\"\\]|\\[\s
 
 
 @pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
-def test_the_stand_in_knows_every_option(page):
-    """Machines without curl run the examples with our own, which must parse each command."""
+def test_curl_substitute_parses_every_example(page):
+    """The substitute runs the examples on machines without curl."""
     commands = _COMMAND.findall("".join(block.text for block in examples(page)).replace("\\\n", " "))
     for command in commands:
         curl.parser().parse_args(shlex.split(re.sub(r"<<'END'.*|\)$|; }$", "", command.strip())))

@@ -1,4 +1,4 @@
-"""What the documents point at exists."""
+"""Checks that the links, files and headings that the documentation refers to exist."""
 
 from __future__ import annotations
 
@@ -28,35 +28,34 @@ _MODULE = re.compile(
 
 
 def is_text(name: str) -> bool:
-    """Whether a catalogue has such a key. A word in capitals stands for any name."""
+    """Return whether a message catalogue has this key. An upper-case word is a wildcard."""
     entry = re.compile(f'msgctxt "{re.sub("[A-Z]+", ".+", name)}"')
     return any(entry.search(path.read_text("utf-8")) for path in ROOT.glob("src/veltrix/texts/*/source.pot"))
 
 
 def ids(paths: list[Path]) -> list[str]:
-    """Readable names for the parameters."""
     return [path.relative_to(ROOT).as_posix() for path in paths]
 
 
 @pytest.mark.parametrize("page", pages.pages(), ids=ids(pages.pages()))
 def test_relative_links_resolve(page):
-    """Every relative link leads to a file of the checkout, and its anchor to a heading there."""
     broken = []
     for target in _LINK.findall(pages.prose(pages.read(page))):
         if re.match(r"[a-z][a-z+.-]*:", target):
             continue
         name, _, anchor = unquote(target).partition("#")
-        there = (page.parent / name).resolve() if name else page
-        if not there.exists() or not there.is_relative_to(ROOT):
+        target_file = (page.parent / name).resolve() if name else page
+        if not target_file.exists() or not target_file.is_relative_to(ROOT):
             broken.append(f"{target}: no such file")
-        elif anchor and (there.suffix != ".md" or anchor not in pages.headings(pages.read(there))):
+        elif anchor and (
+            target_file.suffix != ".md" or anchor not in pages.headings(pages.read(target_file))
+        ):
             broken.append(f"{target}: no such heading")
     assert not broken, "\n".join(broken)
 
 
 @pytest.mark.parametrize("page", pages.pages(), ids=ids(pages.pages()))
-def test_named_files_exist(page):
-    """Every path of ours that a document names in backticks is there."""
+def test_paths_named_in_backticks_exist(page):
     text = pages.prose(pages.read(page))
     missing = [name for name in _PATH.findall(text) if not (ROOT / name).exists()]
     source = ROOT / "src" / "veltrix"
@@ -66,12 +65,11 @@ def test_named_files_exist(page):
 
 @pytest.mark.parametrize("page", pages.pages(), ids=ids(pages.pages()))
 def test_no_package_registry_is_named(page):
-    """Where packages come from is the reader's business: no document names a registry's host."""
+    """Readers choose their own package registry."""
     assert list(rules.registry_findings(pages.read(page))) == []
 
 
 def test_pages_that_the_code_names_exist():
-    """Each page and heading that a message, alert, dashboard or comment names is in the manual."""
     named = {
         (path.relative_to(ROOT).as_posix(), name, anchor)
         for folder in ("src", "deploy", "scripts", "benchmarks")
@@ -98,18 +96,17 @@ def test_updating_has_a_section_for_every_earlier_release():
 
 
 def test_every_page_is_reachable_from_the_readme():
-    """A reader who follows links from the README comes past every page."""
     seen: set[Path] = set()
-    waiting = [ROOT / "README.md"]
-    while waiting:
-        page = waiting.pop()
+    pending = [ROOT / "README.md"]
+    while pending:
+        page = pending.pop()
         if page in seen or page.suffix != ".md" or not page.exists():
             continue
         seen.add(page)
-        waiting += [
+        pending += [
             (page.parent / target.partition("#")[0]).resolve()
             for target in _LINK.findall(pages.prose(pages.read(page)))
             if not re.match(r"[a-z][a-z+.-]*:|#", target)
         ]
-    missed = [page.relative_to(ROOT).as_posix() for page in pages.pages() if page not in seen]
-    assert missed == []
+    unreachable = [page.relative_to(ROOT).as_posix() for page in pages.pages() if page not in seen]
+    assert unreachable == []

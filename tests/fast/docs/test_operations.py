@@ -1,4 +1,4 @@
-"""The operators' manual says what the code says: log messages and metrics."""
+"""Checks the log messages and metrics in the operators' manual against the code."""
 
 from __future__ import annotations
 
@@ -14,15 +14,13 @@ LEVEL_VARIES = {"clock_wrong", "notice_not_delivered"}
 
 
 def test_every_warning_and_error_is_explained():
-    """The log messages of the manual are the warnings and errors of the source, each listed once."""
     rows = pages.rows(pages.section(pages.read(OPERATORS / "logs.md"), "Log messages"))
     listed = [message for row in rows for message in re.findall(r"`(\w+)`", row[0])]
-    loud = {message for message, level in logged().items() if level != "info"}
-    assert sorted(listed) == sorted(loud | LEVEL_VARIES)
+    warnings_and_errors = {message for message, level in logged().items() if level != "info"}
+    assert sorted(listed) == sorted(warnings_and_errors | LEVEL_VARIES)
 
 
-def test_named_metrics_exist():
-    """Each metric that a page names is exposed by that name, with the label that it is asked for."""
+def test_documented_metrics_and_labels_exist():
     known = {metric.exposed: metric for metric in CATALOGUE}
     skipped = {"configuration.md", "metrics.md"}  # generated
     text = "\n".join(pages.read(page) for page in OPERATORS.glob("*.md") if page.name not in skipped)

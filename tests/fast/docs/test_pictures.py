@@ -1,4 +1,4 @@
-"""The pictures in the documents are those that `make pictures` takes."""
+"""Checks the documentation's screenshots. `make pictures` takes each one from a scripted scene."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ _PICTURES = (
 
 
 def shown_pictures():
-    """The file and the alternative text of each picture in each document."""
+    """Return the file and the alternative text of each picture in the documentation."""
     return [
         ((page.parent / match["source"]).resolve(), match["alt"] or "")
         for page in pages.pages()

@@ -1,4 +1,4 @@
-"""A promise in the documents names the test that proves it; that test exists."""
+"""Checks that each documented guarantee cites a test, and that all cited tests exist."""
 
 from __future__ import annotations
 
@@ -25,22 +25,21 @@ _ENGINES = re.compile(
 
 @cache
 def claims_of(file: str) -> frozenset[str]:
-    """The tests of a file, as `test_name` or `Class::test_name`."""
-    found: set[str] = set()
+    """Return the tests of a file, as `test_name` or `Class::test_name`."""
+    names: set[str] = set()
     for node in ast.parse(pages.read(ROOT / file)).body:
         if isinstance(node, ast.FunctionDef | ast.AsyncFunctionDef):
-            found.add(node.name)
+            names.add(node.name)
         elif isinstance(node, ast.ClassDef):
-            found |= {
+            names |= {
                 f"{node.name}::{inner.name}"
                 for inner in node.body
                 if isinstance(inner, ast.FunctionDef | ast.AsyncFunctionDef)
             }
-    return frozenset(name for name in found if name.rpartition("::")[2].startswith("test_"))
+    return frozenset(name for name in names if name.rpartition("::")[2].startswith("test_"))
 
 
 def test_every_test_that_a_document_names_exists():
-    """A `file::test` in any page is a test function of that file."""
     missing = []
     for page in pages.pages():
         for file, name in _PROOF.findall(pages.read(page)):
@@ -50,26 +49,26 @@ def test_every_test_that_a_document_names_exists():
 
 
 @pytest.mark.parametrize(("page", "heading"), PROMISES)
-def test_every_promise_names_its_proof(page, heading):
-    """Each row of a table of promises names a test, or says in words that there is none yet."""
+def test_every_guarantee_cites_a_test_or_states_that_it_has_none(page, heading):
     rows = list(pages.rows(pages.section(pages.read(ROOT / page), heading)))
     assert rows
-    bare = [row[0] for row in rows if not _PROOF.search(row[-1]) and "no test yet" not in row[-1]]
-    assert not bare
+    untested = [row[0] for row in rows if not _PROOF.search(row[-1]) and "no test yet" not in row[-1]]
+    assert not untested
 
 
-def test_promises_of_the_cluster_are_proved_on_real_engines():
-    """Each row of the cluster's table names a test of a suite that runs on a real engine."""
+def test_cluster_guarantees_cite_tests_on_real_engines():
     rows = pages.rows(pages.section(pages.read(ROOT / "docs/contributors/guarantees.md"), "In a cluster"))
     suites = {row[0]: {file for file, _ in _PROOF.findall(row[-1])} for row in rows}
     assert len(suites) > 15
-    without = [what for what, files in suites.items() if not any(reaches_engines(file) for file in files)]
-    assert not without
+    untested = [
+        guarantee for guarantee, files in suites.items() if not any(reaches_engines(file) for file in files)
+    ]
+    assert not untested
 
 
 def reaches_engines(file: str) -> bool:
-    """Whether a file is a port's suite, which runs on all engines, or it or its conftest asks for one."""
+    """Return whether the file is a conformance suite, or it or its conftest uses an engine fixture."""
     if file.startswith("tests/support/conformance/suites/"):
         return True
-    asking = (ROOT / file, *(ROOT / file).parent.glob("conftest.py"))
-    return any(_ENGINES.search(pages.read(path)) for path in asking)
+    sources = (ROOT / file, *(ROOT / file).parent.glob("conftest.py"))
+    return any(_ENGINES.search(pages.read(path)) for path in sources)

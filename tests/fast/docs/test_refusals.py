@@ -1,4 +1,4 @@
-"""docs/api/problems.md has every problem with its status and what to do."""
+"""Checks that docs/api/problems.md lists every API error code with its HTTP status and a remedy."""
 
 from __future__ import annotations
 
@@ -17,9 +17,8 @@ LISTS = {
 
 
 @pytest.mark.parametrize("heading", LISTS)
-def test_every_problem_is_explained(heading):
-    """The table has every code in the code's order, each with its status and a remedy."""
+def test_table_lists_every_error_code_in_source_order(heading):
     table = list(pages.rows(pages.section(pages.read(pages.DOCS / "api/problems.md"), heading)))
-    found = [(code, int(row[1])) for row in table for code in re.findall(r"`(\w+)`", row[0])]
-    assert found == list(LISTS[heading].items())
+    documented = [(code, int(row[1])) for row in table for code in re.findall(r"`(\w+)`", row[0])]
+    assert documented == list(LISTS[heading].items())
     assert all(cell.endswith(".") for row in table for cell in row[2:])

@@ -17,34 +17,30 @@ PARTS = ["Check", "Fix"]
 
 
 def sections() -> dict[str, str]:
-    """Each section of the third level by its heading."""
-    found = re.split(r"^### (.+)$", pages.read(RUNBOOKS), flags=re.MULTILINE)[1:]
-    return {heading: text.split("\n## ")[0] for heading, text in zip(found[::2], found[1::2], strict=True)}
+    """Return the text of each third-level section by its heading."""
+    parts = re.split(r"^### (.+)$", pages.read(RUNBOOKS), flags=re.MULTILINE)[1:]
+    return {heading: text.split("\n## ")[0] for heading, text in zip(parts[::2], parts[1::2], strict=True)}
 
 
-def test_each_alert_has_its_section_and_no_other_is_there():
-    """One section an alert, none more, and none twice."""
+def test_each_alert_has_exactly_one_section():
     headings = re.findall(r"^### (.+)$", pages.read(RUNBOOKS), re.MULTILINE)
     assert sorted(headings) == NAMES
 
 
 @pytest.mark.parametrize("name", NAMES)
-def test_a_section_says_where_to_look_and_what_to_do(name):
-    """Each section has its parts in order, and each of them says something."""
-    found = re.findall(r"^- \*\*(.+?)\*\*: (.+)", sections()[name], re.MULTILINE)
-    assert [part for part, _ in found] == PARTS
-    assert all(len(text) > 10 for _, text in found)
+def test_section_has_a_check_and_a_fix(name):
+    parts = re.findall(r"^- \*\*(.+?)\*\*: (.+)", sections()[name], re.MULTILINE)
+    assert [part for part, _ in parts] == PARTS
+    assert all(len(text) > 10 for _, text in parts)
 
 
 @pytest.mark.parametrize("name", NAMES)
-def test_what_a_section_asks_prometheus_exists(name):
-    """Metrics and labels that a section names are exposed."""
-    asked = [text for text in re.findall(r"`([^`]+)`", sections()[name]) if "veltrix_" in text]
-    assert [it for text in asked for it in promql.wrong(text)] == []
+def test_queries_use_existing_metrics_and_labels(name):
+    queries = [text for text in re.findall(r"`([^`]+)`", sections()[name]) if "veltrix_" in text]
+    assert [error for text in queries for error in promql.wrong(text)] == []
 
 
 def test_the_log_messages_to_check_exist():
-    """A name that a check looks for in a log is a message of the source."""
     checks = re.findall(r"\*\*Check\*\*: (.+?)\*\*Fix", pages.read(RUNBOOKS), re.DOTALL)
     in_logs = " ".join(check for check in checks if re.search(r"\blogs?\b", check))
     named = set(re.findall(r"`(?!veltrix_)([a-z]+_[a-z_]+)`", in_logs))
@@ -52,6 +48,5 @@ def test_the_log_messages_to_check_exist():
     assert named - logged().keys() <= {"notice_not_delivered"}  # logged at a level that varies
 
 
-def test_the_links_of_alerts_lead_to_headings():
-    """The anchor in an alert's runbook_url is that of its heading."""
+def test_runbook_url_of_each_alert_points_to_a_heading():
     assert {alert.anchor for alert in alerts()} <= set(pages.headings(pages.read(RUNBOOKS)))

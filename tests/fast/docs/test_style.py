@@ -20,7 +20,7 @@ _ONE_LINK = re.compile(r"(?:[-*] |\d+\. )?\(?(?:!?\[[^\]]*\]\([^)\s]+\)|<img [^>
 _COMMIT = re.compile(
     r"(?<![\w#.-])(?!ed25519)(?=[a-f]*\d)(?=\d*[a-f])(?:[\da-f]{7,12}|[\da-f]{40})(?![\w…-])"
 )
-# Two parts are a version only after a word that says so, and four parts are an IP address.
+# A two-part number counts only after a word like "version". Four parts are an IP address.
 _VERSION = re.compile(
     r"(?<![Ll]itestream[ =])"
     r"(?<![\w.])v?(\d+\.\d+\.\d+)(?!\.?\d)|(?:Veltrix|[Rr]elease|[Vv]ersion) (\d+\.\d+)(?!\.?\d)"
@@ -30,7 +30,7 @@ _RULES_VERSION = re.compile(r"\brules[ _]version|\brules \d", re.IGNORECASE)
 
 
 def long_lines(text: str) -> list[int]:
-    """The numbers of prose lines that are too long. Tables, code blocks and single links cannot wrap."""
+    """Return the numbers of overlong prose lines. Tables, code blocks and single links are exempt."""
     lines = text.splitlines()
     unindented = pages.prose("\n".join(line.strip() for line in lines))
     return [
@@ -44,7 +44,7 @@ def long_lines(text: str) -> list[int]:
 
 
 def history(text: str, current: str) -> Iterator[str]:
-    """The commit hashes in a text, and the versions before the current one."""
+    """Yield the commit hashes in a text, and the versions before the current one."""
     yield from _COMMIT.findall(text)
     for match in _VERSION.finditer(text):
         version = match[1] or match[2]
@@ -62,7 +62,6 @@ def internals(text: str) -> list[str]:
 
 @pytest.mark.parametrize("name", NAMES)
 def test_prose_lines_are_short(name):
-    """A line of prose has at most 120 characters, also in generated pages."""
     assert long_lines(pages.read(ROOT / name)) == []
 
 
@@ -74,19 +73,16 @@ def test_pages_describe_the_present(name):
 
 @pytest.mark.parametrize("name", [name for name in NAMES if name.startswith("docs/organizers/")])
 def test_organizers_pages_have_no_internals(name):
-    """Organizers' pages have no JSON and no rules versions."""
     assert internals(pages.read(ROOT / name)) == []
 
 
-def test_long_lines_are_found():
-    """Prose is found, also beside a link and with its indentation; what cannot wrap is accepted."""
+def test_line_check_reports_long_prose_but_not_unwrappable_lines():
     word, link = "x" * LINE_MAX, f"[text](page.md#{'x' * LINE_MAX})"
     accepted = [word, f"| {word} |", f"- {link}.", "    ```sh", f"    {word}", "    ```"]
     assert long_lines("\n".join([f"{word}.", f"  {word}", f"See {link}", *accepted])) == [1, 2, 3]
 
 
-def test_history_is_found():
-    """Hashes and earlier versions are found; the current version, addresses, ids and numbers are not."""
+def test_history_check_reports_only_commit_hashes_and_earlier_versions():
     text = "Since 29177fe, in 0.7.0. Tag v0.3.0, release 0.6, `af5e7c82`."
     assert list(history(text, "0.8.0.dev0")) == ["29177fe", "af5e7c82", "0.7.0", "0.3.0", "0.6"]
     text = "0.8.0 on 0.0.0.0 and 10.0.1.2: 0.3 s, evt_01a2b3c4, defaced, ed25519, 1000000, Python 3.11.2."
@@ -94,6 +90,5 @@ def test_history_is_found():
 
 
 @pytest.mark.parametrize("text", ["```json\n[]\n```", 'Send `{"open": true}`.', "From rules version 10 on"])
-def test_internals_are_found(text):
-    """JSON is found in a block and within a sentence, and so is a rules version."""
+def test_internals_check_reports_json_and_rules_versions(text):
     assert internals(text)

@@ -1,4 +1,4 @@
-"""The examples in docs/api/templates.md do what the page says, and its lists have everything."""
+"""Checks that docs/api/templates.md lists all template kinds, variables and filters."""
 
 from __future__ import annotations
 
@@ -13,20 +13,19 @@ PAGE = pages.DOCS / "api/templates.md"
 
 
 def listed(heading: str) -> set[str]:
-    """The names in the first column of a section's table."""
+    """Return the names in the first column of a section's table."""
     table = pages.rows(pages.section(pages.read(PAGE), heading))
     return {name for row in table for name in re.findall(r"`(\w+)`", row[0])}
 
 
 def test_every_kind_and_variable_is_listed():
-    """Nobody has to guess what there is."""
     assert listed("Kinds") == {kind.value for kind in TEMPLATED}
-    assert listed("Variables") == {each.name for each in VARIABLES}
+    assert listed("Variables") == {variable.name for variable in VARIABLES}
     personal = {
         re.findall(r"`(\w+)`", row[0])[0]
         for row in pages.rows(pages.section(pages.read(PAGE), "Variables"))
         if "(personal)" in row[0]
     }
-    assert personal == {each.name for each in VARIABLES if each.personal}
+    assert personal == {variable.name for variable in VARIABLES if variable.personal}
     for name in FILTERS - {"e", "escape"}:
         assert f"`{name}`" in pages.read(PAGE)

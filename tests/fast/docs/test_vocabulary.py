@@ -1,4 +1,4 @@
-"""Every word of the code's closed lists has a meaning in the code, and the glossary defines a term once."""
+"""Checks that public enum members and commands are documented, and that glossary terms are unique."""
 
 from __future__ import annotations
 
@@ -16,16 +16,16 @@ from veltrix.ports.notification.notices import NoticeStatus
 
 
 @pytest.mark.parametrize(
-    "words", [EventStatus, RegistrationStatus, NoticeStatus, Outcome, FactKind, ChangeKind]
+    "enum_type", [EventStatus, RegistrationStatus, NoticeStatus, Outcome, FactKind, ChangeKind]
 )
-def test_every_word_has_a_meaning(words):
-    """Each member has a docstring, from which the manual and the AsyncAPI document take its meaning."""
-    meanings = meanings_of(words)
-    assert list(meanings) == list(words)
+def test_every_enum_member_has_a_docstring(enum_type):
+    """The manual and the AsyncAPI document are generated from these docstrings."""
+    meanings = meanings_of(enum_type)
+    assert list(meanings) == list(enum_type)
     assert all(len(meaning.split()) >= 2 for meaning in meanings.values())
 
 
-def test_every_command_has_a_meaning():
+def test_every_command_has_a_docstring():
     """A dataclass without a docstring gets its signature as one."""
     unexplained = [
         kind for kind, body in KINDS.items() if (body.__doc__ or "").startswith(f"{body.__name__}(")
@@ -33,9 +33,8 @@ def test_every_command_has_a_meaning():
     assert unexplained == []
 
 
-def test_no_word_is_explained_twice():
-    """A word of the first column stands in one row of the glossary."""
+def test_glossary_defines_each_term_once():
     text = pages.read(pages.DOCS / "contributors/glossary.md")
-    words = [word.strip() for row in pages.rows(text) for word in row[0].split(",")]
-    assert len(words) == len(set(words))
+    terms = [term.strip() for row in pages.rows(text) for term in row[0].split(",")]
+    assert len(terms) == len(set(terms))
     assert all(len(row) == 3 and row[1][-1] in ".…" for row in pages.rows(text))

@@ -1,4 +1,4 @@
-"""docs/api/webhooks.md does what it says: its receiver verifies what a real platform posts."""
+"""Runs the signature verification snippets of docs/api/webhooks.md against real signatures."""
 
 from __future__ import annotations
 
@@ -21,43 +21,39 @@ ENDPOINT = "ep_00112233445566778899aabbccddeeff"
 
 
 def signed(secret: str) -> dict[str, str]:
-    """Headers of a post that was signed just now."""
-    at_s = int(time.time())
-    signature = signatures([secret], ENDPOINT, "ntc_1", at_s, BODY)
-    return {"webhook-id": "ntc_1", "webhook-timestamp": str(at_s), "webhook-signature": signature}
+    now_s = int(time.time())
+    signature = signatures([secret], ENDPOINT, "ntc_1", now_s, BODY)
+    return {"webhook-id": "ntc_1", "webhook-timestamp": str(now_s), "webhook-signature": signature}
 
 
-def test_the_library_verifies():
-    """The snippet with the reference library returns the fact, and raises for a forged body."""
-    given = {"secret": SECRET, "body": BODY, "headers": signed(SECRET)}
-    exec(code("verify"), given)
-    assert given["fact"] == json.loads(BODY)
+def test_shared_secret_snippet_returns_the_fact_and_rejects_a_forged_body():
+    namespace = {"secret": SECRET, "body": BODY, "headers": signed(SECRET)}
+    exec(code("verify"), namespace)
+    assert namespace["fact"] == json.loads(BODY)
     with pytest.raises(Exception, match="signature"):
-        exec(code("verify"), {**given, "body": BODY + b" "})
+        exec(code("verify"), {**namespace, "body": BODY + b" "})
 
 
-def test_the_library_verifies_by_a_public_key():
-    """The snippet for v2a returns the fact, and raises for a forged body or another endpoint's post."""
+def test_v2a_snippet_returns_the_fact_and_rejects_a_forged_body_or_endpoint():
     secret = new_secret(Scheme.V2A, Dice())
-    given = {
+    namespace = {
         "public_key": verification_key(secret),
         "endpoint": ENDPOINT,
         "body": BODY,
         "headers": signed(secret),
     }
-    exec(code("verify-v2a"), given)
-    assert given["fact"] == json.loads(BODY)
+    exec(code("verify-v2a"), namespace)
+    assert namespace["fact"] == json.loads(BODY)
     for forged in ({"body": BODY + b" "}, {"endpoint": ENDPOINT[::-1]}):
         with pytest.raises(Exception, match="signature"):
-            exec(code("verify-v2a"), given | forged)
+            exec(code("verify-v2a"), namespace | forged)
 
 
-def test_the_public_key_verifies():
-    """The snippet for v1a accepts what was signed, and raises for a forged body."""
+def test_v1a_snippet_accepts_a_signed_body_and_rejects_a_forged_one():
     secret = new_secret(Scheme.V1A, Dice())
     public_key = verification_key(secret)
-    given = {"public_key": public_key, "body": BODY, "headers": signed(secret)}
-    exec(code("verify-v1a"), given)
+    namespace = {"public_key": public_key, "body": BODY, "headers": signed(secret)}
+    exec(code("verify-v1a"), namespace)
     with pytest.raises(InvalidSignature):
-        exec(code("verify-v1a"), {**given, "body": BODY + b" "})
+        exec(code("verify-v1a"), {**namespace, "body": BODY + b" "})
     assert len(base64.b64decode(public_key.removeprefix("whpk_"))) == 32

@@ -1,4 +1,8 @@
-"""Every way to a place gives the checkout's verdict and price, apart from the table of overrides."""
+"""Tests that every path to a ticket (box office, waitlist, approval, late payment and so on) applies the
+checkout's availability and price, except where organizers may override them.
+
+A ticket has "lapsed" when its day or time slot is over or cancelled.
+"""
 
 from __future__ import annotations
 
@@ -96,7 +100,7 @@ class Festival:
         return self.state.registrations.get(order)
 
     def places(self, order):
-        """The category and the price of each seat with a place."""
+        """Return the ticket type and price of each ticket or add-on that occupies capacity."""
         stored = self.stored(order)
         seats = stored.seats if stored and stored.status in SEATED else ()
         return [(seat.category, seat.price_minor) for seat in seats if seat.has_place]
@@ -174,23 +178,23 @@ ORGANIZERS_WAYS = [by_organizer, by_added_ticket]
 
 @pytest.mark.parametrize("meanwhile", [nothing_happens, first_day_passes, first_day_is_cancelled])
 @pytest.mark.parametrize("ticket", ["first", "timed"])
-@pytest.mark.parametrize("way", [by_checkout, by_box_office, *ORGANIZERS_WAYS, *STORED_WAYS])
-def test_nobody_gets_a_cancelled_day_and_only_organizers_a_past_one(way, ticket, meanwhile):
+@pytest.mark.parametrize("admit", [by_checkout, by_box_office, *ORGANIZERS_WAYS, *STORED_WAYS])
+def test_nobody_gets_a_cancelled_day_and_only_organizers_a_past_one(admit, ticket, meanwhile):
     """Organizers may record a past visit."""
-    is_granted = meanwhile is nothing_happens or (meanwhile is first_day_passes and way in ORGANIZERS_WAYS)
-    assert way([ticket], meanwhile) == [(ticket, 4000)] * is_granted
+    is_granted = meanwhile is nothing_happens or (meanwhile is first_day_passes and admit in ORGANIZERS_WAYS)
+    assert admit([ticket], meanwhile) == [(ticket, 4000)] * is_granted
 
 
-@pytest.mark.parametrize("way", [by_box_office, *STORED_WAYS])
-def test_rules_12_still_give_out_a_past_day(way):
-    """Released rules are frozen, with their faults."""
-    assert way(["first"], first_day_passes, rules=12) == [("first", 4000)]
+@pytest.mark.parametrize("admit", [by_box_office, *STORED_WAYS])
+def test_rules_12_still_give_out_a_past_day(admit):
+    """Released rules versions are frozen, including their bugs."""
+    assert admit(["first"], first_day_passes, rules=12) == [("first", 4000)]
 
 
-@pytest.mark.parametrize("way", STORED_WAYS)
-def test_a_party_loses_only_its_lapsed_tickets(way):
+@pytest.mark.parametrize("admit", STORED_WAYS)
+def test_a_party_loses_only_its_lapsed_tickets(admit):
     """The ticket for all days keeps its price."""
-    assert way(["first", "all"], first_day_passes) == [("all", 9000)]
+    assert admit(["first", "all"], first_day_passes) == [("all", 9000)]
 
 
 @pytest.mark.parametrize(("tickets", "refundable_minor"), [(["first"], 13_000), (["first", "all"], 4000)])
@@ -205,7 +209,7 @@ def test_a_late_payment_for_a_lapsed_ticket_can_be_refunded(tickets, refundable_
 
 
 def test_a_lapsed_party_that_does_not_fit_blocks_no_newcomer():
-    """Time alone ends the party, although no seat becomes free."""
+    """The party lapses through time alone, without any seat becoming free."""
     festival = Festival(2, waitlist=Waitlist(1))
     festival.order("all")
     waiting = festival.order("first", "first")
@@ -286,7 +290,7 @@ def test_a_hold_ends_with_its_last_day_despite_an_extension_or_a_grace_period():
 
 
 def test_entries_that_are_verified_after_a_cancellation_do_not_pay_for_that_day():
-    """The day's refund job passes over unverified entries."""
+    """The day's refund job skips unverified draw entries."""
     festival = Festival(slots=False, draw=DRAW)
     orders = [festival.order("first"), festival.order("all")]
     first_day_is_cancelled(festival)
@@ -309,16 +313,16 @@ def test_winners_of_a_delayed_draw_get_no_past_day():
     assert festival.stored(orders[0]).status == "cancelled"
 
 
-@pytest.mark.parametrize("way", [by_checkout, by_box_office, by_waitlist, *ORGANIZERS_WAYS])
-def test_late_joiners_pay_for_the_remaining_days(way):
+@pytest.mark.parametrize("admit", [by_checkout, by_box_office, by_waitlist, *ORGANIZERS_WAYS])
+def test_late_joiners_pay_for_the_remaining_days(admit):
     """Two of three days remain."""
-    assert way(["all"], first_day_passes, prorated=True) == [("all", 6000)]
+    assert admit(["all"], first_day_passes, prorated=True) == [("all", 6000)]
 
 
-@pytest.mark.parametrize("way", [by_checkout, by_waitlist])
-def test_late_joiners_get_their_quantity_discount(way):
+@pytest.mark.parametrize("admit", [by_checkout, by_waitlist])
+def test_late_joiners_get_their_quantity_discount(admit):
     """The discount applies to the price of the remaining days."""
-    places = way(["all", "all"], first_day_passes, prorated=True, quantity_discounts=SECOND_AT_HALF_PRICE)
+    places = admit(["all", "all"], first_day_passes, prorated=True, quantity_discounts=SECOND_AT_HALF_PRICE)
     assert places == [("all", 6000), ("all", 3000)]
 
 
@@ -361,8 +365,8 @@ def test_an_upgrade_costs_the_checkouts_total_as_its_preview_says():
 
 
 @pytest.mark.parametrize("price_minor", [1000, 8900, 9000])
-def test_stated_amounts_are_recorded_whatever_the_price_is(price_minor):
-    """An amount that equals the list price is stated too."""
+def test_amounts_entered_by_the_organizer_override_proration_and_discounts(price_minor):
+    """This includes an amount that equals the list price."""
     festival = Festival(prorated=True, quantity_discounts=SECOND_AT_HALF_PRICE)
     first_day_passes(festival)
     prices = (price_minor, price_minor)
@@ -377,7 +381,7 @@ def test_stated_amounts_are_recorded_whatever_the_price_is(price_minor):
 
 
 def test_a_ticket_whose_stated_amount_is_the_usual_price_counts_for_a_later_discount():
-    """The console states the price that it has shown."""
+    """The console submits the displayed price as an explicit amount."""
     festival = Festival(quantity_discounts=SECOND_AT_HALF_PRICE)
     order = festival.order("first", actor=Actor.ORGANIZER, paid=True, prices=(4000,))
     festival.ask(commands.AddTicket(order, "first"))
@@ -408,7 +412,7 @@ def random_command(random, festival):
 
 
 def play_story(seed, rules=limits.NEWEST_RULES, *, forgets=False):
-    """The facts of a random story, and the violations of the simulator's law. `forgets` empties caches."""
+    """Run 100 random commands, and return their facts and any invariant violations."""
     random, facts, violations, orders = Random(seed), [], [], {}
     festival = Festival(5, rules, needs_approval=seed % 2 == 0, prorated=True)
     festival.move_to("04-19")
@@ -426,13 +430,12 @@ def play_story(seed, rules=limits.NEWEST_RULES, *, forgets=False):
     return facts, violations
 
 
-def test_no_unusable_seat_gains_a_place_and_a_restart_changes_no_fact(full):
-    """Random stories obey the simulator's law, with warm and with empty caches."""
+def test_random_commands_admit_no_lapsed_ticket_with_warm_or_empty_caches(full):
     for seed in range(200 if full else 12):
         assert play_story(seed) == (play_story(seed, forgets=True)[0], []), seed
 
 
 @pytest.mark.parametrize("ending", ["is over", "is cancelled"])
-def test_the_law_finds_the_faults_of_rules_12(ending):
-    """The stories reach past and cancelled days."""
+def test_invariant_check_detects_the_known_bugs_of_rules_12(ending):
+    """This proves that the random commands reach past and cancelled days."""
     assert any(violation.endswith(ending) for seed in range(30) for violation in play_story(seed, 12)[1])

@@ -1,4 +1,4 @@
-"""The rules for applications: applying, approving and declining."""
+"""Tests of the rules for applications, which are registrations that need the organizer's approval."""
 
 from dataclasses import replace
 from random import Random
@@ -38,8 +38,7 @@ def change(partition, event, spec):
     )
 
 
-def test_an_application_takes_nothing():
-    """No seat, charge, invoice or waitlist position; but its address cannot apply twice."""
+def test_application_has_no_seat_charge_or_invoice_but_blocks_a_duplicate():
     partition, event = by_approval(1, categories=PRICED, payment=BOTH, one_per_email=True)
     judgement = partition.register(event, person="ann", invoice=InvoiceWish("A", "en", BOX))
     (fact,) = judgement.facts
@@ -74,7 +73,6 @@ def test_one_ticket_type_makes_the_whole_party_apply():
     ("terms", "method"), [(ONLINE, PaymentMethod.ONLINE), (BOTH, PaymentMethod.TRANSFER)]
 )
 def test_an_approved_applicant_has_days_to_pay_the_price_of_the_application(terms, method):
-    """Also online, where others have minutes."""
     partition, event = by_approval(categories=PRICED, payment=terms, approval_days=3)
     applicant = partition.registered(event)
     change(
@@ -91,8 +89,7 @@ def test_an_approved_applicant_has_days_to_pay_the_price_of_the_application(term
         assert payment_reminder_ms(held, partition.event(event).spec) == held.hold_deadline_ms - limits.DAY_MS
 
 
-def test_the_time_to_pay_ends_with_the_start():
-    """A late approval leaves less time."""
+def test_payment_deadline_after_a_late_approval_is_the_event_start():
     partition, event = by_approval(categories=PRICED, payment=ONLINE)
     applicant, starts_ms = partition.registered(event), partition.event(event).spec.starts_ms()
     partition.now_ms = starts_ms - limits.DAY_MS
@@ -100,8 +97,7 @@ def test_the_time_to_pay_ends_with_the_start():
     assert partition.registration(applicant).hold_deadline_ms == starts_ms
 
 
-def test_without_room_an_application_stays_open():
-    """It can be approved once a seat is free."""
+def test_application_refused_as_full_can_be_approved_once_a_seat_is_free():
     partition, event = by_approval(1)
     first, second = partition.registered(event), partition.registered(event)
     partition.ask(ask.Approve(first), event)
@@ -111,8 +107,7 @@ def test_without_room_an_application_stays_open():
     assert kinds(partition.ask(ask.Approve(second), event)) == [FactKind.REGISTRATION_CONFIRMED]
 
 
-def test_an_approval_joins_the_end_of_the_waitlist():
-    """Even if it applied before those who wait."""
+def test_approved_applicants_are_waitlisted_in_order_of_approval():
     partition, event = by_approval(1, waitlist=Waitlist(5))
     early, late, seated = (partition.registered(event) for _ in range(3))
     for applicant in (seated, late, early):
@@ -149,8 +144,7 @@ def test_add_ons_are_decided_with_the_approval():
     assert addons == [AddOnStatus.FULL, AddOnStatus.GIVEN]
 
 
-def test_nobody_gets_round_approval():
-    """Not by changing the ticket type, adding a ticket, confirming, or passing on."""
+def test_registrants_cannot_bypass_approval():
     partition = under_rules()
     event = partition.create(event_spec(categories=(category("std"), category("press", needs_approval=True))))
     regular, applied, approved = (partition.registered(event, key) for key in ("std", "press", "press"))
@@ -169,8 +163,7 @@ def test_nobody_gets_round_approval():
     assert partition.ask(ask.Transfer(approved, "eve", BOX), event).decision.refusal is None
 
 
-def test_guests_hear_nothing_before_the_approval():
-    """A withdrawal or a refusal concerns only the applicant."""
+def test_guests_are_notified_only_on_approval():
     partition, event = by_approval()
     for command, expected in (
         (ask.Cancel, [NoticeKind.APPLICATION_WITHDRAWN]),
@@ -186,8 +179,7 @@ def test_guests_hear_nothing_before_the_approval():
 
 
 @pytest.mark.parametrize("is_open", [True, False])
-def test_the_end_of_an_event_answers_open_applications(is_open):
-    """Also if approval was turned off meanwhile. Without any, the end notifies nobody."""
+def test_ending_an_event_notifies_open_applications_even_if_approval_was_disabled(is_open):
     partition, event = by_approval()
     applicant = partition.registered(event)
     change(partition, event, replace(partition.event(event).spec, needs_approval=False))
@@ -199,7 +191,6 @@ def test_the_end_of_an_event_answers_open_applications(is_open):
 
 
 def test_open_applications_are_bounded(monkeypatch):
-    """An answer makes room for another."""
     monkeypatch.setattr(limits, "APPLICATIONS_MAX", 1)
     partition, event = by_approval()
     applicant = partition.registered(event)
@@ -208,8 +199,7 @@ def test_open_applications_are_bounded(monkeypatch):
     assert partition.register(event).decision.refusal is None
 
 
-def test_approval_is_for_tickets_of_single_events_under_the_newest_rules():
-    """Add-ons and series refuse it, and so does a pinned partition."""
+def test_approval_is_invalid_for_addons_and_series_and_needs_rules_11():
     addon = category("dinner", addon_to=(), needs_approval=True)
     faulty = event_spec(categories=(category("std"), addon), needs_approval=True, series=OfSeries("srs_1"))
     assert {fault.code for fault in check_spec(faulty)} == {"approval_of_addon", "approval_in_series"}
@@ -218,27 +208,27 @@ def test_approval_is_for_tickets_of_single_events_under_the_newest_rules():
 
 def _any_command(random, partition, event):
     registration = random.choice(list(partition.of(event).registrations.values()))
-    identity, seat = registration.id, random.choice(registration.seats).number
+    registration_id, seat = registration.id, random.choice(registration.seats).number
     spec = with_capacity(partition.event(event).spec, main=random.randint(2, 9))
     return random.choice(
         [
-            *[ask.Approve(identity)] * 4,
-            ask.Decline(identity, registration.person),
-            ask.Cancel(identity, random.choice([None, seat])),
-            ask.Move(identity, seat, random.choice(["std", "press"])),
-            ask.AddTicket(identity, "std"),
-            ask.ChooseAddOn(identity, seat, "dinner"),
-            ask.RecordPayment(identity, registration.person, random.choice([100, 5_000])),
-            ask.ExpireHold(identity, registration.hold_number),
-            ask.Transfer(identity, "eve", BOX, random.choice([None, seat])),
+            *[ask.Approve(registration_id)] * 4,
+            ask.Decline(registration_id, registration.person),
+            ask.Cancel(registration_id, random.choice([None, seat])),
+            ask.Move(registration_id, seat, random.choice(["std", "press"])),
+            ask.AddTicket(registration_id, "std"),
+            ask.ChooseAddOn(registration_id, seat, "dinner"),
+            ask.RecordPayment(registration_id, registration.person, random.choice([100, 5_000])),
+            ask.ExpireHold(registration_id, registration.hold_number),
+            ask.Transfer(registration_id, "eve", BOX, random.choice([None, seat])),
             ask.ChangeEvent(spec, partition.event(event).version),
         ]
     )
 
 
 @pytest.mark.parametrize("seed", range(40))
-def test_any_sequence_keeps_the_laws_of_seats_and_money(seed):
-    """Only an approval ends an application with seats. It neither oversells nor passes anybody who waits."""
+def test_random_commands_keep_the_capacity_and_money_invariants(seed):
+    """Only approval admits an applicant, and it neither oversells nor jumps the waitlist."""
     random, partition, journal = Random(seed), under_rules(), JournalSums()
     categories = (
         *PRICED,
@@ -258,7 +248,7 @@ def test_any_sequence_keeps_the_laws_of_seats_and_money(seed):
         partition.later(random.choice([1, 60_000]))
         before, ceilings = dict(state.registrations), {key: pool.ceiling for key, pool in state.pools.items()}
         last_in_line = max(
-            (known.arrival for known in before.values() if known.status == "waitlisted"), default=0
+            (order.arrival for order in before.values() if order.status == "waitlisted"), default=0
         )
         if step == 0 or random.random() < 0.3:
             tickets = random.choices(["std", "press"], k=random.randint(1, 2))
@@ -275,8 +265,8 @@ def test_any_sequence_keeps_the_laws_of_seats_and_money(seed):
                 assert after.status is not RegistrationStatus.WAITLISTED or after.arrival > last_in_line
             if after.status in (RegistrationStatus.APPLIED, RegistrationStatus.DECLINED):
                 assert (after.total_minor(), after.hold_deadline_ms, fact.charges) == (0, None, ())
-        seated = [known for known in state.registrations.values() if known.status in SEATED]
-        places = [seat.category for known in seated for seat in known.seats if seat.has_place]
+        seated = [order for order in state.registrations.values() if order.status in SEATED]
+        places = [seat.category for order in seated for seat in order.seats if seat.has_place]
         for key, pool in state.pools.items():
             assert pool.taken == sum(key in spec.category(place).pools for place in places)
             assert pool.taken <= max(pool.capacity, ceilings[key])
@@ -284,10 +274,9 @@ def test_any_sequence_keeps_the_laws_of_seats_and_money(seed):
 
 
 def test_only_the_organizer_gives_an_approved_person_another_address():
-    """Also with a confirmation link from before the approval."""
     partition, event = by_approval()
-    identity = partition.register(event).facts[0].registration.id
-    partition.ask(ask.Approve(identity), event)
-    correction = ask.Transfer(identity, "eve", BOX, corrects=True)
+    registration_id = partition.register(event).facts[0].registration.id
+    partition.ask(ask.Approve(registration_id), event)
+    correction = ask.Transfer(registration_id, "eve", BOX, corrects=True)
     assert partition.ask(correction, event, **BY_LINK).decision.refusal is Refusal.ORGANIZER_MUST_CHANGE
     assert partition.ask(correction, event).decision.refusal is None

@@ -1,4 +1,4 @@
-"""The rules by example: events that are not needed any more are put away."""
+"""Tests of the rules for deleting and archiving events."""
 
 from dataclasses import replace
 
@@ -19,7 +19,6 @@ def partition():
 
 
 def test_the_slug_of_a_deleted_draft_is_free(partition):
-    """Another event can have it, and the draft is unknown from then on."""
     draft = partition.create(event_spec(), opened=False)
     deleted = partition.ask(ask.DeleteEvent(), draft)
     assert kinds(deleted) == [FactKind.EVENT_DELETED]
@@ -31,8 +30,8 @@ def test_the_slug_of_a_deleted_draft_is_free(partition):
         assert partition.ask(body, draft).decision.refusal is Refusal.UNKNOWN_EVENT
 
 
-def test_a_cancelled_event_is_deleted_only_without_people(partition):
-    """Whoever registered for it still has a page that says what happened."""
+def test_cancelled_event_can_be_deleted_only_without_registrations(partition):
+    """Registrants still need the page that explains the cancellation."""
     for people, refusal in ((0, None), (1, Refusal.NOT_DELETABLE)):
         event = partition.create(event_spec())
         if people:
@@ -42,20 +41,22 @@ def test_a_cancelled_event_is_deleted_only_without_people(partition):
         assert partition.ask(ask.DeleteEvent(), event).decision.refusal is refusal
 
 
-def test_what_is_over_can_be_archived_and_nothing_else(partition):
-    """It is told to nobody, and can be undone. A cancelled event keeps the time when it was called off."""
+def test_cancelled_event_can_be_archived_but_not_otherwise_changed(partition):
+    """Archiving is reversible, notifies nobody and preserves the time of cancellation."""
     event = partition.create(event_spec())
     partition.ask(ask.CancelEvent(), event)
     cancelled = partition.event(event)
     partition.later(60)
     for archived in (True, False):
-        now = partition.event(event)
-        changed = partition.ask(ask.ChangeEvent(replace(now.spec, archived=archived), now.version), event)
+        current = partition.event(event)
+        changed = partition.ask(
+            ask.ChangeEvent(replace(current.spec, archived=archived), current.version), event
+        )
         assert (kinds(changed), changed.facts[0].reason) == ([FactKind.EVENT_CHANGED], "archived")
         assert fan_out(changed.facts[0]) is None
         assert partition.event(event).spec.archived is archived
         assert partition.event(event).changed_ms == cancelled.changed_ms
-    now = partition.event(event)
-    more = replace(now.spec, archived=True, one_per_email=True)
-    refused = partition.ask(ask.ChangeEvent(more, now.version), event)
+    current = partition.event(event)
+    edited_spec = replace(current.spec, archived=True, one_per_email=True)
+    refused = partition.ask(ask.ChangeEvent(edited_spec, current.version), event)
     assert refused.decision.refusal is Refusal.EVENT_CANCELLED

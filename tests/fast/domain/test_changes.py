@@ -1,6 +1,6 @@
-"""Before its version, the rules treat a new command or field as the release that did not know it.
+"""Tests that a rules version ignores commands and fields that were introduced in a later version.
 
-The tests declare existing commands and fields as new.
+The tests simulate this by declaring existing commands and fields as new in version 12.
 """
 
 from dataclasses import replace
@@ -16,7 +16,6 @@ from veltrix.domain.rules.table import rules_of
 
 
 def test_a_new_command_is_unknown_before_its_version(monkeypatch):
-    """All other commands stay."""
     monkeypatch.setitem(NEW_COMMANDS, ask.MoveDay, 12)
     assert rules_of(12).steps.keys() - rules_of(11).steps.keys() == {
         kind for kind, version in NEW_COMMANDS.items() if version == 12
@@ -25,7 +24,7 @@ def test_a_new_command_is_unknown_before_its_version(monkeypatch):
 
 @pytest.mark.parametrize(("version", "seats_left"), [(10, 0), (11, 0), (12, 1)])
 def test_a_new_field_of_a_command_is_ignored_before_its_version(monkeypatch, version, seats_left):
-    """Without its seat, a cancellation is for the whole registration."""
+    """If the `seat` field is ignored, the whole registration is cancelled."""
     monkeypatch.setitem(NEW_FIELDS, ask.Cancel, {"seat": 12})
     partition = under_rules(version)
     event = partition.create(event_spec())

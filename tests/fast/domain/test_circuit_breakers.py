@@ -1,4 +1,6 @@
-"""Circuit breakers and rate limits, as pure functions of the destinations' answers."""
+"""Tests of the circuit breakers and rate limits for delivery targets (webhook endpoints and the mail
+relay).
+"""
 
 from __future__ import annotations
 
@@ -26,15 +28,13 @@ PAUSE_MS = round(limits.BREAKER_PAUSE_S * 1000)
 
 
 def failing(times: int, now_ms: int = 1_000) -> Target:
-    """A target after so many failures in a row."""
     target = Target("ep_1")
     for _ in range(times):
         target = failed(target, now_ms, "connection refused")
     return target
 
 
-def test_failures_in_a_row_open_it():
-    """One less does not, and a success in between begins anew."""
+def test_only_enough_consecutive_failures_open_the_breaker():
     almost = failing(limits.BREAKER_FAILURES - 1)
     assert (almost.state, almost.blocked_until_ms) == (TargetState.CLOSED, 0)
     assert failed(succeeded(almost, 1_000), 1_000, "again").state is TargetState.CLOSED
@@ -43,26 +43,24 @@ def test_failures_in_a_row_open_it():
     assert (opened.why, opened.since_ms) == ("connection refused", 1_000)
 
 
-def test_those_under_way_do_not_make_the_pause_longer():
-    """They fail because of the same trouble; only a probe that fails does."""
+def test_failed_probe_doubles_the_pause_but_in_flight_failures_do_not():
     opened = failing(limits.BREAKER_FAILURES)
     late = failed(opened, 1_500, "timed out")
     assert late.blocked_until_ms == opened.blocked_until_ms
     probe = failed(probing(late, 99_000), 20_000, "timed out")
     assert (probe.state, probe.blocked_until_ms) == (TargetState.OPEN, 20_000 + 2 * PAUSE_MS)
-    assert probe.since_ms == 1_000, "it has not worked since"
+    assert probe.since_ms == 1_000, "the outage began with the first failure"
 
 
-def test_a_probe_that_is_answered_closes_it():
-    """And one that came back without an answer makes room for the next."""
+def test_successful_probe_closes_the_breaker_and_abandoned_probe_allows_another():
     probe = probing(failing(limits.BREAKER_FAILURES), 99_000)
     assert succeeded(probe, 30_000) == Target("ep_1", since_ms=30_000)
     assert unprobed(probe).blocked_until_ms == 0
     assert unprobed(failing(limits.BREAKER_FAILURES)) == failing(limits.BREAKER_FAILURES)
 
 
-def test_who_fails_for_days_is_disabled():
-    """Endpoints; the relay that takes all mails never is."""
+def test_failing_target_is_disabled_only_after_its_give_up_time():
+    """The mail relay has no give-up time."""
     opened = failing(limits.BREAKER_FAILURES)
     later_ms = 1_000 + round(limits.ENDPOINT_GIVE_UP_S * 1000)
     probe = probing(opened, later_ms + 9)
@@ -71,8 +69,8 @@ def test_who_fails_for_days_is_disabled():
     assert failed(probe, later_ms, "refused").state is TargetState.OPEN
 
 
-def test_a_relay_is_asked_again_every_minute():
-    """However long it was away: everybody waits for it, and one probe a minute costs nobody anything."""
+def test_mail_relay_is_probed_at_least_once_a_minute():
+    """All mail depends on the relay, and one probe a minute is cheap."""
     relay, now_ms = failing(limits.BREAKER_FAILURES), 1_000
     for _ in range(20):
         now_ms = relay.blocked_until_ms
@@ -81,17 +79,15 @@ def test_a_relay_is_asked_again_every_minute():
     assert relay.state is TargetState.OPEN
 
 
-def test_only_an_operator_ends_disabled():
-    """Neither success nor failure nor a throttle does."""
-    gone = disabled(replace(Target("ep_1"), version=7), 1_000, "410")
-    assert succeeded(gone, 2_000) == failed(gone, 2_000, "x") == throttled(gone, 9_000) == gone
-    assert enabled(gone, 3_000) == Target("ep_1", since_ms=3_000, version=7)
+def test_disabled_target_stays_disabled_until_explicitly_enabled():
+    target = disabled(replace(Target("ep_1"), version=7), 1_000, "410")
+    assert succeeded(target, 2_000) == failed(target, 2_000, "x") == throttled(target, 9_000) == target
+    assert enabled(target, 3_000) == Target("ep_1", since_ms=3_000, version=7)
 
 
-def test_a_throttle_blocks_and_is_no_failure():
-    """Until the latest time that was asked for."""
-    slow = throttled(throttled(Target("relay"), 5_000), 4_000)
-    assert (slow.state, slow.failures, slow.blocked_until_ms) == (TargetState.CLOSED, 0, 5_000)
+def test_throttling_blocks_until_the_latest_requested_time_without_counting_as_failure():
+    target = throttled(throttled(Target("relay"), 5_000), 4_000)
+    assert (target.state, target.failures, target.blocked_until_ms) == (TargetState.CLOSED, 0, 5_000)
 
 
 @given(
@@ -100,12 +96,12 @@ def test_a_throttle_blocks_and_is_no_failure():
     asks=st.lists(st.tuples(st.integers(0, 5_000), st.integers(0, 40)), max_size=40),
 )
 def test_a_rate_is_never_exceeded(rate: float, burst: int, asks: list[tuple[int, int]]):
-    """In any span, not more than the burst and what the rate gives in it (and one, for what is cut off)."""
+    """Any interval allows at most the burst plus rate times duration, plus one for rounding."""
     now_ms, paced_ms = 1_000_000, 0.0
     sent: list[tuple[int, int]] = []
-    for wait_ms, most in asks:
+    for wait_ms, requested in asks:
         now_ms += wait_ms
-        count = min(most, room(paced_ms, now_ms, rate, burst))
+        count = min(requested, room(paced_ms, now_ms, rate, burst))
         paced_ms = paced(paced_ms, now_ms, rate, count)
         sent.append((now_ms, count))
     for first, (began_ms, _) in enumerate(sent):

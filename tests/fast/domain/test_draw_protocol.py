@@ -1,4 +1,4 @@
-"""The arithmetic of a draw is the one that its document defines."""
+"""Checks the ticket lottery's ("draw") hashing and ordering against the protocol's published test vectors."""
 
 from collections import Counter
 
@@ -9,8 +9,7 @@ from veltrix.domain import draw_protocol as protocol
 from veltrix.schemas.registration_requests import parse_instant
 
 
-def test_commitments_entries_and_lists_are_the_documents():
-    """Whatever the order in which the entries came."""
+def test_commitments_entry_ids_and_list_hashes_match_the_test_vectors():
     chain = protocol.QUICKNET
     assert (chain.chain_hash, chain.public_key) == (PROOF["chain_hash"], PROOF["public_key"])
     assert protocol.commitment(PROOF["secret"], chain.chain_hash) == PROOF["commitment"]
@@ -23,8 +22,7 @@ def test_commitments_entries_and_lists_are_the_documents():
     assert protocol.list_hash(protocol.list_file([])) == VALUES["hash of an empty list"]
 
 
-def test_seeds_and_places_are_the_documents():
-    """With the beacon's signature and without it."""
+def test_seeds_and_order_match_the_test_vectors_with_and_without_a_beacon_signature():
     seeds = [protocol.seed(PROOF["secret"], PROOF["list_hash"], sig) for sig in (PROOF["signature"], None)]
     assert seeds == [VALUES["seed"], VALUES["seed without the signature"]]
     signed, unsigned = (protocol.drawn_order(seed, reversed(LINES)) for seed in seeds)
@@ -33,20 +31,19 @@ def test_seeds_and_places_are_the_documents():
 
 
 @pytest.mark.parametrize(("closed_at", "round_number"), ROUNDS.items())
-def test_the_first_round_after_30_seconds_decides(closed_at, round_number):
-    """To the millisecond."""
+def test_draw_uses_the_first_beacon_round_at_least_30_seconds_after_closing(closed_at, round_number):
     closed_ms = parse_instant(closed_at)
     assert protocol.round_after(closed_ms) == round_number
     assert 30_000 <= protocol.round_time_ms(round_number) - closed_ms < 33_000
 
 
-def test_every_entry_is_as_likely_to_be_first():
+def test_every_entry_is_equally_likely_to_be_first():
     """Of 2,000 seeds each of five entries expects 400, with a standard deviation of 18."""
     firsts = Counter(protocol.drawn_order(f"{number:064x}", LINES)[0] for number in range(2_000))
     assert all(330 < firsts[entry] < 470 for entry in LINES)
 
 
-def test_parts_of_another_length_are_refused():
-    """They would make the concatenation ambiguous."""
+def test_secret_of_the_wrong_length_is_rejected():
+    """Variable lengths would make the hashed concatenation ambiguous."""
     with pytest.raises(ValueError, match="32 bytes"):
         protocol.commitment("00" * 31, None)

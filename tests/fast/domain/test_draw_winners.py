@@ -1,4 +1,8 @@
-"""Between closing and the result, nothing changes who wins without showing in the published files."""
+"""Tests that nothing can change the winners of a draw (ticket lottery) without showing in its published
+files.
+
+The draw's randomness comes from a future round of a public beacon, fetched from a relay.
+"""
 
 from copy import deepcopy
 from dataclasses import fields, replace
@@ -52,7 +56,7 @@ def replayed(draw):
 
 
 def complaints(draw):
-    """Finish the draw, and apply the simulator's laws."""
+    """Finish the draw and return all violations of the simulator's invariants."""
     event, facts = replayed(draw)
     results = draw_protocol.list_file(result_lines(listed_among(event.registrations.values()))).decode()
     return [
@@ -62,11 +66,11 @@ def complaints(draw):
     ]
 
 
-def aimed(draw, command, identity):
-    """An example of a command, about this registration."""
-    event, target = draw.partition.event(draw.event), draw.partition.registration(identity)
+def aimed(draw, command, registration_id):
+    """Return a copy of a sample command that refers to this registration."""
+    event, target = draw.partition.event(draw.event), draw.partition.registration(registration_id)
     values = {
-        "registration": identity,
+        "registration": registration_id,
         "person": target.person,
         "seat": target.seats[0].number,
         "category": "dinner" if isinstance(command, ask.ChooseAddOn) else "vip",
@@ -84,7 +88,7 @@ def aimed(draw, command, identity):
 @pytest.mark.parametrize("phase", range(4), ids=["open", "due", "closed", "drawing"])
 @pytest.mark.parametrize("kind", sorted(ask.KINDS.keys() - WITHOUT_EVENT - {"cancel_event"}))
 def test_no_command_changes_who_wins_unnoticed(kind, phase, monkeypatch):
-    """The organizer sends it about entries and a guest. Add-ons compete for the tickets' pool."""
+    """The organizer sends each command for entries and for a guest. Add-ons share the tickets' pool."""
     monkeypatch.setattr(limits, "DRAWN_PER_DECISION", 2)
     draw = PartitionDraw(**HALL)
     entries = [
@@ -114,8 +118,7 @@ def test_no_command_changes_who_wins_unnoticed(kind, phase, monkeypatch):
     ids=lambda change: type(change).__name__,
 )
 @pytest.mark.parametrize(("seconds", "refusal"), [(599, None), (600, Refusal.ENTRY_LOCKED)])
-def test_an_entry_is_locked_from_the_announced_time(change, seconds, refusal):
-    """Even before the list is fixed."""
+def test_entry_is_locked_at_the_closing_time_even_before_the_list_is_fixed(change, seconds, refusal):
     draw = PartitionDraw(**HALL)
     entry = draw.enter("std", "std", person="ann")
     draw.partition.later(seconds)
@@ -123,16 +126,15 @@ def test_an_entry_is_locked_from_the_announced_time(change, seconds, refusal):
 
 
 @pytest.mark.parametrize("key", ["secret", "early", "late"])
-def test_an_entry_gets_no_pool_that_others_cannot_choose(key):
-    """It would win whatever its place."""
+def test_entry_cannot_be_given_a_ticket_type_that_others_cannot_choose(key):
+    """Without competition, the entry would win regardless of its drawn position."""
     draw = PartitionDraw(**HALL)
     entry = draw.enter()
-    for favour in ask.Move(entry, 1, key), ask.AddTicket(entry, key):
-        assert draw.ask(favour, Actor.ORGANIZER).decision.refusal is Refusal.ENTRY_LOCKED
+    for command in ask.Move(entry, 1, key), ask.AddTicket(entry, key):
+        assert draw.ask(command, Actor.ORGANIZER).decision.refusal is Refusal.ENTRY_LOCKED
 
 
-def test_seats_that_become_free_after_closing_go_to_the_next_place():
-    """By promotion after the result, and not to a guest who was added meanwhile."""
+def test_seat_freed_after_closing_goes_to_the_next_entry_not_to_an_added_guest():
     draw = PartitionDraw(2, waitlist=Waitlist(9))
     guest, *_ = draw.request(actor=Actor.ORGANIZER), draw.enter(), draw.enter()
     draw.close()
@@ -144,7 +146,7 @@ def test_seats_that_become_free_after_closing_go_to_the_next_place():
 
 
 def test_unconfirmed_corrections_are_bounded_and_not_listed(monkeypatch):
-    """Each keeps its former mailbox in the event's state."""
+    """Each address correction keeps the former mailbox in the event's state."""
     monkeypatch.setattr(limits, "DRAW_CORRECTIONS_MAX", 1)
     draw = PartitionDraw()
     corrections = [
@@ -156,8 +158,7 @@ def test_unconfirmed_corrections_are_bounded_and_not_listed(monkeypatch):
 
 
 @pytest.mark.parametrize("relay_ahead_ms", [-600_000, 0, 600_000])
-def test_the_round_is_beyond_our_clock_and_the_relay(relay_ahead_ms):
-    """It is chosen once, and nothing is revealed before."""
+def test_beacon_round_is_fixed_once_and_later_than_both_local_and_relay_time(relay_ahead_ms):
     draw = PartitionDraw()
     draw.partition.later(600)
     draw.ask(ask.CloseDraw())
@@ -170,7 +171,7 @@ def test_the_round_is_beyond_our_clock_and_the_relay(relay_ahead_ms):
 
 
 @pytest.mark.parametrize(("outage_s", "weaknesses"), [(1, []), (300, [Weakness.PUBLISHED_LATE])])
-def test_the_proof_admits_a_list_that_appeared_after_its_round(outage_s, weaknesses):
+def test_proof_discloses_a_list_published_after_its_beacon_round(outage_s, weaknesses):
     """The commands were appended on time, and decided after an outage."""
     draw = PartitionDraw()
     draw.partition.later(600)
@@ -181,8 +182,7 @@ def test_the_proof_admits_a_list_that_appeared_after_its_round(outage_s, weaknes
     assert weaknesses_of(draw_proof(published.event_after, 0, ""), is_test=False) == weaknesses
 
 
-def test_a_draw_of_rules_11_finishes_by_version_1():
-    """Also if it is edited under the new rules."""
+def test_draw_begun_under_rules_11_keeps_protocol_1_after_an_upgrade():
     draw = PartitionDraw(rules=11, beacon=False)
     ids = sorted(draw_protocol.entry_id(draw.enter()) for _ in range(5))
     draw.partition.ask(ask.AdoptRules(limits.NEWEST_RULES))
@@ -214,8 +214,8 @@ def test_withdrawals_after_closing_change_nobody_elses_outcome(phase):
     assert statuses == ["cancelled"] * 6 + ["confirmed"] * 2 + ["waitlisted"]
 
 
-def test_a_draw_of_rules_12_finishes_by_version_2():
-    """Also if it is edited under the new rules: it counts no removals, and skips a withdrawn entry."""
+def test_draw_begun_under_rules_12_keeps_protocol_2_after_an_upgrade():
+    """Protocol 2 does not count removals, and skips a withdrawn entry."""
     draw = PartitionDraw(rules=12)
     early, late = draw.enter(), draw.enter()
     draw.partition.ask(ask.AdoptRules(limits.NEWEST_RULES))

@@ -1,4 +1,8 @@
-"""The rules for a draw: entering, closing, revealing and deciding."""
+"""Tests of the rules for draws (ticket lotteries).
+
+People request an entry and verify it by e-mail. Closing fixes the list of entries. Revealing the committed
+secret, together with a round of a public randomness beacon, determines their order.
+"""
 
 from dataclasses import replace
 from random import Random
@@ -38,7 +42,7 @@ BOX = sealed("cmd_" + "0" * 32)
 
 
 def published_order(entries, signature=SIGNATURE, seats=3, requests=None, erased=0):
-    """What anybody computes from the published files. By default, each entry asks for one seat."""
+    """Compute the drawn order from the published files. By default, each entry asks for one seat."""
     lines = sorted(f"{draw_protocol.entry_id(entry)} {(requests or {}).get(entry, 1)}\n" for entry in entries)
     return expected_order(
         entries, f"removed 0,0,{erased},0\nseats {seats}\noutside 0\n{''.join(lines)}", SECRET, signature
@@ -54,8 +58,8 @@ def change(draw, /, **changes):
     return draw.ask(ask.ChangeEvent(replace(event.spec, **changes), event.version), Actor.ORGANIZER)
 
 
-def test_entries_get_seats_and_then_wait_in_the_published_order(monkeypatch):
-    """Over several decisions, and beyond the waitlist's size. A free seat goes to the next place."""
+def test_entries_are_seated_then_waitlisted_in_the_published_order(monkeypatch):
+    """The draw spans several decisions and ignores the waitlist's size limit."""
     monkeypatch.setattr(limits, "DRAWN_PER_DECISION", 3)
     draw = PartitionDraw(3)
     entries = [draw.enter() for _ in range(10)]
@@ -73,7 +77,6 @@ def test_entries_get_seats_and_then_wait_in_the_published_order(monkeypatch):
 @pytest.mark.parametrize("mode", WaitlistMode)
 @pytest.mark.parametrize("seed", range(8))
 def test_an_entry_wins_exactly_if_it_fits_at_its_turn(seed, mode, monkeypatch):
-    """Also behind a party that did not fit. Nobody moves up from the waitlist instead."""
     monkeypatch.setattr(limits, "DRAWN_PER_DECISION", 3)
     random, free, winners = Random(seed), 5, {}
     draw = PartitionDraw(free, waitlist=Waitlist(9, mode))
@@ -87,7 +90,7 @@ def test_an_entry_wins_exactly_if_it_fits_at_its_turn(seed, mode, monkeypatch):
     assert draw.partition.event(draw.event).draw.last_seated_place == max(winners.values())
 
 
-def test_an_unverified_entry_counts_for_nothing():
+def test_unverified_entry_is_not_drawn_and_blocks_nobody():
     """A stranger can neither block an address nor learn that it has entered."""
     draw = PartitionDraw(one_per_email=True)
     forged, own = draw.request(person="ann"), draw.enter(person="ann")
@@ -109,8 +112,7 @@ def test_a_mailbox_enters_once_and_again_after_withdrawing():
     assert draw.close().facts[0].event_after.draw.entries == 1
 
 
-def test_a_refused_confirmation_ends_the_entry():
-    """Without a notice, and its link does not join the waitlist later. A closed sale only postpones it."""
+def test_refused_verification_silently_ends_the_entry_unless_the_sale_is_only_closed():
     draw = PartitionDraw()
     first, second = draw.request(), draw.request()
     draw.ask(ask.CloseEvent())
@@ -124,8 +126,7 @@ def test_a_refused_confirmation_ends_the_entry():
     assert (again.decision.refusal, again.facts) == (Refusal.ALREADY_ENTERED, [])
 
 
-def test_erasing_ends_an_entry_without_seats():
-    """Before closing, after it, and on the waitlist. Winners and people outside the draw stay."""
+def test_erasure_cancels_entries_but_not_winners_or_ordinary_registrations():
     draw = PartitionDraw(1, waitlist=Waitlist(9))
     early, *listed = (draw.enter() for _ in range(5))
     skipped, winner, waiting, last = published_order(listed, seats=1, erased=1)
@@ -142,8 +143,7 @@ def test_erasing_ends_an_entry_without_seats():
     assert draw.ask(ask.Cancel(winner)).facts[1].registration.id == last
 
 
-def test_a_code_is_used_by_verifying():
-    """So unverified entries cannot use it up, and no more entries than its uses get in."""
+def test_access_code_is_consumed_only_on_verification():
     draw = PartitionDraw(access_codes=(AccessCode("code", uses=1),))
     first, second = (draw.request(access_code="code") for _ in range(2))
     assert draw.verify(second).decision.refusal is None
@@ -160,8 +160,7 @@ def test_withdrawing_after_closing_changes_no_place():
     assert draw.partition.registration(order[1]).entry.listed
 
 
-def test_late_arrivals_go_behind_the_list():
-    """Whether they register or verify late, and before or after the list is fixed. Then the sale is usual."""
+def test_late_registrations_and_verifications_are_placed_after_the_drawn_entries():
     draw = PartitionDraw(1, waitlist=Waitlist(9))
     slow, slowest = draw.request(), draw.request()
     order = published_order([draw.enter() for _ in range(3)], seats=1)
@@ -173,11 +172,11 @@ def test_late_arrivals_go_behind_the_list():
     newcomer = draw.request()
     assert kinds(draw.verify(slowest)) == [FactKind.REGISTRATION_WAITLISTED]
     ((_, line),) = draw.partition.of(draw.event).waiting.lines()
-    assert [identity for _, identity in line] == [*order[1:], late, slow, newcomer, slowest]
+    assert [registration_id for _, registration_id in line] == [*order[1:], late, slow, newcomer, slowest]
 
 
 def test_late_arrivals_stay_under_the_unpaid_limit():
-    """Entries that were stocked up before closing do not get around it."""
+    """Unverified entries stockpiled before closing must not bypass the limit."""
     draw = PartitionDraw(9, **PAID, seats_per_registration=1, unpaid_limit=UnpaidLimit(100, 1))
     first, second = (draw.request(origin=Origin("network", "box")) for _ in range(2))
     draw.close()
@@ -187,8 +186,8 @@ def test_late_arrivals_stay_under_the_unpaid_limit():
     assert late.decision.refusal is Refusal.MAILBOX_UNPAID
 
 
-def test_a_late_entry_cannot_move_around_the_unpaid_limit():
-    """It needs no mailbox of its own, unlike one on the list."""
+def test_late_entry_cannot_bypass_the_unpaid_limit_by_changing_its_ticket_type():
+    """Unlike a listed entry, a late one needs no unique mailbox."""
     categories = (category("free"), *PAID["categories"])
     terms = PAID | {"categories": categories, "seats_per_registration": 1}
     draw = PartitionDraw(9, **terms, unpaid_limit=UnpaidLimit(100, 1))
@@ -204,7 +203,7 @@ def test_a_late_entry_cannot_move_around_the_unpaid_limit():
 
 
 def test_an_unverified_entry_does_not_keep_a_ticket_on_sale():
-    """It never expires, so it would keep an early price for months."""
+    """An unverified entry never expires, so it could otherwise keep an early price for months."""
     early = replace(category("early"), window=Window(None, NOW_MS + 1_000))
     draw = PartitionDraw(categories=(early, category("std")))
     in_time, late = draw.request("early"), draw.request("early")
@@ -216,7 +215,7 @@ def test_an_unverified_entry_does_not_keep_a_ticket_on_sale():
 
 @pytest.mark.parametrize("by_category", [True, False])
 def test_an_unverified_entry_does_not_keep_a_removed_code(by_category):
-    """The organizer may have removed it because it leaked."""
+    """The organizer may have removed the code because it leaked."""
     codes = (AccessCode("leaked"), AccessCode("other"))
     draw = PartitionDraw(access_codes=codes, codes_by_category=by_category)
     leaked, other = (draw.request(access_code=code.hash) for code in codes)
@@ -227,7 +226,7 @@ def test_an_unverified_entry_does_not_keep_a_removed_code(by_category):
 
 
 def test_confirming_a_hold_gives_an_entry_no_seat():
-    """The same code from a mail confirms both, and the decider must not rely on the sender's choice."""
+    """One mailed code serves to confirm a hold or to verify an entry, so the rules must check which."""
     draw = PartitionDraw(**PAID)
     entry = draw.request(origin=Origin("network", "box"))
     assert (
@@ -235,8 +234,7 @@ def test_confirming_a_hold_gives_an_entry_no_seat():
     )
 
 
-def test_winners_have_days_to_pay():
-    """Also those who are promoted later. Nobody is charged before."""
+def test_winners_and_promoted_entries_have_three_days_to_pay():
     draw = PartitionDraw(1, **PAID)
     entries = [draw.enter() for _ in range(2)]
     assert not any(draw.partition.registration(entry).account.charges for entry in entries)
@@ -247,7 +245,6 @@ def test_winners_have_days_to_pay():
 
 
 def test_addons_wait_in_the_drawn_order():
-    """Not in the order of entering, nor of ids."""
     pools = (PoolSpec("main", 9), PoolSpec("side", 1))
     categories = (category("std"), category("dinner", "side", addon_to=()))
     draw = PartitionDraw(pools=pools, categories=categories, waitlist=Waitlist(9))
@@ -257,16 +254,14 @@ def test_addons_wait_in_the_drawn_order():
     assert promoted == order[1:]
 
 
-def test_added_and_invited_people_need_no_luck():
-    """They take seats before the draw."""
+def test_added_and_invited_people_bypass_the_draw():
     draw = PartitionDraw()
     added, invited = draw.request(actor=Actor.ORGANIZER), draw.request(invitation=ask.Invited(1))
     for registration in map(draw.partition.registration, (added, invited)):
         assert (registration.status, registration.entry) == ("confirmed", UNSET)
 
 
-def test_an_entry_stays_with_its_mailbox():
-    """Only the organizer corrects its address."""
+def test_entry_cannot_be_transferred_and_only_organizers_correct_its_address():
     draw = PartitionDraw()
     entry = draw.enter()
     for actor in Actor.REGISTRANT, Actor.ORGANIZER:
@@ -276,8 +271,7 @@ def test_an_entry_stays_with_its_mailbox():
     assert draw.ask(correction, Actor.ORGANIZER).decision.refusal is None
 
 
-def test_only_the_committed_secret_and_the_awaited_round_reveal():
-    """Nothing happens before its time, or twice."""
+def test_reveal_needs_a_closed_draw_the_committed_secret_and_a_signature():
     draw = PartitionDraw()
     for early in ask.CloseDraw(), ask.RevealDraw(SECRET, SIGNATURE):
         assert draw.ask(early).decision.refusal is Refusal.DRAW_NOT_DUE
@@ -289,7 +283,7 @@ def test_only_the_committed_secret_and_the_awaited_round_reveal():
     assert draw.close().facts == draw.ask(ask.RevealDraw(SECRET, "00")).facts == []
 
 
-def test_after_giving_up_the_round_is_not_used():
+def test_beacon_signature_is_refused_after_giving_up_on_the_beacon():
     """Otherwise the operator could still choose between two results."""
     draw = PartitionDraw()
     entries = [draw.enter() for _ in range(6)]
@@ -301,7 +295,7 @@ def test_after_giving_up_the_round_is_not_used():
 
 
 def test_the_terms_are_fixed_by_the_first_entry():
-    """The time can only move later, because mails have named it, and only until it has passed."""
+    """The closing time was announced by mail, so it can only be postponed, and only until it passes."""
     draw = PartitionDraw()
     terms = draw.partition.event(draw.event).spec.draw
     other = draw_spec(beacon=False).draw
@@ -321,8 +315,8 @@ def test_giving_up_is_not_allowed_before_verifiers_accept_it():
     assert limits.BEACON_GIVE_UP_AFTER_MS >= draw_protocol.GIVE_UP_DELAY_MS
 
 
-def test_a_secret_serves_one_draw():
-    """Even a draw without entries cannot be removed or moved once its secret may be known."""
+def test_finished_draw_cannot_be_removed_or_postponed():
+    """The secret has been revealed and must not be reused, even if there were no entries."""
     draw = PartitionDraw()
     draw.finish()
     terms = draw.partition.event(draw.event).spec.draw
@@ -331,7 +325,6 @@ def test_a_secret_serves_one_draw():
 
 
 def test_closing_registration_does_not_stop_the_draw():
-    """Those who have entered are decided."""
     draw = PartitionDraw()
     draw.enter()
     draw.ask(ask.CloseEvent())
@@ -339,8 +332,7 @@ def test_closing_registration_does_not_stop_the_draw():
 
 
 @pytest.mark.parametrize("is_cancelled", [True, False], ids=["cancelled", "over"])
-def test_a_draw_stops_with_its_event(is_cancelled):
-    """Nobody wins seats for nothing, and no continuation follows."""
+def test_draw_stops_when_its_event_is_cancelled_or_over(is_cancelled):
     draw = PartitionDraw()
     draw.enter()
     draw.close()
@@ -350,8 +342,7 @@ def test_a_draw_stops_with_its_event(is_cancelled):
     assert (judgement.facts, judgement.more) == ([], False)
 
 
-def test_entries_are_bounded(monkeypatch):
-    """Both ways in are refused."""
+def test_entry_limit_refuses_both_registration_and_verification(monkeypatch):
     monkeypatch.setattr(limits, "DRAW_ENTRIES_MAX", 1)
     draw = PartitionDraw()
     waiting = draw.request()
@@ -360,13 +351,13 @@ def test_entries_are_bounded(monkeypatch):
     assert draw.verify(waiting).decision.refusal is Refusal.FULL
 
 
-def test_older_rules_get_no_draw():
-    """They would sell the seats in order of arrival."""
+def test_draw_needs_rules_11():
+    """Older rules would sell the seats in order of arrival."""
     assert oldest_rules_for(ask.CreateEvent(draw_spec(), "key")) == 11
 
 
 def play(seed, mode):
-    """A random draw, with commands of all kinds in each of its phases."""
+    """Run a draw with random commands in each phase, and return its log."""
     random = Random(seed)
     draw = PartitionDraw(
         beacon=random.random() < 0.5,
@@ -380,7 +371,7 @@ def play(seed, mode):
         one_per_email=random.random() < 0.5,
         unpaid_limit=UnpaidLimit(),
     )
-    partition, known = draw.partition, [draw.request()]
+    partition, entries = draw.partition, [draw.request()]
 
     def register():
         name, actor = (
@@ -388,13 +379,13 @@ def play(seed, mode):
             Actor.REGISTRANT if random.random() < 0.9 else Actor.ORGANIZER,
         )
         party, addons = ["std"] * random.randint(1, 3), ((0, "tea"),) * random.randint(0, 1)
-        made = partition.register(
+        judgement = partition.register(
             draw.event, *party, person=name, actor=actor, addons=addons, origin=Origin("network", name)
         )
-        if made.decision.refusal is None:
-            known.append(made.decision.subject)
+        if judgement.decision.refusal is None:
+            entries.append(judgement.decision.subject)
         if random.random() < 0.8:
-            draw.verify(known[-1])
+            draw.verify(entries[-1])
 
     def reconfigure():
         spec = with_capacity(partition.event(draw.event).spec, main=random.randint(2, 12))
@@ -403,9 +394,9 @@ def play(seed, mode):
     actions = [
         *[register] * 6,
         reconfigure,
-        lambda: draw.verify(random.choice(known)),
-        lambda: draw.ask(ask.Cancel(random.choice(known)), Actor.REGISTRANT),
-        lambda: draw.ask(ask.ChangeAnswers(random.choice(known), "p0", BOX, 1), Actor.REGISTRANT),
+        lambda: draw.verify(random.choice(entries)),
+        lambda: draw.ask(ask.Cancel(random.choice(entries)), Actor.REGISTRANT),
+        lambda: draw.ask(ask.ChangeAnswers(random.choice(entries), "p0", BOX, 1), Actor.REGISTRANT),
         lambda: draw.ask(ask.ErasePerson(f"p{random.randrange(30)}")),
     ]
     steps = [lambda: partition.later(600), draw.close, draw.reveal]
@@ -431,7 +422,7 @@ async def replay(log, *, reloads):
 @pytest.mark.parametrize("mode", WaitlistMode)
 @pytest.mark.parametrize("seed", range(20))
 async def test_any_draw_is_the_same_if_the_state_is_reloaded_at_every_step(seed, mode, monkeypatch):
-    """It also keeps the invariants, and no two registrations ever have the same arrival number."""
+    """The invariants must hold too, and arrival numbers must be unique."""
     monkeypatch.setattr(limits, "DRAWN_PER_DECISION", 3)
     log = play(seed, mode)
     kept, reloaded = await replay(log, reloads=False), await replay(log, reloads=True)

@@ -1,4 +1,4 @@
-"""Validation of event specifications: one example for each fault."""
+"""Tests of event validation, with one example for each validation error (`Fault`)."""
 
 from __future__ import annotations
 
@@ -65,12 +65,12 @@ YEAR_10000_MS = 253_402_300_800_000
 
 
 def of_category(**changes: Any) -> dict[str, Any]:
-    """The change of a specification that changes its category."""
+    """Return spec overrides that change the ticket type."""
     return {"categories": (replace(STD, **changes),)}
 
 
 def of_form(*questions: Question, **changes: Any) -> dict[str, Any]:
-    """The change of a specification that changes its form."""
+    """Return spec overrides that change the registration form."""
     return {"form": replace(SOUND.form, questions=questions or SOUND.form.questions, **changes)}
 
 
@@ -196,7 +196,7 @@ TRANSFER = BankTransfer("Conference Ltd", "DE02120300000000202051", 14, 3)
 
 
 def of_payment(**changes: Any) -> dict[str, Any]:
-    """The change of a specification that asks for bank transfers."""
+    """Return spec overrides that enable bank transfers with these settings."""
     return {"payment": PaymentTerms(transfer=replace(TRANSFER, **changes))}
 
 
@@ -412,37 +412,34 @@ UNSOUND += [
 ]
 
 
-@pytest.mark.parametrize(("changes", "field", "fault"), UNSOUND, ids=lambda each: str(each)[:60])
-def test_a_fault_is_named(changes: dict[str, Any], field: str, fault: str):
-    """An example with one thing wrong has that fault and no other, in the words that logs have."""
-    [found] = check_spec(replace(SOUND, **changes))
-    assert found.field == field
-    assert fault in recorded(found)
+@pytest.mark.parametrize(("changes", "field", "fault"), UNSOUND, ids=lambda value: str(value)[:60])
+def test_invalid_spec_reports_exactly_the_expected_fault(changes: dict[str, Any], field: str, fault: str):
+    [actual] = check_spec(replace(SOUND, **changes))
+    assert actual.field == field
+    assert fault in recorded(actual)
 
 
-def test_an_event_has_pools_and_categories():
-    """Without either there is nothing to register for."""
-    found = check_spec(replace(SOUND, pools=(), categories=()))
-    assert [recorded(each) for each in found] == ["pools has 0 entries", "categories has 0 entries"]
+def test_event_needs_at_least_one_pool_and_ticket_type():
+    faults = check_spec(replace(SOUND, pools=(), categories=()))
+    assert [recorded(fault) for fault in faults] == ["pools has 0 entries", "categories has 0 entries"]
 
 
-def test_a_category_has_few_pools():
-    """A seat takes from at most so many pools."""
-    spec = replace(SOUND, pools=SEVERAL_POOLS, categories=(category("std", *(p.key for p in SEVERAL_POOLS)),))
-    assert [recorded(each) for each in check_spec(spec)] == ["categories.std.pools names 13"]
+def test_ticket_type_with_too_many_pools_is_rejected():
+    spec = replace(
+        SOUND, pools=SEVERAL_POOLS, categories=(category("std", *(pool.key for pool in SEVERAL_POOLS)),)
+    )
+    assert [recorded(fault) for fault in check_spec(spec)] == ["categories.std.pools names 13"]
 
 
 @pytest.mark.parametrize("spec", [SOUND, SPEC], ids=["small", "full"])
-def test_a_sound_specification_has_no_fault(spec: EventSpec):
-    """Neither the smallest nor one with every field set."""
+def test_minimal_and_full_valid_specs_have_no_faults(spec: EventSpec):
     assert check_spec(spec) == []
     assert check_change(spec, spec, published=True) == []
 
 
-def test_all_faults_are_told_at_once():
-    """Whoever fills in a form wants to know everything that is wrong with it."""
+def test_all_faults_are_reported_together():
     spec = replace(SOUND, slug="", seats_per_registration=0, waitlist=Waitlist(0))
-    assert {each.field for each in check_spec(spec)} == {"slug", "seats_per_registration", "waitlist.size"}
+    assert {fault.field for fault in check_spec(spec)} == {"slug", "seats_per_registration", "waitlist.size"}
 
 
 OTHER = Question("diet", text("Diet"))
@@ -469,21 +466,20 @@ CHANGES: list[tuple[dict[str, Any], bool, str, str]] = [
 ]
 
 
-@pytest.mark.parametrize(("changes", "published", "field", "fault"), CHANGES, ids=lambda each: str(each)[:60])
-def test_a_change_that_takes_what_people_hold_is_named(
-    changes: dict[str, Any], published: bool, field: str, fault: str
-):
-    """What people hold stays once an event is published; a draft is free but for its slug and its form."""
-    found = check_change(SOUND, replace(SOUND, **changes), published=True)
-    assert field in [each.field for each in found]
-    assert any(fault in recorded(each) for each in found)
+@pytest.mark.parametrize(
+    ("changes", "published", "field", "fault"), CHANGES, ids=lambda value: str(value)[:60]
+)
+def test_forbidden_change_reports_its_fault(changes: dict[str, Any], published: bool, field: str, fault: str):
+    """`published` is true if the change is forbidden only after publication, and allowed in a draft."""
+    faults = check_change(SOUND, replace(SOUND, **changes), published=True)
+    assert field in [actual.field for actual in faults]
+    assert any(fault in recorded(actual) for actual in faults)
     in_draft = check_change(SOUND, replace(SOUND, **changes), published=False)
     assert (in_draft == []) == published
 
 
 def test_a_change_is_checked_like_a_new_specification():
-    """A change must also be sound by itself."""
-    assert [each.field for each in check_change(SOUND, replace(SOUND, holds=Holds(1)), published=True)] == [
+    assert [fault.field for fault in check_change(SOUND, replace(SOUND, holds=Holds(1)), published=True)] == [
         "holds.ttl_s"
     ]
 
@@ -500,20 +496,18 @@ def test_a_change_is_checked_like_a_new_specification():
     ],
     ids=",".join,
 )
-def test_what_nobody_holds_may_change(changes: dict[str, Any]):
-    """Capacities, prices, windows, texts, rules and more categories, also once published."""
+def test_harmless_changes_are_allowed_after_publication(changes: dict[str, Any]):
     assert check_change(SOUND, replace(SOUND, **changes), published=True) == []
 
 
-def test_every_fault_can_be_reached(monkeypatch: pytest.MonkeyPatch):
-    """The tables above reach every place that names a fault."""
+def test_examples_cover_every_fault_in_the_source(monkeypatch: pytest.MonkeyPatch):
     reached: set[int] = set()
 
-    def reach(*parts: Any) -> Fault:
+    def record_call_site(*parts: Any) -> Fault:
         reached.add(sys._getframe(1).f_lineno)
         return Fault(*parts)
 
-    monkeypatch.setattr(event_validation, "Fault", reach)
+    monkeypatch.setattr(event_validation, "Fault", record_call_site)
     entered = Event("evt_1", "org_1", replace(SOUND, draw=DRAW), "key", 0, 0)
     proving = replace(SOUND, draw=replace(DRAW, proves_winners=True))
     checks: list[Callable[[], object]] = [
@@ -537,23 +531,24 @@ def test_every_fault_can_be_reached(monkeypatch: pytest.MonkeyPatch):
     for check in checks:
         check()
     tree = ast.parse(inspect.getsource(event_validation))
-    written = {
+    call_sites = {
         (node.lineno, node.end_lineno)
         for node in ast.walk(tree)
         if isinstance(node, ast.Call) and isinstance(node.func, ast.Name) and node.func.id == "Fault"
     }
     missed = [
-        lines for lines in sorted(written) if not any(lines[0] <= line <= (lines[1] or 0) for line in reached)
+        lines
+        for lines in sorted(call_sites)
+        if not any(lines[0] <= line <= (lines[1] or 0) for line in reached)
     ]
     assert not missed
 
 
-def test_trouble_with_files_is_no_fault_of_the_time_zone(monkeypatch: pytest.MonkeyPatch):
-    """Without free file descriptors nobody knows whether a zone exists, so nothing is refused for it."""
+def test_os_error_is_not_reported_as_an_unknown_time_zone(monkeypatch: pytest.MonkeyPatch):
 
-    def full(name: str) -> None:
+    def raise_too_many_open_files(name: str) -> None:
         raise OSError(errno.EMFILE, "Too many open files")
 
-    monkeypatch.setattr(event_validation, "ZoneInfo", full)
+    monkeypatch.setattr(event_validation, "ZoneInfo", raise_too_many_open_files)
     with pytest.raises(OSError, match="Too many open files"):
         check_spec(SOUND)

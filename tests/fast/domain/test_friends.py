@@ -1,5 +1,7 @@
-"""Since rules version 8, a friend whose mail came back gets another address, and the tickets of friends
-who enter their own data stay the contact's."""
+"""Tests of e-mail address corrections in group registrations, whose handling changed in rules version 8.
+
+A friend is an attendee with their own ticket link in a registration that the contact made.
+"""
 
 from __future__ import annotations
 
@@ -16,15 +18,15 @@ from veltrix.domain.notices import addressees
 
 
 @pytest.mark.parametrize(
-    ("version", "person", "told"),
+    ("version", "person", "notice_kind"),
     [
         (VERSION_7, "old", NoticeKind.CHANGED),
         (VERSION_8, "new", NoticeKind.TICKET),
         (NEWEST_RULES, "new", NoticeKind.TICKET),
     ],
 )
-def test_a_friend_with_another_address_gets_the_ticket_there(version, person, told):
-    """Their link and ticket are new, since a stranger may have got them. Old logs replay as before."""
+def test_corrected_friend_address_receives_a_new_ticket(version, person, notice_kind):
+    """The link and code are replaced because a stranger may have received them. Rules 7 keep both."""
     partition = under_rules(version)
     event = partition.create(conference())
     party = of_decision(partition.register(event, "std", "std", guests=(None, "old")))
@@ -34,13 +36,15 @@ def test_a_friend_with_another_address_gets_the_ticket_there(version, person, to
     after = fact.registration.seats[1]
     assert (after.person, after.box, after.is_transferred) == (person, change.box, False)
     assert after.link_holders() == [2 if version >= VERSION_8 else 1]
-    assert [(each.kind, each.recipient) for each in addressees(fact)] == [(told, person)]
+    assert [(addressee.kind, addressee.recipient) for addressee in addressees(fact)] == [
+        (notice_kind, person)
+    ]
     assert fact.registration.seats[0] == party.seats[0]
 
 
 @pytest.mark.parametrize("friends", [True, False])
 @pytest.mark.parametrize("version", [VERSION_7, VERSION_8, NEWEST_RULES])
-def test_a_friend_s_ticket_outlives_a_corrected_address(version, friends):
+def test_friend_can_claim_a_ticket_after_the_contact_address_is_corrected(version, friends):
     """Under old rules, a known link stays valid. The contact can still cancel what the friend claims."""
     partition = under_rules(version)
     event = partition.create(conference())
@@ -54,23 +58,23 @@ def test_a_friend_s_ticket_outlives_a_corrected_address(version, friends):
         friends=(seat.number,) if friends else UNSET,
     )
     corrected = of_decision(by_contact(partition, party, body))
-    assert [1 in each.link_holders() for each in corrected.seats] == [
+    assert [1 in ticket.link_holders() for ticket in corrected.seats] == [
         False,
         friends and version < NEWEST_RULES,
     ]
     claim = ask.ChangeAnswers(party.id, "friend", sealed("cmd_" + "2" * 32), 1)
     claimed = of_decision(by_ticket(partition, corrected, corrected.seats[1], claim))
-    left = of_decision(by_contact(partition, claimed, ask.Cancel(party.id)))
+    after_cancel = of_decision(by_contact(partition, claimed, ask.Cancel(party.id)))
     kept = version == VERSION_7 and not friends
-    assert [each.active for each in left.seats] == ([False, True] if kept else [True, True])
-    assert (left.status == "cancelled") is not kept
+    assert [ticket.active for ticket in after_cancel.seats] == ([False, True] if kept else [True, True])
+    assert (after_cancel.status == "cancelled") is not kept
 
 
 @pytest.mark.parametrize(
     ("version", "holder"), [(VERSION_7, 1), (VERSION_8, 2), (VERSION_9, 2), (NEWEST_RULES, 2)]
 )
 def test_friends_get_new_codes_with_a_corrected_address(version, holder):
-    """The contact's mail had theirs too. Their links count until the ticket changes hands."""
+    """The misdirected mail contained the friends' codes too. Their own links stay valid."""
     partition = under_rules(version)
     event = partition.create(conference())
     party = of_decision(partition.register(event, "std", "std", guests=(None, "ben")))
@@ -78,11 +82,11 @@ def test_friends_get_new_codes_with_a_corrected_address(version, holder):
     (fact,) = by_contact(partition, party, body).facts
     corrected, seat = fact.registration, fact.registration.seats[1]
     assert (seat.holder, seat.link_holders()[-1], seat.is_transferred) == (holder, 1, False)
-    told = [(NoticeKind.CONFIRMED, "new"), (NoticeKind.TICKET, "ben")]
-    assert [(each.kind, each.recipient) for each in addressees(fact)] == told[:holder]
+    notices = [(NoticeKind.CONFIRMED, "new"), (NoticeKind.TICKET, "ben")]
+    assert [(addressee.kind, addressee.recipient) for addressee in addressees(fact)] == notices[:holder]
     change = ask.ChangeAnswers(party.id, "benjamin", sealed("cmd_" + "2" * 32), 1)
     changed = of_decision(by_ticket(partition, corrected, seat, change))
     assert changed.seats[1].link_holders() == [1 if version == VERSION_7 else 3]
-    given = ask.Transfer(party.id, "eve", sealed("cmd_" + "3" * 32), seat.number)
-    received = by_contact(partition, changed, given).facts[-1].registration
+    transfer = ask.Transfer(party.id, "eve", sealed("cmd_" + "3" * 32), seat.number)
+    received = by_contact(partition, changed, transfer).facts[-1].registration
     assert (received.person, received.seats[0].renewed) == ("eve", UNSET)

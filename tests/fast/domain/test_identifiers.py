@@ -27,43 +27,41 @@ parts = st.lists(st.text(max_size=6), max_size=5)
 
 
 @given(times, partitions, commands)
-def test_an_id_carries_its_partition(time_ms: int, partition: int, command: str):
-    """Whoever has an id knows where its commands go, and it has the shape of its kind only."""
-    made = entity_id(EVENT, time_ms, partition, command)
-    assert partition_of(made) == partition
-    assert is_id(EVENT, made)
-    assert not is_id(REGISTRATION, made)
-    assert raw_of(made).hex() == made.removeprefix(EVENT)
+def test_id_contains_its_partition_and_matches_only_its_own_kind(time_ms: int, partition: int, command: str):
+    identifier = entity_id(EVENT, time_ms, partition, command)
+    assert partition_of(identifier) == partition
+    assert is_id(EVENT, identifier)
+    assert not is_id(REGISTRATION, identifier)
+    assert raw_of(identifier).hex() == identifier.removeprefix(EVENT)
 
 
 @given(times, times, partitions, commands, commands)
-def test_ids_are_ordered_by_time(early: int, late: int, partition: int, one: str, other: str):
-    """Of two ids of a kind, the one decided earlier sorts first."""
+def test_ids_are_ordered_by_time(early: int, late: int, partition: int, first: str, second: str):
     if early < late:
-        assert entity_id(EVENT, early, partition, one) < entity_id(EVENT, late, partition, other)
+        assert entity_id(EVENT, early, partition, first) < entity_id(EVENT, late, partition, second)
 
 
 @given(times, partitions, commands, commands)
-def test_ids_derive_from_the_command(time_ms: int, partition: int, one: str, other: str):
-    """The same command makes the same id again, another command another; so does another kind of thing."""
-    made = entity_id(EVENT, time_ms, partition, one)
-    assert made == entity_id(EVENT, time_ms, partition, one)
-    assert (made == entity_id(EVENT, time_ms, partition, other)) == (one == other)
-    assert made[4:] != entity_id(REGISTRATION, time_ms, partition, one)[4:]
+def test_id_is_deterministic_and_differs_by_command_and_kind(
+    time_ms: int, partition: int, first: str, second: str
+):
+    identifier = entity_id(EVENT, time_ms, partition, first)
+    assert identifier == entity_id(EVENT, time_ms, partition, first)
+    assert (identifier == entity_id(EVENT, time_ms, partition, second)) == (first == second)
+    assert identifier[4:] != entity_id(REGISTRATION, time_ms, partition, first)[4:]
 
 
 @given(parts, parts)
 @example(["ab", "c"], ["a", "bc"])
 @example(["", "a"], ["a", ""])
 @example([""], [])
-def test_a_command_id_tells_lists_apart(one: list[str], other: list[str]):
-    """Two different lists of parts have different ids, however their texts run together."""
-    assert (command_id(one) == command_id(other)) == (one == other)
-    assert is_id(COMMAND, command_id(one))
+def test_command_ids_differ_even_if_their_parts_concatenate_alike(first: list[str], second: list[str]):
+    assert (command_id(first) == command_id(second)) == (first == second)
+    assert is_id(COMMAND, command_id(first))
 
 
 def test_ids_are_stable():
-    """Ids are kept in ledgers and links: the way they are made never changes."""
+    """Ids are stored in ledgers and links, so their derivation must never change."""
     assert command_id(["org", "POST", "evt", "public", "key"]) == "cmd_c332c809a5e36a79dbb4722c27b52239"
     assert entity_id(EVENT, 1_800_000_000_000, 3, "cmd_1") == "evt_01a3185c500000030c4a4f5df0a84025"
     assert notice_id(3, 17, "a1", "email") == "ntc_efb356de142bcf9aaec6a1e4bb1fd1c7"
@@ -77,27 +75,29 @@ def test_ids_are_stable():
 @example("evt_" + "0" * 31 + "\n")
 @example("evt_" + "٣" * 32)
 @example("evt_evt_" + "0" * 28)
-def test_other_texts_are_no_ids(text: str):
-    """Only 32 small hexadecimal digits after the prefix are an id."""
+def test_id_needs_exactly_32_lowercase_hex_digits(text: str):
     assert not is_id(EVENT, text)
 
 
 @given(
     st.integers(0, 2**15 - 1), st.integers(0, 2**48 - 1), st.integers(0, 2**15 - 1), st.integers(0, 2**48 - 1)
 )
-def test_arrival_numbers_sort_by_generation_then_offset(generation: int, offset: int, later: int, other: int):
-    """An arrival number is (generation, offset) as one number of at most 63 bits, and comes apart again."""
+def test_arrival_numbers_sort_by_generation_then_offset(
+    generation: int, offset: int, other_generation: int, other_offset: int
+):
+    """An arrival number packs log generation and offset into 63 bits."""
     arrival = arrival_number(generation, offset)
     assert split_arrival(arrival) == (generation, offset)
     assert arrival < 2**63
-    assert (arrival < arrival_number(later, other)) == ((generation, offset) < (later, other))
+    assert (arrival < arrival_number(other_generation, other_offset)) == (
+        (generation, offset) < (other_generation, other_offset)
+    )
 
 
-def test_a_notice_has_one_id():
-    """A fact's notice to a recipient over a channel is one thing; anything else is another."""
+def test_notice_id_depends_on_fact_recipient_and_channel():
     base = (3, 17, "a1", "email")
-    made = notice_id(*base)
-    assert made == notice_id(*base)
-    assert is_id(NOTICE, made)
+    identifier = notice_id(*base)
+    assert identifier == notice_id(*base)
+    assert is_id(NOTICE, identifier)
     others = [(4, 17, "a1", "email"), (3, 18, "a1", "email"), (3, 17, "b1", "email"), (3, 17, "a1", "sms")]
-    assert len({made, *(notice_id(*each) for each in others)}) == 5
+    assert len({identifier, *(notice_id(*arguments) for arguments in others)}) == 5

@@ -1,4 +1,4 @@
-"""The decider admits invited people once, with the companions that their invitation allows."""
+"""Tests that an invitation admits one registration, with at most the allowed number of companions."""
 
 from __future__ import annotations
 
@@ -37,17 +37,15 @@ def test_only_invited_people_and_organizers_register():
     assert partition.registration(partition.registered(event, invitation=ADA)).invitation == 50
 
 
-def test_companions_are_limited():
-    """A refusal does not use the invitation."""
+def test_too_many_companions_are_refused_without_consuming_the_invitation():
     partition, event = a_dinner()
-    three = partition.register(event, "std", "std", "std", invitation=ADA)
-    assert three.decision.refusal is Refusal.PARTY_TOO_LARGE
+    party_of_three = partition.register(event, "std", "std", "std", invitation=ADA)
+    assert party_of_three.decision.refusal is Refusal.PARTY_TOO_LARGE
     partition.registered(event, "std", "std", invitation=ADA)
 
 
 @pytest.mark.parametrize("capacity", [10, 1])
-def test_an_invitation_has_one_active_registration(capacity):
-    """Seated or waitlisted, until it is cancelled. Its neighbours are not concerned."""
+def test_invitation_is_in_use_until_its_registration_is_cancelled(capacity):
     partition, event = a_dinner(capacity=capacity, waitlist=Waitlist(5))
     partition.registered(event, invitation=Invited(49))
     first = partition.registered(event, invitation=ADA)
@@ -66,9 +64,11 @@ def test_transferring_tickets_does_not_free_the_invitation(seat):
     assert partition.register(event, invitation=ADA).decision.refusal is Refusal.INVITATION_USED
 
 
-@pytest.mark.parametrize(("again", "statuses"), [(False, ["confirmed"]), (True, ["expired", "held"])])
-def test_a_late_payment_seats_an_invitation_only_once(again, statuses):
-    """An expired registration does not come back beside the one that replaced it."""
+@pytest.mark.parametrize(
+    ("registers_again", "statuses"), [(False, ["confirmed"]), (True, ["expired", "held"])]
+)
+def test_a_late_payment_seats_an_invitation_only_once(registers_again, statuses):
+    """An expired registration is not reinstated if another has used the invitation since."""
     paid = {
         "categories": (category("std", price_minor=500),),
         "payment": PaymentTerms(online=OnlinePayment()),
@@ -77,14 +77,14 @@ def test_a_late_payment_seats_an_invitation_only_once(again, statuses):
     first = partition.registered(event, person="ada", invitation=ADA)
     partition.later(3600)
     partition.ask(ExpireHold(first, 1), event, actor=Actor.SYSTEM)
-    if again:
+    if registers_again:
         partition.registered(event, person="ada", invitation=ADA)
     partition.ask(RecordPayment(first, "ada", 500, source=MoneySource.TRANSFER), event)
     assert partition.statuses(event) == statuses
 
 
-def test_a_series_cannot_be_for_invited_people():
-    """Its bookings, passes and rebookings know no invitations."""
+def test_series_cannot_be_invitation_only():
+    """Multi-date bookings, passes and rebooking do not support invitations."""
     (fault,) = check_spec(event_spec(invited_only=True, series=OfSeries("srs_1")))
     assert fault.code == "invited_series"
 

@@ -1,4 +1,4 @@
-"""Language tags, and the choice of the text for a reader."""
+"""Tests of parsing language tags and of choosing the best translation for a reader."""
 
 from __future__ import annotations
 
@@ -43,14 +43,12 @@ TAGS = st.from_regex(r"[A-Za-z]{2,3}(-[A-Za-z]{4})?(-[A-Za-z]{2}|-[0-9]{3})?", f
         (["de"], [], None),
     ],
 )
-def test_the_closest_text_is_found(wanted, offered, expected):
-    """Letter case and region never hide a text in the reader's language; the closest of several wins."""
+def test_best_tag_returns_the_closest_offered_language(wanted, offered, expected):
     assert best_tag(wanted, offered) == expected
 
 
 @given(TAGS, st.lists(TAGS, unique_by=str.lower, max_size=6))
-def test_an_exact_text_always_wins(wanted, others):
-    """Whatever else there is, in whatever order and letter case: the very tag is taken."""
+def test_exact_tag_wins_regardless_of_case_and_other_offers(wanted, others):
     offered = [*(tag for tag in others if tag.lower() != wanted.lower()), wanted.swapcase()]
     assert best_tag([wanted], offered) == wanted.swapcase()
 
@@ -75,26 +73,22 @@ def test_an_exact_text_always_wins(wanted, others):
         ("de DE", None),
     ],
 )
-def test_what_a_tag_is(text, tag):
-    """Well-formed tags are taken though nobody knows them, systems' spellings too; nothing else is."""
+def test_tag_of_accepts_only_well_formed_tags_and_posix_locales(text, tag):
     assert tag_of(text) == tag
 
 
 @given(st.text(max_size=60))
-def test_any_text_is_a_tag_or_none(text):
-    """No text raises anything, and what is a tag stays the same tag."""
+def test_tag_of_is_idempotent_and_never_raises(text):
     tag = tag_of(text)
     assert tag is None or tag_of(tag) == tag
     best_tag([text], ["en", text])
 
 
-def test_the_usual_spelling():
-    """Language in small letters, script with a capital, region in capitals."""
+def test_tags_are_normalized_to_their_conventional_case():
     assert [spelled(tag) for tag in ("DE-at", "ZH-HANT-tw", "es_419")] == ["de-AT", "zh-Hant-TW", "es-419"]
 
 
 def test_a_text_falls_back_to_its_default():
-    """Who reads none of the languages gets the default, and `only` keeps that very text."""
     text = Text("en", {"en": "Evening", "de-DE": "Abend"})
     assert [text.best(*wanted) for wanted in (("de",), ("fr", "DE-at"), ("fr",), ())] == [
         "Abend", "Abend", "Evening", "Evening",

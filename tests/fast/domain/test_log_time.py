@@ -1,4 +1,8 @@
-"""Log time: t(n) = max(t(n-1), min(append time, edge stamp + 5 s)), and without a stamp t(n-1)."""
+"""Tests of log time, the deterministic clock by which commands are decided.
+
+t(n) = max(t(n-1), min(append time, stamp + 5 s)), where the stamp is the registration service's clock as
+recorded in the command. Without a stamp, t(n) = t(n-1).
+"""
 
 from __future__ import annotations
 
@@ -17,20 +21,17 @@ stamps = st.none() | st.integers(-10, 2**53)
 
 
 @given(times, times, stamps)
-def test_it_never_runs_backward(previous: int, appended: int, stamp: int | None):
-    """Whatever clocks say, no command is judged by an earlier time than the one before it."""
+def test_log_time_never_runs_backward(previous: int, appended: int, stamp: int | None):
     assert log_time(previous, appended, stamp) >= previous
 
 
 @given(times, times, st.none() | st.integers(-(2**53), -1))
-def test_without_a_valid_stamp_it_stands_still(previous: int, appended: int, stamp: int | None):
-    """No stamp, or a negative one: the log's clock alone moves nothing."""
+def test_missing_or_negative_stamp_does_not_advance_log_time(previous: int, appended: int, stamp: int | None):
     assert log_time(previous, appended, stamp) == previous
 
 
 @given(times, times, st.integers(0, 2**53))
-def test_it_needs_both_clocks(previous: int, appended: int, stamp: int):
-    """Neither a log's clock nor an edge's that runs ahead can move it by itself beyond the other."""
+def test_log_time_advances_only_as_far_as_both_clocks_allow(previous: int, appended: int, stamp: int):
     now = log_time(previous, appended, stamp)
     if now > previous:
         assert now <= appended
@@ -38,14 +39,12 @@ def test_it_needs_both_clocks(previous: int, appended: int, stamp: int):
 
 
 @given(times, times, st.integers(0, 2**53))
-def test_it_is_the_latest_time_that_both_allow(previous: int, appended: int, stamp: int):
-    """The formula itself."""
+def test_log_time_matches_its_formula(previous: int, appended: int, stamp: int):
     assert log_time(previous, appended, stamp) == sorted([previous, min(appended, stamp + 5_000)])[1]
 
 
 @given(st.lists(st.tuples(times, stamps), max_size=30))
-def test_it_is_kept_with_the_offset(clocks: list[tuple[int, int | None]]):
-    """Every command moves the partition's log time by the formula, in order, whatever it leads to."""
+def test_every_command_updates_the_partitions_log_time_and_offset(clocks: list[tuple[int, int | None]]):
     partition = Partition()
     expected = 0
     for offset, (appended, stamp) in enumerate(clocks):
@@ -58,8 +57,7 @@ def test_it_is_kept_with_the_offset(clocks: list[tuple[int, int | None]]):
         assert partition.state.next_offset == offset + 1
 
 
-def test_a_log_with_a_wrong_clock_neither_reopens_nor_expires():
-    """With a log's clock a year ahead, an edge's stamp still decides; a year behind, time stands still."""
+def test_log_clock_that_is_a_year_off_shifts_log_time_by_at_most_the_tolerance():
     partition = Partition()
     event = partition.create(event_spec())
     year_ms = 365 * 24 * 3600 * 1000
@@ -71,8 +69,7 @@ def test_a_log_with_a_wrong_clock_neither_reopens_nor_expires():
 
 
 @pytest.mark.parametrize("refusal", [Refusal.MALFORMED, Refusal.QUARANTINED])
-def test_a_record_that_is_no_command_does_not_move_it(refusal: Refusal):
-    """Garbage has no stamp."""
+def test_malformed_or_quarantined_record_does_not_advance_log_time(refusal: Refusal):
     partition = Partition()
     partition.create(event_spec())
     partition.later(60)
@@ -81,8 +78,7 @@ def test_a_record_that_is_no_command_does_not_move_it(refusal: Refusal):
     assert partition.state.next_offset == 3
 
 
-def test_a_duplicate_moves_it():
-    """A command that comes again is a witness of time like any other."""
+def test_duplicate_command_advances_log_time():
     partition = Partition()
     event = partition.create(event_spec())
     partition.later(60)

@@ -1,4 +1,4 @@
-"""The rules agree with the naive model for random sequences of commands."""
+"""Model-based tests: the rules must agree with a naive reference model on random command sequences."""
 
 from __future__ import annotations
 
@@ -33,13 +33,13 @@ NEWLY_SEATED = (FactKind.REGISTRATION_CONFIRMED, FactKind.REGISTRATION_HELD)
 
 
 def remark(text: str) -> None:
-    """Show it with the steps of a failing example; where Hypothesis does not run the test, nowhere."""
+    """Add a note to Hypothesis' failure report, if Hypothesis is running the test."""
     if currently_in_test_context():
         note(text)
 
 
 class Evenings(RuleBasedStateMachine):
-    """A partition with two events, judged by the rules and by the model at once."""
+    """State machine that sends each command to both the rules and the model, for two events."""
 
     promotions_max: ClassVar[int] = limits.PROMOTIONS_PER_DECISION
     rules_version: ClassVar[int] = TICKETING
@@ -48,7 +48,7 @@ class Evenings(RuleBasedStateMachine):
         super().__init__()
         self.partition = under_rules(self.rules_version)
         self.model_version = min(self.rules_version, TICKETING)
-        """Events and commands have only what the model of this version knows."""
+        """Version that limits which features the generated events and commands use."""
         self.model = (Naive if self.rules_version < TICKETING else NaiveTicketing)(self.promotions_max)
         self.model.sells_after_the_end = self.rules_version < 13
         self.asker = Asker(self.partition, [])
@@ -57,7 +57,7 @@ class Evenings(RuleBasedStateMachine):
 
     @initialize(random=st.randoms(use_true_random=True))
     def publish(self, random: Random) -> None:
-        """Two events, open."""
+        """Create and open two random events."""
         for slug in ("first", "second"):
             spec = any_spec(random, slug, self.model_version)
             remark(f"{spec}")
@@ -68,25 +68,27 @@ class Evenings(RuleBasedStateMachine):
 
     @rule(random=st.randoms(use_true_random=True))
     def rush(self, random: Random) -> None:
-        """Some people want seats."""
         for _ in range(random.randint(1, 5)):
             self.act(of_kind("register", random, self.model_version))
 
     @rule(random=st.randoms(use_true_random=True))
     def go_on(self, random: Random) -> None:
-        """Anything at all."""
         self.act(any_intent(random, self.model_version))
 
     def act(self, intent: Intent) -> None:
-        """Do what is meant."""
+        """Turn a generated intent into a command and decide it, if the model supports it."""
         remark(f"{intent}")
         envelope = self.asker.envelope(intent)
         if envelope is not None and self._is_modelled(envelope):
             self.decide(envelope)
 
     def _is_modelled(self, envelope: Envelope) -> bool:
-        """The model lacks what later rules changed: how a transferred ticket takes its hold and money along,
-        the new link of a guest who corrects their address, and money for a cancelled event."""
+        """Return whether the model supports the command.
+
+        The model lacks three later changes: a transferred ticket takes its hold and payment along, a guest
+        who corrects their address gets a new link, and payments for a cancelled event are handled
+        differently.
+        """
         body, event = envelope.body, self.partition.state.events.get(envelope.event)
         registration = None if event is None else event.registrations.get(getattr(body, "registration", ""))
         if self.rules_version == self.model_version or registration is None:
@@ -101,55 +103,56 @@ class Evenings(RuleBasedStateMachine):
         return True
 
     def decide(self, envelope: Envelope) -> Judgement:
-        """Let both decide, and compare what they say."""
+        """Decide a command with both the rules and the model, and assert that they agree."""
         offset, seq = self.partition.state.next_offset, self.partition.state.next_seq
         judgement = self.partition.judge(envelope)
         decision = judgement.decision
-        made = decision.subject
+        subject_id = decision.subject
         for fact in judgement.facts:
             if fact.kind is FactKind.REGISTRATION_RECEIVED and fact.registration is not None:
-                made = fact.registration.id
-        expected = self.model.decide(envelope, offset, self.partition.now_ms, made)
+                subject_id = fact.registration.id
+        expected = self.model.decide(envelope, offset, self.partition.now_ms, subject_id)
         assert (decision.outcome, decision.refusal) == (expected.outcome, expected.refusal)
         assert [said(fact) for fact in judgement.facts] == [
-            (each.kind, each.subject, each.skipped) for each in expected.facts
+            (expected_fact.kind, expected_fact.subject, expected_fact.skipped)
+            for expected_fact in expected.facts
         ]
         assert len(judgement.facts) <= limits.FACTS_PER_DECISION
         assert (decision.offset, decision.facts) == (offset, len(judgement.facts))
         assert self.partition.state.next_offset == offset + 1
         assert self.partition.state.next_seq == seq + len(judgement.facts)
         assert self.partition.state.log_time_ms == decision.log_time_ms == self.model.now
-        first = decision.outcome in (Outcome.ACCEPTED, Outcome.REFUSED)
-        assert first == (envelope.id not in self.decided), "a command has one decision"
+        is_first_decision = decision.outcome in (Outcome.ACCEPTED, Outcome.REFUSED)
+        assert is_first_decision == (envelope.id not in self.decided), "a command has one decision"
         self.decided.add(envelope.id)
-        if envelope.event in self.model.events and first:
-            ours = self.model.events[envelope.event].organizer == envelope.organizer
-            assert judgement.more == (ours and self.model.owed)
+        if envelope.event in self.model.events and is_first_decision:
+            is_own_event = self.model.events[envelope.event].organizer == envelope.organizer
+            assert judgement.more == (is_own_event and self.model.owed)
         self._check_fairness(judgement)
         self._check_snapshots(judgement)
         return judgement
 
     def _check_fairness(self, judgement: Judgement) -> None:
-        """Whoever gets a place passes nobody who came earlier and needs no more."""
+        """Assert that nobody was seated ahead of an earlier party that needs no more seats."""
         for fact in judgement.facts:
             seated = fact.registration
             promoted = fact.kind in (FactKind.REGISTRATION_PROMOTED, FactKind.ADDON_PROMOTED)
             if seated is None or not (promoted or (fact.kind in NEWLY_SEATED and seated.version == 1)):
                 continue
             event = self.model.events[fact.event]
-            mine = event.find(seated.id)
-            assert mine is not None
-            place = next((place for place in mine.places if place.number == fact.seat), None)
-            arrival = mine.arrival if place is None else place.asked
+            claim = event.find(seated.id)
+            assert claim is not None
+            place = next((place for place in claim.places if place.number == fact.seat), None)
+            arrival = claim.arrival if place is None else place.asked
             needs = event.draws(
-                [each.category for each in mine.tickets()] if place is None else [place.category]
+                [ticket.category for ticket in claim.tickets()] if place is None else [place.category]
             )
             for other in waiters(event):
                 if other.arrival < arrival:
-                    assert other.needs - needs, f"{mine.id} passed {other.claim.id}"
+                    assert other.needs - needs, f"{claim.id} passed {other.claim.id}"
 
     def _check_snapshots(self, judgement: Judgement) -> None:
-        """A fact carries the state after it: folding facts alone makes the same state."""
+        """Assert that applying only the facts to a replica reproduces the state."""
         for fact in judgement.facts:
             evolve(self.replica, fact)
             if fact.event_after is not None:
@@ -160,77 +163,84 @@ class Evenings(RuleBasedStateMachine):
             assert contents(self.partition.of(event_id)) == contents(self._replica(event_id))
 
     def _replica(self, event: str) -> EventState:
-        found = self.replica.events[event]
-        assert found is not None
-        return found
+        state = self.replica.events[event]
+        assert state is not None
+        return state
 
     @invariant()
     def everything_is_accounted_for(self) -> None:
-        """What the state keeps count of is what the model finds by recounting."""
-        for event, happening in self.model.events.items():
+        """Assert that the state's counters match the model's recount."""
+        for event, model_event in self.model.events.items():
             state = self.partition.of(event)
-            assert (state.event.status, state.event.version) == (happening.status, happening.version)
-            check_seats(state, happening)
-            check_registrations(state, happening)
-            check_line(state, happening)
-            check_people_and_codes(state, happening)
+            assert (state.event.status, state.event.version) == (model_event.status, model_event.version)
+            check_seats(state, model_event)
+            check_registrations(state, model_event)
+            check_line(state, model_event)
+            check_people_and_codes(state, model_event)
 
 
-def check_seats(state: EventState, happening: Happening) -> None:
-    """Taken = held + confirmed, recounted; free = max(0, capacity - taken); never above the ceiling."""
+def check_seats(state: EventState, model_event: Happening) -> None:
+    """Assert that each pool's taken and free seats match the model and respect its ceiling."""
     for key, pool in state.pools.items():
-        taken = happening.taken(key)
+        taken = model_event.taken(key)
         assert pool.taken == taken
-        assert pool.free == max(0, happening.capacity(key) - taken)
+        assert pool.free == max(0, model_event.capacity(key) - taken)
         assert pool.taken <= pool.ceiling == max(pool.capacity, taken)
 
 
-def check_registrations(state: EventState, happening: Happening) -> None:
-    """Each registration stands as the model has it."""
-    assert set(state.registrations) == {claim.id for claim in happening.claims}
-    for claim in happening.claims:
-        found = state.registrations[claim.id]
-        assert found is not None
-        assert shape(found) == model_shape(claim)
+def check_registrations(state: EventState, model_event: Happening) -> None:
+    assert set(state.registrations) == {claim.id for claim in model_event.claims}
+    for claim in model_event.claims:
+        registration = state.registrations[claim.id]
+        assert registration is not None
+        assert shape(registration) == model_shape(claim)
 
 
-def check_line(state: EventState, happening: Happening) -> None:
-    """The waiting line is who waits, by need, in arrival order, also when it is loaded from registrations."""
+def check_line(state: EventState, model_event: Happening) -> None:
+    """Assert that the waitlist matches the model, both live and when rebuilt from registrations."""
     expected: dict[Any, list[tuple[int, str]]] = {}
-    for waiter in waiters(happening):
+    for waiter in waiters(model_event):
         need = tuple(sorted(waiter.needs.items()))
         key = waiter.claim.id if waiter.place is None else addon_key(waiter.claim.id, waiter.place.number)
         expected.setdefault(need, []).append((waiter.arrival, key))
         assert key in state.waiting
         assert state.waiting.waits_for(need)
     loaded = EventState(state.event, state.pools)
-    waiting = [each for each in state.registrations.values() if each is not None and each.waits()]
-    loaded.line_up([each for each in waiting if each.status is RegistrationStatus.WAITLISTED])
-    loaded.line_up_addons([each for each in waiting if each.status is not RegistrationStatus.WAITLISTED])
+    waiting = [
+        registration
+        for registration in state.registrations.values()
+        if registration is not None and registration.waits()
+    ]
+    loaded.line_up(
+        [registration for registration in waiting if registration.status is RegistrationStatus.WAITLISTED]
+    )
+    loaded.line_up_addons(
+        [registration for registration in waiting if registration.status is not RegistrationStatus.WAITLISTED]
+    )
     for line in (state.waiting, loaded.waiting):
         assert {need: list(places) for need, places in line.lines()} == expected
         assert len(line) == sum(len(places) for places in expected.values())
 
 
-def check_people_and_codes(state: EventState, happening: Happening) -> None:
-    """What limits read is what a recount gives."""
-    for person, has in state.people.items():
-        theirs = happening.of_person(person)
-        assert has.registrations == len(theirs)
-        assert has.seats == sum(len(claim.tickets()) for claim in theirs)
+def check_people_and_codes(state: EventState, model_event: Happening) -> None:
+    """Assert that the counters behind per-person and access code limits match the model."""
+    for person, counts in state.people.items():
+        claims = model_event.of_person(person)
+        assert counts.registrations == len(claims)
+        assert counts.seats == sum(len(claim.tickets()) for claim in claims)
     for name in (*CODE_NAMES, *(code.hash for code in CODES)):
-        assert times_used(state.code_uses, name) == used(happening, name)
+        assert times_used(state.code_uses, name) == used(model_event, name)
 
 
 def said(fact: Fact) -> tuple[FactKind, str, tuple[tuple[str, str, int, int], ...]]:
-    """A fact as the model says it."""
+    """Return a fact in the model's format."""
     subject = fact.registration.id if fact.registration is not None else fact.event
-    skipped = tuple((each.registration, each.pool, each.needs, each.free) for each in fact.skipped)
+    skipped = tuple((party.registration, party.pool, party.needs, party.free) for party in fact.skipped)
     return fact.kind, subject, skipped
 
 
 def contents(state: EventState) -> tuple[object, ...]:
-    """All that an event's state holds, comparable."""
+    """Return an event's state as a comparable tuple."""
     lines = {need: list(line) for need, line in state.waiting.lines()}
     return (
         state.event,
@@ -243,7 +253,7 @@ def contents(state: EventState) -> tuple[object, ...]:
 
 
 def shape(registration: Registration) -> tuple[object, ...]:
-    """A registration as far as the model knows it."""
+    """Return the fields of a registration that the model tracks."""
     payment = registration.payment
     return (
         registration.arrival,
@@ -272,7 +282,7 @@ def shape(registration: Registration) -> tuple[object, ...]:
 
 
 def model_shape(claim: Claim) -> tuple[object, ...]:
-    """The same of the model."""
+    """Return the model's registration in the format of `summarize_registration`."""
     return (
         claim.arrival,
         claim.status,
@@ -298,13 +308,13 @@ def model_shape(claim: Claim) -> tuple[object, ...]:
 
 
 class BusyEvenings(Evenings):
-    """The same where a decision has room for two promotions only, so that most need a continuation."""
+    """Variant with only two waitlist promotions per decision, so that most need a follow-up command."""
 
     promotions_max = 2
 
 
 class EveningsBefore(Evenings):
-    """The same under the rules before, which other partitions still have."""
+    """Variant that runs under rules version 3."""
 
     rules_version = 3
 
@@ -314,14 +324,10 @@ without_explaining = settings(phases=[phase for phase in Phase if phase is not P
 
 
 class TestEvenings(Evenings.TestCase):  # type: ignore[misc, valid-type] # Hypothesis makes the class
-    """See `Evenings`."""
-
     settings = without_explaining
 
 
 class TestBusyEvenings(BusyEvenings.TestCase):  # type: ignore[misc, valid-type] # Hypothesis makes the class
-    """See `BusyEvenings`."""
-
     settings = without_explaining
 
     @pytest.fixture(autouse=True)
@@ -330,22 +336,22 @@ class TestBusyEvenings(BusyEvenings.TestCase):  # type: ignore[misc, valid-type]
 
 
 class TestEveningsBefore(EveningsBefore.TestCase):  # type: ignore[misc, valid-type] # Hypothesis makes the class
-    """See `EveningsBefore`."""
-
     settings = settings(without_explaining, max_examples=20)
 
 
 @pytest.mark.parametrize("promotions_max", [limits.PROMOTIONS_PER_DECISION, 2])
 @pytest.mark.parametrize("rules_version", [TICKETING, limits.NEWEST_RULES])
 @pytest.mark.parametrize("seed", range(30))
-def test_long_evenings(monkeypatch: pytest.MonkeyPatch, promotions_max: int, rules_version: int, seed: int):
-    """Rules and model agree along random walks, which get further than Hypothesis' short and odd ones."""
+def test_rules_match_the_model_on_long_random_walks(
+    monkeypatch: pytest.MonkeyPatch, promotions_max: int, rules_version: int, seed: int
+):
+    """Long walks reach states that Hypothesis' short sequences do not."""
     for module in (limits, legacy_limits):
         monkeypatch.setattr(module, "PROMOTIONS_PER_DECISION", promotions_max)
     monkeypatch.setattr(Evenings, "rules_version", rules_version)
     random = Random(seed)
-    evening = Evenings() if promotions_max > 2 else BusyEvenings()
-    evening.publish(random)
+    machine = Evenings() if promotions_max > 2 else BusyEvenings()
+    machine.publish(random)
     for _ in range(120):
-        evening.act(any_intent(random, evening.model_version))
-        evening.everything_is_accounted_for()
+        machine.act(any_intent(random, machine.model_version))
+        machine.everything_is_accounted_for()

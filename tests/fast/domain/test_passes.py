@@ -46,37 +46,34 @@ def partition():
 
 @pytest.fixture
 def card(partition):
-    """A card for 90 euros that is paid."""
+    """A paid pass for ten visits that costs 90 euros."""
     return paid(partition, of_decision(partition.register(partition.create(SALE), "card")))
 
 
-def paid(partition, found, amount_minor=9_000):
-    """The registration after its money has arrived."""
-    body = ask.RecordPayment(found.id, found.person, amount_minor, "b1", MoneySource.BY_HAND)
-    return of_decision(partition.ask(body, found.event, actor=Actor.SYSTEM))
+def paid(partition, registration, amount_minor=9_000):
+    body = ask.RecordPayment(registration.id, registration.person, amount_minor, "b1", MoneySource.BY_HAND)
+    return of_decision(partition.ask(body, registration.event, actor=Actor.SYSTEM))
 
 
 def use(partition, card, *visits, starts_ms=0):
-    """Use the card for these visits; the last decision."""
+    """Use the pass for each visit, and return the last judgement."""
     judged = [
-        partition.ask(ask.UseCard(card.id, each, "evt_1", starts_ms), card.event, actor=Actor.SYSTEM)
-        for each in visits
+        partition.ask(ask.UseCard(card.id, visit, "evt_1", starts_ms), card.event, actor=Actor.SYSTEM)
+        for visit in visits
     ]
     return judged[-1]
 
 
 def back(partition, card, visit):
-    """Give a visit back."""
     return partition.ask(ask.ReturnVisit(card.id, visit), card.event, actor=Actor.SYSTEM)
 
 
 def now(partition, card):
-    """The card as it is now."""
     return partition.state.events[card.event].registrations[card.id]
 
 
-def test_a_card_has_so_many_visits(partition: Partition, card):
-    """A visit that is asked for twice counts once, and one that was given back can be used again."""
+def test_pass_allows_only_its_number_of_visits(partition: Partition, card):
+    """A repeated visit id counts once, and a returned visit can be used again."""
     visits = [f"v{number}" for number in range(10)]
     use(partition, card, *visits, "v3")
     assert visits_left(SALE, now(partition, card)) == 0
@@ -87,22 +84,20 @@ def test_a_card_has_so_many_visits(partition: Partition, card):
     assert visits_left(SALE, now(partition, card)) == 0
 
 
-def test_a_visit_leads_to_no_mail(partition: Partition, card):
-    """The mail about the date is enough."""
+def test_using_a_visit_sends_no_mail(partition: Partition, card):
+    """The registration for the occurrence has its own mail."""
     (fact,) = use(partition, card, "v").facts
     assert addressees(fact) == []
 
 
-def test_a_card_is_valid_for_some_months(partition: Partition, card):
-    """It is the day of the visit that counts."""
+def test_pass_is_valid_only_for_visits_that_start_before_it_expires(partition: Partition, card):
     until_ms = valid_until_ms(SALE, card)
     assert datetime.fromtimestamp(until_ms / 1000, UTC).isoformat() == "2028-01-15T23:00:00+00:00"
     assert use(partition, card, "v1", starts_ms=until_ms).decision.refusal is Refusal.CARD_USED_UP
     assert use(partition, card, "v2", starts_ms=until_ms - 1).decision.refusal is None
 
 
-def test_only_a_paid_card_can_be_used(partition: Partition):
-    """Places that are still held until they are paid have no visits."""
+def test_held_pass_cannot_be_used(partition: Partition):
     spec = replace(
         SALE, payment=None, holds=None, categories=(category("card", card=CardTerms(3, 1, "std")),)
     )
@@ -111,49 +106,46 @@ def test_only_a_paid_card_can_be_used(partition: Partition):
     assert use(partition, held, "v1").decision.refusal is Refusal.NOT_CONFIRMED
 
 
-def test_a_card_is_used_once_it_is_paid(partition: Partition):
-    """Whoever wants to pay at the door has it before, but no visits."""
+def test_pass_payable_at_the_door_is_usable_only_after_payment(partition: Partition):
     card = of_decision(partition.register(partition.create(SALE), "card"))
     assert card.status is RegistrationStatus.CONFIRMED
     assert use(partition, card, "v1").decision.refusal is Refusal.CARD_USED_UP
     assert use(partition, paid(partition, card), "v2").decision.refusal is None
 
 
-def test_the_organizer_corrects_a_card(partition: Partition, card):
-    """Two more visits, and another day."""
-    asked = ask.CorrectCard(card.id, 2, 1_900_000_000_000)
-    assert by_contact(partition, card, asked).decision.refusal is Refusal.ORGANIZER_MUST_CHANGE
-    partition.ask(asked, card.event)
+def test_only_the_organizer_can_correct_visits_and_expiry(partition: Partition, card):
+    correction = ask.CorrectCard(card.id, 2, 1_900_000_000_000)
+    assert by_contact(partition, card, correction).decision.refusal is Refusal.ORGANIZER_MUST_CHANGE
+    partition.ask(correction, card.event)
     assert visits_left(SALE, now(partition, card)) == 12
     assert valid_until_ms(SALE, now(partition, card)) == 1_900_000_000_000
     partition.ask(ask.CorrectCard(card.id, -10), card.event)
     assert use(partition, card, "v1").decision.refusal is Refusal.CARD_USED_UP
 
 
-def test_what_was_not_used_comes_back(partition: Partition, card):
-    """Whoever withdraws after three of ten visits gets 63 of 90 euros back, and more if one comes back."""
+def test_withdrawal_refunds_unused_visits(partition: Partition, card):
+    """Three of ten visits cost 27 of 90 euros. A visit that is returned later is refunded too."""
     use(partition, card, "v1", "v2", "v3")
     judged = by_contact(partition, card, ask.Withdraw(card.id))
     after = of_decision(judged)
     assert (after.status, after.total_minor()) == (RegistrationStatus.CANCELLED, 2_700)
     assert after.payment_state() is PaymentState.REFUND_OWED
     assert judged.facts[0].reason == WITHDRAWN
-    assert [each.kind for each in addressees(judged.facts[0])] == [NoticeKind.WITHDRAWN]
+    assert [addressee.kind for addressee in addressees(judged.facts[0])] == [NoticeKind.WITHDRAWN]
     assert use(partition, card, "v4").decision.refusal is Refusal.NOT_ACTIVE
     assert of_decision(back(partition, card, "v3")).total_minor() == 1_800
     assert by_contact(partition, card, ask.Withdraw(card.id)).decision.refusal is None
 
 
-def test_nobody_pays_for_dates_to_come(partition: Partition, card):
-    """Whoever withdraws gives them up."""
+def test_withdrawal_does_not_charge_for_future_visits(partition: Partition, card):
     use(partition, card, "v1")
     use(partition, card, "v2", starts_ms=partition.now_ms + 1)
     after = of_decision(by_contact(partition, card, ask.Withdraw(card.id)))
-    assert (after.total_minor(), [each.id for each in after.card.uses]) == (900, ["v1"])
+    assert (after.total_minor(), [visit.id for visit in after.card.uses]) == (900, ["v1"])
 
 
 def test_people_can_withdraw_for_fourteen_days(partition: Partition, card):
-    """The last day counts whole. If it is at a weekend, the next working day does."""
+    """The last day counts in full. A period that ends at a weekend extends to the next working day."""
     ends_ms = withdrawal_ends_ms(SALE, card)  # bought on Friday, 15 January 2027
     assert datetime.fromtimestamp(ends_ms / 1000, UTC).isoformat() == "2027-01-29T23:00:00+00:00"
     saturday = replace(card, decided_ms=card.decided_ms + limits.DAY_MS)
@@ -163,36 +155,33 @@ def test_people_can_withdraw_for_fourteen_days(partition: Partition, card):
     assert refusal is Refusal.ORGANIZER_MUST_CHANGE
 
 
-def test_nothing_but_cards_can_be_withdrawn_from(partition: Partition):
-    """A ticket for a day is given back as the event says."""
-    found = of_decision(partition.register(partition.create(DATE)))
+def test_withdrawal_is_refused_for_an_ordinary_ticket(partition: Partition):
+    registration = of_decision(partition.register(partition.create(DATE)))
     assert (
-        by_contact(partition, found, ask.Withdraw(found.id)).decision.refusal is Refusal.ORGANIZER_MUST_CHANGE
+        by_contact(partition, registration, ask.Withdraw(registration.id)).decision.refusal
+        is Refusal.ORGANIZER_MUST_CHANGE
     )
 
 
-def test_a_card_cannot_be_given_back_otherwise(partition: Partition):
-    """Not even if the event takes tickets back: its visits count."""
+def test_holder_cannot_cancel_a_pass_even_if_the_event_allows_returns(partition: Partition):
     event = partition.create(replace(SALE, returning=True))
     card = paid(partition, of_decision(partition.register(event, "card")))
     assert by_contact(partition, card, ask.Cancel(card.id)).decision.refusal is Refusal.ORGANIZER_MUST_CHANGE
 
 
-def test_a_card_pays_for_a_date(partition: Partition):
-    """The ticket costs nothing more, and never waits for a place."""
+def test_ticket_booked_with_a_pass_is_free_and_never_waitlisted(partition: Partition):
     event = partition.create(DATE)
-    found = [
+    orders = [
         of_decision(partition.register(event, visit=CardVisit(f"v{number}", "reg_1"))) for number in "12"
     ]
-    assert {each.status for each in found} == {RegistrationStatus.CONFIRMED}
-    assert {each.total_minor() for each in found} == {0}
+    assert {order.status for order in orders} == {RegistrationStatus.CONFIRMED}
+    assert {order.total_minor() for order in orders} == {0}
     refused = partition.register(event, visit=CardVisit("v3", "reg_1"))
     assert refused.decision.refusal is Refusal.FULL
-    assert [each.kind for each in refused.facts] == [FactKind.REGISTRATION_REFUSED]
+    assert [fact.kind for fact in refused.facts] == [FactKind.REGISTRATION_REFUSED]
 
 
-def test_a_visit_comes_back_if_money_would(partition: Partition):
-    """The same time counts as for everybody else."""
+def test_cancelling_returns_the_visit_only_within_the_refund_period(partition: Partition):
     spec = replace(DATE, refund_steps=(RefundStep(24, 100),))
     event = partition.create(spec)
     early, late = [
@@ -204,18 +193,19 @@ def test_a_visit_comes_back_if_money_would(partition: Partition):
     assert has_visit(of_decision(by_contact(partition, late, ask.Cancel(late.id))))
 
 
-def test_a_visit_that_was_passed_on_is_used(partition: Partition):
-    """Somebody else has the place then."""
+def test_visit_stays_used_after_its_ticket_is_transferred(partition: Partition):
     event = partition.create(DATE)
-    found = of_decision(partition.register(event, visit=CardVisit("v", "reg_1")))
-    box = replace(found.box, key_id="key_2")
-    judged = by_contact(partition, found, ask.Transfer(found.id, "bo", box, found.seats[0].number))
-    giver = judged.facts[0].registration
-    assert (giver.status, has_visit(giver)) == (RegistrationStatus.CANCELLED, True)
+    registration = of_decision(partition.register(event, visit=CardVisit("v", "reg_1")))
+    box = replace(registration.box, key_id="key_2")
+    judged = by_contact(
+        partition, registration, ask.Transfer(registration.id, "bo", box, registration.seats[0].number)
+    )
+    previous = judged.facts[0].registration
+    assert (previous.status, has_visit(previous)) == (RegistrationStatus.CANCELLED, True)
 
 
 def transfer_pass(partition, registration):
-    """The organizer transfers the first pass alone: the previous holder's registration and the new one."""
+    """Transfer the first pass, and return the previous and the new holder's registrations."""
     seat, box = registration.tickets()[0].number, replace(registration.box, key_id="key_2")
     judged = partition.ask(
         ask.Transfer(registration.id, f"after {registration.person}", box, seat), registration.event
@@ -240,12 +230,12 @@ def test_a_transferred_pass_keeps_its_visits_and_its_age(partition: Partition, c
 
 
 @pytest.mark.parametrize(
-    ("used", "more", "left"), [(3, 0, [7, 10]), (13, 0, [0, 7]), (11, 2, [1, 10]), (2, -12, [0, 6])]
+    ("used", "correction", "left"), [(3, 0, [7, 10]), (13, 0, [0, 7]), (11, 2, [1, 10]), (2, -12, [0, 6])]
 )
-def test_splitting_two_passes_makes_no_visit_and_loses_none(partition: Partition, used, more, left):
-    """The pass that stays bears the used visits and the corrections first."""
+def test_splitting_two_passes_preserves_the_total_visits(partition: Partition, used, correction, left):
+    """Used visits and corrections are charged first to the pass that is kept."""
     both = paid(partition, of_decision(partition.register(partition.create(SALE), "card", "card")), 18_000)
-    partition.ask(ask.CorrectCard(both.id, more), both.event)
+    partition.ask(ask.CorrectCard(both.id, correction), both.event)
     use(partition, both, *(f"v{number}" for number in range(used)))
     assert visits_left(SALE, now(partition, both)) == sum(left)
     assert [visits_left(SALE, half) for half in transfer_pass(partition, both)] == left

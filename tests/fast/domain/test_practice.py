@@ -1,4 +1,7 @@
-"""The rules by example: tickets that somebody bought to practise."""
+"""Tests of the rules for test mode, in which payments use no real money.
+
+Registrations paid that way are deleted when test mode ends.
+"""
 
 import pytest
 
@@ -26,127 +29,133 @@ def event(partition):
     return partition.create(conference(payment=PaymentTerms(at_door=True, online=OnlinePayment())))
 
 
-def practised(partition, found, amount_minor=30_000, payment=TRY):
-    """Somebody pays on the practice page."""
+def practised(partition, registration, amount_minor=30_000, payment=TRY):
     body = ask.RecordPayment(
-        found.id, found.person, amount_minor, payment, MoneySource.PROVIDER, question=payment, practice=True
+        registration.id,
+        registration.person,
+        amount_minor,
+        payment,
+        MoneySource.PROVIDER,
+        question=payment,
+        practice=True,
     )
-    return partition.ask(body, found.event, actor=Actor.SYSTEM)
+    return partition.ask(body, registration.event, actor=Actor.SYSTEM)
 
 
-def ended(partition, found):
-    """The organizer sells in earnest."""
-    return partition.ask(ask.EndPractice(found.id), found.event, actor=Actor.SYSTEM)
+def ended(partition, registration):
+    return partition.ask(ask.EndPractice(registration.id), registration.event, actor=Actor.SYSTEM)
 
 
 def buyer(partition, event, *tickets):
-    """Somebody who wants to pay online."""
     return of_decision(partition.register(event, *tickets or ("std",), payment=PaymentMethod.ONLINE))
 
 
-def test_a_practice_ticket_opens_no_door(partition: Partition, event: str):
-    """Not even after it was deleted."""
-    found = buyer(partition, event)
-    by_contact(partition, found, ask.OpenPayment(found.id, TRY, practice=True))
-    after = of_decision(practised(partition, found))
+def test_test_ticket_is_refused_at_check_in_even_after_its_deletion(partition: Partition, event: str):
+    registration = buyer(partition, event)
+    by_contact(partition, registration, ask.OpenPayment(registration.id, TRY, practice=True))
+    after = of_decision(practised(partition, registration))
     assert (after.status, after.is_practice) == (RegistrationStatus.CONFIRMED, True)
     scan = ask.CheckIn(after.seats[0].number, 1, "scan")
     assert partition.ask(scan, event).decision.refusal is Refusal.PRACTICE_TICKET
-    ended(partition, found)
+    ended(partition, registration)
     assert partition.ask(scan, event).decision.refusal is Refusal.PRACTICE_TICKET
 
 
-def test_nobody_gets_an_invoice_for_a_practice_ticket(partition: Partition, event: str):
-    """Its number would be missing later."""
-    found = buyer(partition, event)
-    practised(partition, found)
-    asked = by_contact(partition, found, ask.IssueInvoice(found.id, "A-", "en", found.box))
-    assert asked.decision.refusal is Refusal.PAYMENT_REFUSED
+def test_invoice_is_refused_for_a_test_ticket(partition: Partition, event: str):
+    """Deleting the registration would leave a gap in the invoice numbers."""
+    registration = buyer(partition, event)
+    practised(partition, registration)
+    judgement = by_contact(
+        partition, registration, ask.IssueInvoice(registration.id, "A-", "en", registration.box)
+    )
+    assert judgement.decision.refusal is Refusal.PAYMENT_REFUSED
 
 
-def test_an_order_with_an_invoice_is_not_paid_in_practice(partition: Partition, event: str):
-    """It would be deleted when practice ends, and its number would be missing."""
-    found = of_decision(partition.register(event, "std", payment=PaymentMethod.AT_DOOR))
+def test_invoiced_order_cannot_be_paid_in_test_mode(partition: Partition, event: str):
+    """Deleting the order would leave a gap in the invoice numbers."""
+    confirmed = of_decision(partition.register(event, "std", payment=PaymentMethod.AT_DOOR))
     held = buyer(partition, event)
-    for each in (found, held):
-        by_contact(partition, each, ask.IssueInvoice(each.id, "A-", "en", each.box))
-        begun = by_contact(partition, each, ask.OpenPayment(each.id, TRY, practice=True))
+    for order in (confirmed, held):
+        by_contact(partition, order, ask.IssueInvoice(order.id, "A-", "en", order.box))
+        begun = by_contact(partition, order, ask.OpenPayment(order.id, TRY, practice=True))
         assert begun.decision.refusal is Refusal.PAYMENT_REFUSED
-        assert practised(partition, each).decision.refusal is Refusal.PAYMENT_REFUSED
-        assert not partition.registration(each.id).is_practice
+        assert practised(partition, order).decision.refusal is Refusal.PAYMENT_REFUSED
+        assert not partition.registration(order.id).is_practice
 
 
-def test_practice_tickets_are_gone_when_practice_ends(partition: Partition, event: str):
-    """Their places go to people who wait, nobody hears of it, and their links lead nowhere."""
-    taken = partition.state.events[event].event.spec.pools[0].capacity
-    found = buyer(partition, event)
-    practised(partition, found)
-    for _ in range(taken - 1):
+def test_ending_test_mode_silently_deletes_test_tickets_and_frees_their_seats(
+    partition: Partition, event: str
+):
+    capacity = partition.state.events[event].event.spec.pools[0].capacity
+    registration = buyer(partition, event)
+    practised(partition, registration)
+    for _ in range(capacity - 1):
         partition.register(event, "std", payment=PaymentMethod.AT_DOOR)
-    waits = of_decision(partition.register(event, "std", payment=PaymentMethod.AT_DOOR))
-    assert waits.status is RegistrationStatus.WAITLISTED
-    decided = ended(partition, found)
-    assert kinds(decided) == [FactKind.REGISTRATION_DELETED, FactKind.REGISTRATION_PROMOTED]
-    assert addressees(decided.facts[0]) == []
-    assert partition.registration(waits.id).status is RegistrationStatus.CONFIRMED
-    for body in (ask.Cancel(found.id), ask.EndPractice(found.id)):
+    waitlisted = of_decision(partition.register(event, "std", payment=PaymentMethod.AT_DOOR))
+    assert waitlisted.status is RegistrationStatus.WAITLISTED
+    judgement = ended(partition, registration)
+    assert kinds(judgement) == [FactKind.REGISTRATION_DELETED, FactKind.REGISTRATION_PROMOTED]
+    assert addressees(judgement.facts[0]) == []
+    assert partition.registration(waitlisted.id).status is RegistrationStatus.CONFIRMED
+    for body in (ask.Cancel(registration.id), ask.EndPractice(registration.id)):
         assert partition.ask(body, event).decision.refusal is Refusal.UNKNOWN_REGISTRATION
-    assert practised(partition, found).decision.refusal is Refusal.UNKNOWN_REGISTRATION
+    assert practised(partition, registration).decision.refusal is Refusal.UNKNOWN_REGISTRATION
 
 
-def test_real_tickets_stay_when_practice_ends(partition: Partition, event: str):
-    """Also those that are not paid yet."""
-    for found in (
+def test_ending_test_mode_keeps_unpaid_real_tickets(partition: Partition, event: str):
+    for registration in (
         buyer(partition, event),
         of_decision(partition.register(event, "std", payment=PaymentMethod.AT_DOOR)),
     ):
-        assert ended(partition, found).facts == []
+        assert ended(partition, registration).facts == []
 
 
-def test_real_and_practice_money_do_not_mix(partition: Partition, event: str):
-    """A real ticket is not paid in practice, and no real checkout begins for a practice ticket."""
-    real, played = buyer(partition, event), buyer(partition, event)
-    opened(partition, real)
-    paid(partition, real, 30_000)
-    by_contact(partition, real, ask.ChooseAddOn(real.id, real.seats[0].number, "rust"))
-    begun = by_contact(partition, real, ask.OpenPayment(real.id, TRY, practice=True))
+def test_real_and_test_online_payments_cannot_be_mixed(partition: Partition, event: str):
+    real_order, test_order = buyer(partition, event), buyer(partition, event)
+    opened(partition, real_order)
+    paid(partition, real_order, 30_000)
+    by_contact(partition, real_order, ask.ChooseAddOn(real_order.id, real_order.seats[0].number, "rust"))
+    begun = by_contact(partition, real_order, ask.OpenPayment(real_order.id, TRY, practice=True))
     assert begun.decision.refusal is Refusal.PAYMENT_REFUSED
-    assert practised(partition, real).decision.refusal is Refusal.PAYMENT_REFUSED
-    practised(partition, played)
-    by_contact(partition, played, ask.ChooseAddOn(played.id, played.seats[0].number, "rust"))
-    assert opened(partition, played).decision.refusal is Refusal.PAYMENT_REFUSED
+    assert practised(partition, real_order).decision.refusal is Refusal.PAYMENT_REFUSED
+    practised(partition, test_order)
+    by_contact(partition, test_order, ask.ChooseAddOn(test_order.id, test_order.seats[0].number, "rust"))
+    assert opened(partition, test_order).decision.refusal is Refusal.PAYMENT_REFUSED
 
 
-def test_a_practice_ticket_that_was_passed_on_is_one(partition: Partition, event: str):
-    """Its new holder has a registration of their own."""
-    found = buyer(partition, event, "std", "std")
-    practised(partition, found, 60_000)
-    given = by_contact(
-        partition, found, ask.Transfer(found.id, "someone", found.box, seat=found.seats[0].number)
+def test_transferred_test_ticket_remains_a_test_ticket(partition: Partition, event: str):
+    registration = buyer(partition, event, "std", "std")
+    practised(partition, registration, 60_000)
+    judgement = by_contact(
+        partition,
+        registration,
+        ask.Transfer(registration.id, "someone", registration.box, seat=registration.seats[0].number),
     )
-    assert [fact.registration.is_practice for fact in given.facts] == [True, True]
+    assert [fact.registration.is_practice for fact in judgement.facts] == [True, True]
 
 
-def test_practice_money_for_a_ticket_that_was_passed_on_marks_it(partition: Partition, event: str):
-    """It was not paid when it changed hands."""
-    found = buyer(partition, event, "std", "std")
-    by_contact(partition, found, ask.OpenPayment(found.id, TRY, practice=True))
-    by_contact(partition, found, ask.Transfer(found.id, "someone", found.box, seat=found.seats[0].number))
-    decided = practised(partition, found, 60_000)
-    assert {fact.registration.id for fact in decided.facts} > {found.id}
-    assert all(fact.registration.is_practice for fact in decided.facts)
+def test_test_payment_also_marks_a_ticket_transferred_during_checkout(partition: Partition, event: str):
+    registration = buyer(partition, event, "std", "std")
+    by_contact(partition, registration, ask.OpenPayment(registration.id, TRY, practice=True))
+    by_contact(
+        partition,
+        registration,
+        ask.Transfer(registration.id, "someone", registration.box, seat=registration.seats[0].number),
+    )
+    judgement = practised(partition, registration, 60_000)
+    assert {fact.registration.id for fact in judgement.facts} > {registration.id}
+    assert all(fact.registration.is_practice for fact in judgement.facts)
 
 
-def test_real_money_makes_a_practice_ticket_real():
-    """Somebody practised, and then sent money to the bank account. It is recorded, so that it can go back,
-    and does not disappear when practice ends."""
+def test_real_bank_transfer_turns_a_test_ticket_into_a_real_one():
+    """Real money must stay recorded and refundable when test mode ends."""
     partition = under_rules()
     event = partition.create(conference(payment=PaymentTerms(at_door=True, online=OnlinePayment())))
-    found = buyer(partition, event)
-    practised(partition, found)
-    transfer = ask.RecordPayment(found.id, found.person, 30_000, "bank 1", MoneySource.TRANSFER)
+    registration = buyer(partition, event)
+    practised(partition, registration)
+    transfer = ask.RecordPayment(registration.id, registration.person, 30_000, "bank 1", MoneySource.TRANSFER)
     after = of_decision(partition.ask(transfer, event))
     assert (after.is_practice, after.payment.paid_minor) == (False, 30_000)
     assert [payment.source for payment in after.account.payments] == [MoneySource.TRANSFER]
-    assert ended(partition, found).facts == []
-    assert partition.registration(found.id).status is RegistrationStatus.CONFIRMED
+    assert ended(partition, registration).facts == []
+    assert partition.registration(registration.id).status is RegistrationStatus.CONFIRMED

@@ -1,4 +1,8 @@
-"""If several reasons for a refusal apply, the first one in the order of `Refusal` is given."""
+"""Tests that when several refusal reasons apply, the first in the `Refusal` enum is reported.
+
+Each case function sets up a state in which the given reasons apply, sends one command and returns the
+judgement. `REASONS_BY_CASE` lists the reasons that each case can produce.
+"""
 
 from __future__ import annotations
 
@@ -49,12 +53,11 @@ CLOSED = Window(None, 1)
 
 
 class Reasons(frozenset[R]):
-    """What is to be true, in a partition under these rules."""
+    """The refusal reasons that a case must make true, and the rules version to use."""
 
     rules = NEWEST_RULES
 
     def partition(self) -> Partition:
-        """An empty partition."""
         return under_rules(self.rules)
 
 
@@ -74,7 +77,7 @@ SPEC = event_spec(
 
 
 def outcome_of_status(partition: Partition, event: str, reasons: Reasons) -> None:
-    """Bring the event into the status that these reasons speak of."""
+    """Cancel or end the event if the reasons require it."""
     if R.EVENT_CANCELLED in reasons:
         partition.ask(ask.CancelEvent(), event)
     if R.EVENT_ENDED in reasons:
@@ -83,12 +86,11 @@ def outcome_of_status(partition: Partition, event: str, reasons: Reasons) -> Non
 
 
 def organizer_of(reasons: Reasons) -> dict[str, Any]:
-    """Who asks: somebody else, where the event is to be unknown."""
+    """Return envelope overrides that send as another organizer if the event must be unknown."""
     return {"organizer": "org_2"} if R.UNKNOWN_EVENT in reasons else {}
 
 
 def create(reasons: Reasons) -> Judgement:
-    """A new event."""
     partition = reasons.partition()
     if R.SLUG_TAKEN in reasons:
         partition.create(event_spec())
@@ -97,7 +99,6 @@ def create(reasons: Reasons) -> Judgement:
 
 
 def change(reasons: Reasons) -> Judgement:
-    """Another specification."""
     partition = reasons.partition()
     event = partition.create(SPEC)
     outcome_of_status(partition, event, reasons)
@@ -107,7 +108,6 @@ def change(reasons: Reasons) -> Judgement:
 
 
 def close(reasons: Reasons) -> Judgement:
-    """The end of registration."""
     partition = reasons.partition()
     event = partition.create(SPEC, opened=R.NOT_OPEN not in reasons)
     outcome_of_status(partition, event, reasons)
@@ -115,7 +115,6 @@ def close(reasons: Reasons) -> Judgement:
 
 
 def end(reasons: Reasons) -> Judgement:
-    """The end of the event."""
     partition = reasons.partition()
     event = partition.create(SPEC, opened=R.NOT_OPEN not in reasons)
     outcome_of_status(partition, event, reasons)
@@ -136,7 +135,7 @@ def _party(reasons: Reasons) -> tuple[str, ...]:
 
 
 def _register_spec(reasons: Reasons, now_ms: int) -> EventSpec:
-    """The specification that makes these reasons true, of those that lie in it."""
+    """Return an event specification that triggers the reasons that depend on event settings."""
     spec = replace(
         SPEC,
         seats_per_registration=len(_party(reasons)) - 1 if R.PARTY_TOO_LARGE in reasons else 10,
@@ -166,7 +165,7 @@ def _register_spec(reasons: Reasons, now_ms: int) -> EventSpec:
 
 
 def register_unpaid(reasons: Reasons) -> Judgement:
-    """A second unpaid ticket in an event that limits them."""
+    """Order a second unpaid ticket for an event that limits unpaid tickets."""
     partition = reasons.partition()
     spec = replace(
         with_capacity(SPEC, main=1 if R.WAITLIST_FULL in reasons else 5),
@@ -183,7 +182,6 @@ def register_unpaid(reasons: Reasons) -> Judgement:
 
 
 def register(reasons: Reasons) -> Judgement:
-    """A claim on seats."""
     partition = reasons.partition()
     event = partition.create(replace(SPEC, waitlist=Waitlist(1)))
     used = "side" if R.ACCESS_CODE_INVALID in reasons else "used"
@@ -221,7 +219,7 @@ def register(reasons: Reasons) -> Judgement:
 
 
 class Subject:
-    """A registration of two seats, brought to where the reasons want it, and how it is asked about."""
+    """A two-ticket registration, set up so that the given reasons apply to commands about it."""
 
     def __init__(self, reasons: Reasons, *, held: bool = False, card: bool = False) -> None:
         self.partition = reasons.partition()
@@ -229,12 +227,14 @@ class Subject:
         may_leave = R.ORGANIZER_MUST_CHANGE not in reasons
         spec = replace(SPEC, holds=holds, passing_on=may_leave, returning=may_leave)
         if card:
-            cards = tuple(replace(each, card=CardTerms(1, 1, "std")) for each in spec.categories[:1])
+            cards = tuple(
+                replace(ticket_type, card=CardTerms(1, 1, "std")) for ticket_type in spec.categories[:1]
+            )
             spec = replace(spec, categories=(*cards, *spec.categories[1:]))
         if R.PAYMENT_REFUSED in reasons:
             spec = replace(spec, payment=PaymentTerms(transfer=BankTransfer("We", "DE02", 14)))
         if R.PRACTICE_TICKET in reasons:
-            priced = tuple(replace(each, price_minor=500) for each in spec.categories)
+            priced = tuple(replace(ticket_type, price_minor=500) for ticket_type in spec.categories)
             spec = replace(spec, categories=priced, payment=PaymentTerms(online=OnlinePayment()))
         self.event = self.partition.create(spec)
         self.id = self.partition.registered(self.event, "std", "std", person="we", form_version=2)
@@ -245,8 +245,8 @@ class Subject:
         self.by_registrant = True
         self.only_seat = False
 
-    def asked(self, make: Callable[[str, int], ask.Command]) -> Judgement:
-        """The decision on the command that `make` makes of the registration and its first seat."""
+    def asked(self, build_command: Callable[[str, int], ask.Command]) -> Judgement:
+        """Send the command that `build_command` returns for the registration id and first ticket number."""
         partition, reasons = self.partition, self.reasons
         if reasons & {R.SEAT_CHECKED_IN, R.ALREADY_CHECKED_IN}:
             partition.ask(ask.CheckIn(self.seat, 1, "scan"), self.event)
@@ -257,7 +257,7 @@ class Subject:
         outcome_of_status(partition, self.event, reasons)
         registration = "reg_none" if R.UNKNOWN_REGISTRATION in reasons else self.id
         seat = 99 if R.UNKNOWN_SEAT in reasons else self.seat
-        body = make(registration, seat)
+        body = build_command(registration, seat)
         if isinstance(body, ask.CheckIn | ask.ExpireHold) or not self.by_registrant:
             return partition.ask(body, self.event, **organizer_of(reasons))
         return partition.ask(
@@ -271,7 +271,6 @@ class Subject:
 
 
 def confirm(reasons: Reasons) -> Judgement:
-    """A hold's confirmation."""
     subject = Subject(reasons, held=R.NOT_HELD not in reasons)
     if R.NOT_HELD in reasons and R.ORGANIZER_MUST_CONFIRM in reasons:
         spec = replace(SPEC, holds=Holds(60, registrant_may_confirm=False))
@@ -293,17 +292,15 @@ def _answer(reasons: Reasons, command: Callable[[str, int], ask.Command]) -> Jud
 
 
 def approve(reasons: Reasons) -> Judgement:
-    """An application's approval."""
     return _answer(reasons, lambda registration, _: ask.Approve(registration))
 
 
 def decline(reasons: Reasons) -> Judgement:
-    """An application's end."""
     return _answer(reasons, lambda registration, _: ask.Decline(registration, "we"))
 
 
 def verify(reasons: Reasons) -> Judgement:
-    """An entry's verification, after another entry."""
+    """Verify a person's second draw entry."""
     draw = PartitionDraw(one_per_email=R.ALREADY_REGISTERED in reasons)
     draw.enter(person="we")
     entry = draw.request(person="we")
@@ -314,7 +311,7 @@ def verify(reasons: Reasons) -> Judgement:
 
 
 def move_entry(reasons: Reasons) -> Judgement:
-    """Another ticket for an entry."""
+    """Change the ticket type of a draw entry."""
     draw = PartitionDraw(categories=(category("std"), category("vip")))
     entry = draw.enter()
     if R.ENTRY_LOCKED in reasons:
@@ -323,7 +320,6 @@ def move_entry(reasons: Reasons) -> Judgement:
 
 
 def give_up(reasons: Reasons) -> Judgement:
-    """A draw without its beacon."""
     draw = PartitionDraw()
     draw.close()
     draw.partition.later(30 if R.DRAW_NOT_DUE in reasons else 600)
@@ -334,26 +330,23 @@ def give_up(reasons: Reasons) -> Judgement:
 
 
 def extend(reasons: Reasons) -> Judgement:
-    """A hold's extension."""
     subject = Subject(reasons, held=R.NOT_HELD not in reasons)
     return subject.asked(lambda registration, _: ask.ExtendHold(registration, 60))
 
 
 def release(reasons: Reasons) -> Judgement:
-    """A hold's release."""
     subject = Subject(reasons, held=R.NOT_HELD not in reasons)
     return subject.asked(lambda registration, _: ask.ReleaseHold(registration))
 
 
 def expire(reasons: Reasons) -> Judgement:
-    """A hold's end."""
     subject = Subject(reasons, held=True)
     subject.partition.later(59 if R.HOLD_NOT_DUE in reasons else 60)
     return subject.asked(lambda registration, _: ask.ExpireHold(registration, 1))
 
 
 def pay(reasons: Reasons) -> Judgement:
-    """Money that arrived, or a refund of what never did."""
+    """Record a payment, or provoke a refusal by refunding money that was never paid."""
     subject = Subject(reasons)
     subject.by_registrant = R.ORGANIZER_MUST_CONFIRM in reasons
     amount_minor = -1 if R.PAYMENT_REFUSED in reasons else 1
@@ -361,7 +354,7 @@ def pay(reasons: Reasons) -> Judgement:
 
 
 def refund(reasons: Reasons) -> Judgement:
-    """A refund by hand of an overpayment, which a bank may be sending already."""
+    """Manually refund an overpayment, whose refund may already be in progress."""
     subject, source = Subject(reasons), MoneySource.TRANSFER
     subject.by_registrant = R.ORGANIZER_MUST_CONFIRM in reasons
     subject.partition.ask(ask.RecordPayment(subject.id, "we", 1, payment="pay_1"), subject.event)
@@ -372,7 +365,6 @@ def refund(reasons: Reasons) -> Judgement:
 
 
 def choose(reasons: Reasons) -> Judgement:
-    """An add-on for a ticket."""
     subject = Subject(reasons)
     subject.only_seat = R.ORGANIZER_MUST_CHANGE in reasons
     target = "other" if R.ADDON_NOT_ALLOWED in reasons else "dinner"
@@ -384,7 +376,7 @@ def choose(reasons: Reasons) -> Judgement:
 
 
 def change_spots(reasons: Reasons) -> Judgement:
-    """Other spots for two of three tickets, which sit on 1 to 3."""
+    """Reseat two of three tickets, which initially have seats 1 to 3."""
     partition = reasons.partition()
     event = partition.create(event_spec(5, hall="[main]\nA: 1-5"))
     order = partition.registered(event, "std", "std", "std")
@@ -393,12 +385,10 @@ def change_spots(reasons: Reasons) -> Judgement:
 
 
 def cancel(reasons: Reasons) -> Judgement:
-    """The cancellation of one seat."""
     return Subject(reasons).asked(ask.Cancel)
 
 
 def move(reasons: Reasons) -> Judgement:
-    """Another category for a seat."""
     subject = Subject(reasons)
     target = "dinner" if R.ADDON_NOT_ALLOWED in reasons else "other"
     _change_offer(subject, reasons)
@@ -408,12 +398,16 @@ def move(reasons: Reasons) -> Judgement:
 
 
 def _change_offer(subject: Subject, reasons: Reasons) -> None:
-    """Close, fill up or make dearer what the subject is to ask for."""
+    """Take the ticket types off sale, raise their price or sell them out, as the reasons require."""
     spec = subject.partition.event(subject.event).spec
     if R.CATEGORY_NOT_ON_SALE in reasons:
-        spec = replace(spec, categories=tuple(replace(each, window=CLOSED) for each in spec.categories))
+        spec = replace(
+            spec, categories=tuple(replace(ticket_type, window=CLOSED) for ticket_type in spec.categories)
+        )
     if R.PAYMENT_REFUSED in reasons:
-        spec = replace(spec, categories=tuple(replace(each, price_minor=500) for each in spec.categories))
+        spec = replace(
+            spec, categories=tuple(replace(ticket_type, price_minor=500) for ticket_type in spec.categories)
+        )
     if R.FULL in reasons:
         spec = with_capacity(spec, side=0)
     subject.partition.ask(ask.ChangeEvent(spec, 2), subject.event)
@@ -438,31 +432,26 @@ def _transfer(reasons: Reasons, *, whole: bool) -> Judgement:
 
 
 def transfer(reasons: Reasons) -> Judgement:
-    """Another person for the whole registration."""
     return _transfer(reasons, whole=True)
 
 
 def transfer_seat(reasons: Reasons) -> Judgement:
-    """Another person for one seat."""
     return _transfer(reasons, whole=False)
 
 
 def answers(reasons: Reasons) -> Judgement:
-    """Other answers."""
     version = 1 if R.FORM_VERSION_OUTDATED in reasons else 2
     box = sealed("cmd_" + "0" * 32)
     return Subject(reasons).asked(lambda registration, _: ask.ChangeAnswers(registration, "we", box, version))
 
 
 def check_in(reasons: Reasons) -> Judgement:
-    """A ticket at the door."""
     holder = 7 if R.TICKET_REPLACED in reasons else 1
     undo = R.NOT_CHECKED_IN in reasons
     return Subject(reasons).asked(lambda _, seat: ask.CheckIn(seat, holder, "scan-2", undo=undo))
 
 
 def check_in_on_list(reasons: Reasons) -> Judgement:
-    """A ticket at the door of one day."""
     subject = Subject(reasons)
     partition, event = subject.partition, subject.event
     day = CheckInList("day", text("Day"), window=Window(None, partition.now_ms + 30_000))
@@ -480,14 +469,12 @@ def check_in_on_list(reasons: Reasons) -> Judgement:
 
 
 def use_card(reasons: Reasons) -> Judgement:
-    """A visit of a card."""
     subject = Subject(reasons, card=R.CARD_USED_UP not in reasons)
     subject.by_registrant = False
     return subject.asked(lambda registration, _: ask.UseCard(registration, "vis_1", "evt_1", 0))
 
 
 def delete(reasons: Reasons) -> Judgement:
-    """The end of a draft, without a trace."""
     partition = reasons.partition()
     event = partition.create(SPEC, opened=R.NOT_DELETABLE in reasons)
     return partition.ask(ask.DeleteEvent(), event, **organizer_of(reasons))
@@ -605,7 +592,7 @@ TABLE: dict[Case, tuple[R, ...]] = {
         R.NOT_CHECKED_IN,
     ),
 }
-# What earlier rules do not refuse.
+# Reasons that rules version 1 does not report.
 ADDED = {
     *(R.ADDON_NOT_ALLOWED, R.PRICE_REFUSED, R.PAYMENT_REFUSED),
     *(R.ORGANIZER_MUST_CHANGE, R.PRACTICE_TICKET),
@@ -628,17 +615,17 @@ ADDED_HERE: dict[Case, set[R]] = {
     transfer_seat: {R.ALREADY_REGISTERED, R.SEATS_PER_PERSON},
 }
 
-# No two of one line can be true of one command at once, whatever the command.
+# Groups of mutually exclusive reasons, for any command.
 EXCLUSIVE = (
     {R.EVENT_CANCELLED, R.EVENT_ENDED, R.NOT_OPEN},  # an event has one status
     {R.EVENT_ENDED, R.NOT_ENDED_YET},
     {R.WINDOW_NOT_OPEN_YET, R.WINDOW_OVER},
-    {R.ACCESS_CODE_REQUIRED, R.ACCESS_CODE_INVALID},  # no code is not a wrong one
+    {R.ACCESS_CODE_REQUIRED, R.ACCESS_CODE_INVALID},  # a missing code is not an invalid one
     {R.ACCESS_CODE_REQUIRED, R.ACCESS_CODE_USED_UP},
     {R.NOT_INVITED, R.INVITATION_USED},
     {R.ALREADY_CHECKED_IN, R.NOT_CHECKED_IN},
-    {R.LIST_NOT_OPEN, R.NOT_CHECKED_IN},  # a mistake can be taken back at any time
-    {R.UNKNOWN_REGISTRATION, R.LINK_REPLACED},  # of what is not there nothing else is true
+    {R.LIST_NOT_OPEN, R.NOT_CHECKED_IN},  # a check-in can be undone at any time
+    {R.UNKNOWN_REGISTRATION, R.LINK_REPLACED},  # an unknown registration has no other state
     {R.UNKNOWN_REGISTRATION, R.NOT_ACTIVE},
     {R.UNKNOWN_REGISTRATION, R.NOT_HELD},
     {R.UNKNOWN_REGISTRATION, R.ORGANIZER_MUST_CONFIRM},
@@ -654,14 +641,14 @@ EXCLUSIVE = (
     {R.UNKNOWN_SEAT, R.LIST_NOT_OPEN},
     {R.UNKNOWN_SEAT, R.ALREADY_CHECKED_IN},
     {R.UNKNOWN_SEAT, R.NOT_CHECKED_IN},
-    {R.UNKNOWN_SEAT, R.FULL},  # no seat, no pool that it would need
+    {R.UNKNOWN_SEAT, R.FULL},  # an unknown ticket needs no pool
 )
-# The same for one command only.
+# Groups of reasons that are mutually exclusive for one command only.
 EXCLUSIVE_HERE: dict[Case, tuple[set[R], ...]] = {
     move: ({R.UNKNOWN_CATEGORY, R.CATEGORY_NOT_ON_SALE}, {R.UNKNOWN_CATEGORY, R.FULL}),
-    cancel: ({R.ORGANIZER_MUST_CHANGE, R.UNKNOWN_SEAT},),  # it is about tickets that people have
+    cancel: ({R.ORGANIZER_MUST_CHANGE, R.UNKNOWN_SEAT},),  # the first needs an existing ticket
 }
-# Adjacent in the order, and of different commands or of different records: they never meet.
+# Adjacent reasons that belong to different commands or log records, and so never coincide.
 NEVER_MEET = {
     (R.MALFORMED, R.QUARANTINED),
     (R.QUARANTINED, R.UNKNOWN_EVENT),
@@ -686,17 +673,17 @@ NEVER_MEET = {
     (R.REFUND_IN_PROGRESS, R.NOT_ON_LIST),
     (R.NOT_CHECKED_IN, R.FORM_VERSION_OUTDATED),
 }
-# These are reasons of a record that is no command; tests/fast/encoding shows their order.
+# Reasons for log records that cannot be decoded. tests/fast/encoding checks their order.
 OF_RECORDS = {(R.OVERSIZED, R.UNKNOWN_VERSION), (R.UNKNOWN_VERSION, R.MALFORMED)}
 
 
 def can_meet(case: Case, reasons: set[R]) -> bool:
-    """Whether no line of the tables above forbids it."""
-    return not any(len(line & reasons) > 1 for line in (*EXCLUSIVE, *EXCLUSIVE_HERE.get(case, ())))
+    """Return whether the reasons can all apply to one command."""
+    return not any(len(group & reasons) > 1 for group in (*EXCLUSIVE, *EXCLUSIVE_HERE.get(case, ())))
 
 
 def cases() -> Iterator[Any]:
-    """Each reason of each command alone, and each two that can be true at once, for all rules."""
+    """Yield each case's single reasons and compatible pairs, under the newest and the first rules."""
     for case, listed in TABLE.items():
         for size in (1, 2):
             for reasons in combinations(listed, size):
@@ -708,8 +695,7 @@ def cases() -> Iterator[Any]:
 
 
 @pytest.mark.parametrize(("case", "reasons", "rules"), list(cases()))
-def test_the_first_reason_is_given(case: Case, reasons: tuple[R, ...], rules: int):
-    """With one reason alone it is given; with two at once, the one that stands first in `Refusal`."""
+def test_reason_with_the_highest_precedence_is_reported(case: Case, reasons: tuple[R, ...], rules: int):
     state = Reasons(reasons)
     state.rules = rules
     decision = case(state).decision
@@ -717,15 +703,13 @@ def test_the_first_reason_is_given(case: Case, reasons: tuple[R, ...], rules: in
 
 
 @pytest.mark.parametrize("case", list(TABLE), ids=lambda case: case.__name__)
-def test_without_a_reason_nothing_is_refused(case: Case):
-    """Each case of the table is accepted when nothing speaks against it."""
+def test_each_case_is_accepted_when_no_reason_applies(case: Case):
     decision = case(Reasons()).decision
     assert decision.refusal is None, decision.detail
 
 
-def test_every_neighbour_is_looked_at():
-    """Each two neighbours in the order meet in the table above, or cannot meet at all."""
-    met = {
+def test_every_adjacent_pair_of_reasons_is_covered_or_declared_impossible():
+    covered = {
         pair
         for case, listed in TABLE.items()
         for pair in combinations(sorted(listed, key=PRECEDENCE.index), 2)
@@ -734,7 +718,8 @@ def test_every_neighbour_is_looked_at():
     missing = [
         pair
         for pair in pairwise(PRECEDENCE)
-        if pair not in met | NEVER_MEET | OF_RECORDS and not any(set(pair) <= line for line in EXCLUSIVE)
+        if pair not in covered | NEVER_MEET | OF_RECORDS
+        and not any(set(pair) <= group for group in EXCLUSIVE)
     ]
     assert not missing
     assert {refusal for listed in TABLE.values() for refusal in listed} == set(PRECEDENCE[4:])

@@ -1,4 +1,4 @@
-"""The rules by example: people choose what they pay, and tickets are only for people with a code."""
+"""Tests of pay-what-you-want prices and of ticket types that require an access code."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ STAFF = AccessCode("staff", categories=("crew",), locks=False)
 
 
 def evening(**changes: object) -> EventSpec:
-    """An evening for 25 euros, or what people want to pay from 10 euros on."""
+    """Return an event whose standard ticket costs 25 euros, or a chosen price of at least 10."""
     tickets = (
         category("std", price_minor=2_500, minimum_minor=1_000),
         category("fix", price_minor=3_000),
@@ -41,34 +41,33 @@ def partition() -> Partition:
     return under_rules()
 
 
-def test_people_pay_what_they_choose(partition: Partition):
-    """From the minimum on. Who chooses nothing pays the usual price, and a code lowers either."""
+def test_chosen_price_replaces_the_default_and_can_be_discounted(partition: Partition):
     event = partition.create(evening())
-    made = of_decision(partition.register(event, "std", "std", "fix", prices=(1_000, None, None)))
-    assert [seat.price_minor for seat in made.seats] == [1_000, 2_500, 3_000]
-    made = of_decision(partition.register(event, "std", prices=(4_000,), access_code="half"))
-    assert [seat.price_minor for seat in made.seats] == [2_000]
+    order = of_decision(partition.register(event, "std", "std", "fix", prices=(1_000, None, None)))
+    assert [seat.price_minor for seat in order.seats] == [1_000, 2_500, 3_000]
+    order = of_decision(partition.register(event, "std", prices=(4_000,), access_code="half"))
+    assert [seat.price_minor for seat in order.seats] == [2_000]
 
 
 @pytest.mark.parametrize(
     ("key", "price_minor"), [("std", 999), ("std", limits.PRICE_MAX_MINOR + 1), ("fix", 3_000)]
 )
-def test_other_prices_are_refused(partition: Partition, key: str, price_minor: int):
-    """Below the minimum, beyond every limit, and for a ticket with a fixed price."""
+def test_chosen_price_is_refused_out_of_range_or_for_a_fixed_price_ticket(
+    partition: Partition, key: str, price_minor: int
+):
     event = partition.create(evening())
     refused = partition.register(event, key, prices=(price_minor,))
     assert refused.decision.refusal is Refusal.PRICE_REFUSED
 
 
 def test_organizers_may_go_below_the_minimum(partition: Partition):
-    """They know why somebody pays less."""
     event = partition.create(evening())
-    made = of_decision(partition.register(event, "std", prices=(0,), actor=Actor.ORGANIZER))
-    assert made.total_minor() == 0
+    order = of_decision(partition.register(event, "std", prices=(0,), actor=Actor.ORGANIZER))
+    assert order.total_minor() == 0
 
 
-def test_older_rules_know_no_chosen_price():
-    """A log from before the upgrade is decided as it was then."""
+def test_older_rules_ignore_a_chosen_price():
+    """Logs from before the upgrade must replay unchanged."""
     partition = under_rules(CHOSEN_PRICES - 1)
     event = partition.create(evening())
     assert of_decision(partition.register(event, "std", prices=(1_000,))).total_minor() == 2_500
@@ -76,8 +75,7 @@ def test_older_rules_know_no_chosen_price():
     assert of_decision(partition.register(event, "std", prices=(1_000,))).total_minor() == 1_000
 
 
-def test_a_ticket_can_need_a_code(partition: Partition):
-    """Also while there is no code for it. Other tickets and their codes stay as they are."""
+def test_ticket_type_that_needs_a_code_is_sold_only_with_a_matching_code(partition: Partition):
     event = partition.create(evening())
     assert partition.register(event, "crew").decision.refusal is Refusal.ACCESS_CODE_REQUIRED
     refused = partition.register(event, "crew", access_code="half")

@@ -1,4 +1,4 @@
-"""Reminders are due by log time, sent once for each start and offset, and never late."""
+"""Tests that event reminders are sent once per start time and lead time, and never after the start."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ BEGIN = datetime.fromtimestamp(NOW_MS / 1000, UTC)
 
 
 def starting(hours: float, **changes: Any) -> EventSpec:
-    """An event that begins so many hours after the partition's first instant, and lasts ten."""
+    """Return a ten-hour event that starts `hours` after the partition's initial time."""
     start = BEGIN + timedelta(hours=hours)
     end = start + timedelta(hours=10)
     return event_spec(
@@ -44,14 +44,13 @@ both_rules = pytest.mark.parametrize("rules", [REMINDING_RULES, limits.NEWEST_RU
 
 
 def reminding_partition(rules: int) -> Partition:
-    """A partition whose rules know reminders."""
     partition = Partition()
     partition.ask(ask.AdoptRules(rules), actor=Actor.SYSTEM)
     return partition
 
 
 def remind(partition: Partition, event: str) -> bool:
-    """Ask as the ticker does; whether people are reminded. It is never refused."""
+    """Send the periodic `Remind` command, and return whether it produced a reminder."""
     judgement = partition.ask(ask.Remind(), event, actor=Actor.SYSTEM)
     assert judgement.decision.outcome is Outcome.ACCEPTED
     assert kinds(judgement) in ([], [FactKind.EVENT_REMINDED])
@@ -59,8 +58,7 @@ def remind(partition: Partition, event: str) -> bool:
 
 
 @both_rules
-def test_people_are_reminded_a_day_before_unless_the_event_says_otherwise(rules: int):
-    """Not a millisecond before; then once, at whatever time the ticker comes."""
+def test_default_reminder_is_sent_once_24_hours_before_the_start(rules: int):
     partition = reminding_partition(rules)
     event = partition.create(starting(30))
     partition.now_ms = NOW_MS + 6 * HOUR_MS - 1
@@ -73,8 +71,7 @@ def test_people_are_reminded_a_day_before_unless_the_event_says_otherwise(rules:
 
 
 @both_rules
-def test_no_reminders_where_none_are_wanted(rules: int):
-    """An empty list means none."""
+def test_empty_reminder_list_disables_reminders(rules: int):
     partition = reminding_partition(rules)
     event = partition.create(starting(30, reminders=()))
     partition.now_ms += 29 * HOUR_MS
@@ -82,20 +79,21 @@ def test_no_reminders_where_none_are_wanted(rules: int):
 
 
 @both_rules
-def test_a_draft_a_cancelled_and_a_begun_event_remind_nobody(rules: int):
-    """What nobody can come to is not reminded of; a late ticker stays silent from the start on."""
+def test_draft_cancelled_and_started_events_send_no_reminder(rules: int):
     partition = reminding_partition(rules)
-    draft, off, begun = (partition.create(starting(30, slug=slug), opened=slug != "a") for slug in "abc")
-    partition.ask(ask.CancelEvent(), off)
+    draft, cancelled, begun = (
+        partition.create(starting(30, slug=slug), opened=slug != "a") for slug in "abc"
+    )
+    partition.ask(ask.CancelEvent(), cancelled)
     partition.now_ms += 30 * HOUR_MS - 1
     assert not remind(partition, draft)
-    assert not remind(partition, off)
+    assert not remind(partition, cancelled)
     partition.now_ms += 1
     assert not remind(partition, begun)
 
 
-def test_rules_that_know_no_reminders_refuse_the_command_as_their_programs_did():
-    """A program of the time could not read it. What it wrote, a replay by this one writes too."""
+def test_rules_without_reminders_refuse_the_command_as_unknown():
+    """Releases of that time could not decode the command, and a replay must match their decision."""
     partition = Partition()
     event = partition.create(starting(30))
     partition.now_ms += 10 * HOUR_MS
@@ -109,8 +107,7 @@ def test_rules_that_know_no_reminders_refuse_the_command_as_their_programs_did()
 
 
 @both_rules
-def test_a_reminder_is_for_those_who_come_until_it_begins(rules: int):
-    """Everyone confirmed, in one fan-out, which is of no use after the start."""
+def test_reminder_goes_to_confirmed_registrations_and_expires_at_the_start(rules: int):
     partition = reminding_partition(rules)
     event = partition.create(starting(30))
     partition.now_ms += 6 * HOUR_MS
@@ -121,18 +118,17 @@ def test_a_reminder_is_for_those_who_come_until_it_begins(rules: int):
     assert expires_ms(fact) == NOW_MS + 30 * HOUR_MS
 
 
-def test_what_is_wrong_with_reminders_is_said():
-    """Too many, twice the same, or at no hour that there is."""
-    fine = event_spec(reminders=(1, limits.REMINDER_MAX_H))
-    assert check_spec(fine) == []
-    for wrong in (
+def test_too_many_duplicate_or_out_of_range_reminders_are_invalid():
+    valid_spec = event_spec(reminders=(1, limits.REMINDER_MAX_H))
+    assert check_spec(valid_spec) == []
+    for invalid_hours in (
         tuple(range(1, limits.REMINDERS_MAX + 2)),
         (24, 24),
         (0,),
         (-1,),
         (limits.REMINDER_MAX_H + 1,),
     ):
-        faults = check_spec(replace(fine, reminders=wrong))
+        faults = check_spec(replace(valid_spec, reminders=invalid_hours))
         assert [fault.field for fault in faults] == ["reminders"]
         assert all(fault.code for fault in faults)
 
@@ -154,15 +150,13 @@ STEPS = st.one_of(
 
 @both_rules
 @given(st.lists(STEPS, max_size=40), st.booleans())
-def test_never_twice_for_one_start_and_offset_and_never_missed(
-    rules: int, steps: list[tuple[str, object]], off: bool
+def test_reminders_are_neither_repeated_nor_missed_under_random_changes(
+    rules: int, steps: list[tuple[str, object]], cancels: bool
 ):
-    """Whatever is changed in between: a reminder covers something that is due and that none covered before,
-    nothing that is due stays uncovered when the ticker asks, and none comes at or after the start."""
     partition = reminding_partition(rules)
     event = partition.create(starting(50))
     start_version, covered, last_ms = 0, set[tuple[int, int]](), -1
-    for verb, value in [*steps, ("call-off", None) if off else ("remind", None), ("remind", None)]:
+    for verb, value in [*steps, ("call-off", None) if cancels else ("remind", None), ("remind", None)]:
         spec = partition.event(event).spec
         if verb == "wait":
             assert isinstance(value, int)
@@ -179,27 +173,30 @@ def test_never_twice_for_one_start_and_offset_and_never_missed(
             )
         elif verb == "remind":
             hours = limits.REMINDERS_DEFAULT_H if spec.reminders is None else spec.reminders
-            due = {each for each in hours if last_ms < spec.starts_ms() - each * HOUR_MS <= partition.now_ms}
-            wanted = (
+            due = {
+                lead_h
+                for lead_h in hours
+                if last_ms < spec.starts_ms() - lead_h * HOUR_MS <= partition.now_ms
+            }
+            expected = (
                 bool(due)
                 and partition.now_ms < spec.starts_ms()
                 and partition.event(event).status in (EventStatus.OPEN, EventStatus.CLOSED)
             )
-            assert remind(partition, event) == wanted
-            if wanted:
-                new = {(start_version, each) for each in due}
+            assert remind(partition, event) == expected
+            if expected:
+                new = {(start_version, lead_h) for lead_h in due}
                 assert not new & covered
                 covered |= new
                 last_ms = partition.now_ms
         else:
             partition.ask(TURNS[verb], event)
-    assert (partition.event(event).status is EventStatus.CANCELLED) == off
+    assert (partition.event(event).status is EventStatus.CANCELLED) == cancels
 
 
 @both_rules
 @given(st.lists(STEPS, max_size=25))
-def test_a_replica_that_only_folds_facts_knows_the_same(rules: int, steps: list[tuple[str, object]]):
-    """What was reminded of is in the fact, so whoever folds facts needs no clock and no rules."""
+def test_replica_built_from_facts_has_the_same_reminder_state(rules: int, steps: list[tuple[str, object]]):
     partition, replica = Partition(), Partition().state
     judged = [partition.ask(ask.AdoptRules(rules), actor=Actor.SYSTEM)]
     judged.append(partition.ask(ask.CreateEvent(starting(50), "key_hash")))

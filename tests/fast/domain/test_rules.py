@@ -1,4 +1,8 @@
-"""Single rules: cases that the random tests found, or cannot find."""
+"""Example tests of the core registration rules: cases that the randomized tests found or cannot reach.
+
+A `strict` waitlist makes newcomers queue behind a party that does not fit. A `skip` waitlist lets them take
+seats that no waiting party can use.
+"""
 
 from __future__ import annotations
 
@@ -55,12 +59,11 @@ def partition(request: pytest.FixtureRequest) -> Partition:
     ids=lambda body: type(body).__name__,
 )
 def test_a_command_that_names_no_event_is_refused(partition: Partition, body: ask.Command):
-    """A record that lacks the event it needs is an ordinary refusal, not a defect that is quarantined."""
+    """A missing event must cause an ordinary refusal, not an error that quarantines the log record."""
     assert partition.ask(body, "").decision.refusal is Refusal.UNKNOWN_EVENT
 
 
-def test_somebody_elses_event_is_unknown_and_stays_as_it_is(partition: Partition):
-    """A command of another organizer leads to nothing, not even to promotions that are due."""
+def test_other_organizers_command_is_refused_and_triggers_no_due_promotions(partition: Partition):
     event = partition.create(event_spec(1, waitlist=Waitlist(200)))
     for _ in range(100):
         partition.register(event)
@@ -71,33 +74,31 @@ def test_somebody_elses_event_is_unknown_and_stays_as_it_is(partition: Partition
     assert not judgement.more
 
 
-def test_limits_hold_for_an_event_that_was_made_in_the_same_batch(partition: Partition):
-    """Nothing can be loaded of what is not committed: then what is not in the state is nowhere."""
+def test_limits_apply_to_an_event_created_in_the_same_batch(partition: Partition):
+    """An uncommitted event cannot be loaded from the ledger, so its in-memory state must be complete."""
     event = partition.create(event_spec(one_per_email=True))
     seat = partition.registration(partition.registered(event, person="ann")).seats[0]
     assert partition.register(event, person="ann").decision.refusal is Refusal.ALREADY_REGISTERED
     assert partition.ask(ask.CheckIn(seat.number, 1, "scan"), event).decision.refusal is None
 
 
-def test_whom_a_command_concerns_must_be_loaded(partition: Partition):
-    """A limit is never judged on a guess: a person who was not loaded is a defect, not a newcomer."""
+def test_deciding_for_a_person_who_was_not_loaded_raises(partition: Partition):
+    """Treating that person as a newcomer would bypass the per-person limits."""
     event = partition.create(event_spec(one_per_email=True))
     partition.of(event).whole = False
     with pytest.raises(AssertionError, match="is loaded before"):
         partition.register(event, person="ann")
 
 
-def test_a_registrant_must_prove_to_be_the_holder(partition: Partition):
-    """Without the holder version of a link, a registrant touches nothing; an organizer needs none."""
+def test_registrant_needs_a_holder_version_but_organizer_does_not(partition: Partition):
     event = partition.create(event_spec())
     registration = partition.registered(event)
-    alone = partition.ask(ask.Cancel(registration), event, actor=Actor.REGISTRANT)
-    assert alone.decision.refusal is Refusal.LINK_REPLACED
+    without_holder = partition.ask(ask.Cancel(registration), event, actor=Actor.REGISTRANT)
+    assert without_holder.decision.refusal is Refusal.LINK_REPLACED
     assert partition.ask(ask.Cancel(registration), event).decision.refusal is None
 
 
-def test_taking_the_waitlist_away_lets_nobody_overtake(partition: Partition):
-    """Who waits goes first also after the organizer gave up the waitlist, however many are due."""
+def test_removing_the_waitlist_does_not_let_newcomers_overtake(partition: Partition):
     event = partition.create(event_spec(1, waitlist=Waitlist(300)))
     for _ in range(200):
         partition.register(event)
@@ -109,10 +110,9 @@ def test_taking_the_waitlist_away_lets_nobody_overtake(partition: Partition):
     assert partition.register(event).decision.refusal is None
 
 
-def test_what_a_decision_had_no_room_for_is_due_with_the_next(
+def test_promotions_beyond_the_per_decision_limit_follow_with_the_next_command(
     partition: Partition, monkeypatch: pytest.MonkeyPatch
 ):
-    """Promotions that were due may leave none for what the command frees; the next command has them."""
     for module in (limits, legacy_limits):
         monkeypatch.setattr(module, "PROMOTIONS_PER_DECISION", 1)
     event = partition.create(event_spec(1, waitlist=Waitlist(9)))
@@ -130,7 +130,6 @@ def test_what_a_decision_had_no_room_for_is_due_with_the_next(
 
 
 def test_a_draft_cannot_end(partition: Partition):
-    """What was never published never took place."""
     event = partition.create(event_spec(), opened=False)
     partition.later(ENDS_S)
     assert partition.ask(ask.EndEvent(), event).decision.refusal is Refusal.NOT_OPEN
@@ -140,7 +139,6 @@ def test_a_draft_cannot_end(partition: Partition):
 
 
 def test_an_event_ends_at_its_end_and_not_a_millisecond_before(partition: Partition):
-    """The end is judged by log time."""
     event = partition.create(event_spec())
     partition.now_ms = partition.event(event).spec.ends_ms() - 1
     assert partition.ask(ask.EndEvent(), event).decision.refusal is Refusal.NOT_ENDED_YET
@@ -149,20 +147,19 @@ def test_an_event_ends_at_its_end_and_not_a_millisecond_before(partition: Partit
     assert partition.event(event).status is EventStatus.ENDED
 
 
-def test_a_cancelled_seat_does_not_keep_the_others_from_changing_hands(partition: Partition):
-    """Only an active seat that was checked in stands in the way of a transfer."""
+def test_cancelled_checked_in_ticket_does_not_block_a_transfer(partition: Partition):
     event = partition.create(event_spec())
     registration = partition.registered(event, "std", "std")
-    gone = partition.registration(registration).seats[0].number
-    partition.ask(ask.CheckIn(gone, 1, "scan"), event)
-    partition.ask(ask.Cancel(registration, gone), event)
+    ticket = partition.registration(registration).seats[0].number
+    partition.ask(ask.CheckIn(ticket, 1, "scan"), event)
+    partition.ask(ask.Cancel(registration, ticket), event)
     transferred = partition.ask(ask.Transfer(registration, "bob", sealed("cmd_1")), event)
     assert kinds(transferred) == [FactKind.REGISTRATION_TRANSFERRED]
 
 
 @pytest.mark.parametrize("whole", [True, False])
-def test_a_transfer_says_what_was_before(partition: Partition, whole: bool):
-    """Both holders are told of a transfer, of all or of one seat, so its fact carries what was before."""
+def test_transfer_fact_includes_the_previous_registration(partition: Partition, whole: bool):
+    """The previous state is needed to notify both holders."""
     event = partition.create(event_spec())
     registration = partition.registered(event, person="ann")
     before = partition.registration(registration)
@@ -176,8 +173,7 @@ def test_a_transfer_says_what_was_before(partition: Partition, whole: bool):
     assert after.seats[0].holder == (1 if splits else 2)
 
 
-def test_an_extension_is_no_longer_than_the_longest_hold(partition: Partition):
-    """However much time is asked for, a deadline stays a time that people and machines can read."""
+def test_hold_extension_is_capped_at_the_maximum_duration(partition: Partition):
     event = partition.create(event_spec(holds=Holds(60)))
     registration = partition.registered(event)
     partition.ask(ask.ExtendHold(registration, 10**15), event)
@@ -185,8 +181,7 @@ def test_an_extension_is_no_longer_than_the_longest_hold(partition: Partition):
     assert deadline_ms == partition.now_ms + limits.HOLD_TTL_MAX_S * 1000
 
 
-def test_an_extension_never_shortens(partition: Partition):
-    """The deadline moves to the later of the two; an expiry of the hold before it has no effect."""
+def test_extension_never_shortens_a_hold_and_voids_the_earlier_expiry(partition: Partition):
     event = partition.create(event_spec(holds=Holds(60)))
     registration = partition.registered(event)
     deadline_ms = partition.registration(registration).hold_deadline_ms
@@ -197,8 +192,7 @@ def test_an_extension_never_shortens(partition: Partition):
     assert partition.registration(registration).status is RegistrationStatus.HELD
 
 
-def test_a_hold_stands_until_its_deadline_and_not_a_millisecond_longer(partition: Partition):
-    """Expiry is refused while log time is before the deadline, and done at it."""
+def test_hold_can_expire_exactly_from_its_deadline(partition: Partition):
     event = partition.create(event_spec(holds=Holds(60)))
     registration = partition.registered(event)
     partition.now_ms += 59_999
@@ -209,8 +203,7 @@ def test_a_hold_stands_until_its_deadline_and_not_a_millisecond_longer(partition
     assert kinds(due) == [FactKind.REGISTRATION_EXPIRED]
 
 
-def test_a_use_of_an_access_code_comes_back_with_the_seats(partition: Partition):
-    """Uses count active registrations: a cancelled one leaves its use to somebody else."""
+def test_cancelling_frees_the_use_of_an_access_code(partition: Partition):
     event = partition.create(event_spec(access_codes=(AccessCode("code", uses=1),)))
     first = partition.registered(event, access_code="code")
     assert partition.register(event, access_code="code").decision.refusal is Refusal.ACCESS_CODE_USED_UP
@@ -218,14 +211,12 @@ def test_a_use_of_an_access_code_comes_back_with_the_seats(partition: Partition)
     assert partition.register(event, access_code="code").decision.refusal is None
 
 
-def test_a_party_that_could_never_fit_does_not_wait(partition: Partition):
-    """Who needs more than the whole house is told at once that it is full."""
+def test_party_larger_than_the_capacity_is_refused_instead_of_waitlisted(partition: Partition):
     event = partition.create(event_spec(1, waitlist=Waitlist(5)))
     assert partition.register(event, "std", "std").decision.refusal is Refusal.FULL
 
 
-def test_a_party_is_decided_all_or_nothing(partition: Partition):
-    """Where one pool of a mixed party is short, no seat of the other is taken."""
+def test_party_takes_no_seats_if_any_of_its_pools_is_short(partition: Partition):
     pools = (PoolSpec("main", 5), PoolSpec("kitchen", 1))
     spec = event_spec(pools=pools, categories=(category("std"), category("veg", "main", "kitchen")))
     event = partition.create(spec)
@@ -235,8 +226,7 @@ def test_a_party_is_decided_all_or_nothing(partition: Partition):
     assert [pool.taken for pool in partition.of(event).pools.values()] == [2, 1]
 
 
-def test_a_newcomer_may_pass_whom_nothing_can_seat_only_where_the_event_skips(partition: Partition):
-    """`skip`: a newcomer takes what no waiting party can use. `strict`: nobody passes."""
+def test_newcomer_overtakes_a_party_that_does_not_fit_only_in_skip_mode(partition: Partition):
     for mode, refusal in ((WaitlistMode.SKIP, None), (WaitlistMode.STRICT, Refusal.WAITLIST_FULL)):
         event = partition.create(event_spec(3, slug=mode, waitlist=Waitlist(1, mode)))
         partition.registered(event, "std", "std")
@@ -246,7 +236,7 @@ def test_a_newcomer_may_pass_whom_nothing_can_seat_only_where_the_event_skips(pa
 
 
 def strict_event_with_an_idle_seat(partition: Partition) -> str:
-    """Three seats of which two are taken; a party of two waits, and so does somebody who came after it."""
+    """Create an event with one free seat, and a waitlist of a party of two followed by one person."""
     event = partition.create(event_spec(3, waitlist=Waitlist(5)))
     partition.registered(event, "std", "std", person="ann")
     partition.registered(event, "std", "std", person="bob")
@@ -254,16 +244,14 @@ def strict_event_with_an_idle_seat(partition: Partition) -> str:
     return event
 
 
-def test_where_the_event_is_strict_a_free_seat_waits_too(partition: Partition):
-    """A newcomer who queues is not seated in the same breath, nor by whatever command comes next."""
+def test_strict_waitlist_leaves_a_free_seat_idle(partition: Partition):
     event = strict_event_with_an_idle_seat(partition)
     assert kinds(partition.register(event, person="dan")) == [FactKind.REGISTRATION_WAITLISTED]
     assert kinds(partition.ask(ask.ErasePerson("eva"), event)) == [FactKind.PERSON_ERASED]
     assert partition.statuses(event) == ["confirmed", "waitlisted", "waitlisted", "waitlisted"]
 
 
-def test_where_the_event_is_strict_what_is_freed_is_offered_to_all(partition: Partition):
-    """Two seats free: the party of two comes first. Then one: whoever fits next."""
+def test_strict_waitlist_offers_freed_seats_in_order(partition: Partition):
     event = strict_event_with_an_idle_seat(partition)
     [ann, bob, cyd] = partition.of(event).registrations
     seat = partition.registration(ann).seats[0].number
@@ -276,8 +264,7 @@ def test_where_the_event_is_strict_what_is_freed_is_offered_to_all(partition: Pa
     assert (last.registration.id, last.skipped) == (cyd, ())
 
 
-def test_where_the_event_is_strict_a_shorter_line_moves_up(partition: Partition):
-    """When the party that stood in the way leaves the line, the seat that it could not use is offered."""
+def test_strict_waitlist_advances_when_the_blocking_party_leaves(partition: Partition):
     event = strict_event_with_an_idle_seat(partition)
     [_, bob, cyd] = partition.of(event).registrations
     left = partition.ask(ask.Cancel(bob), event)
@@ -285,8 +272,7 @@ def test_where_the_event_is_strict_a_shorter_line_moves_up(partition: Partition)
     assert partition.registration(cyd).status is RegistrationStatus.CONFIRMED
 
 
-def test_where_the_event_is_strict_other_pools_go_on(partition: Partition):
-    """Who waits for one pool stands in nobody's way who needs another."""
+def test_strict_waitlist_does_not_block_other_pools(partition: Partition):
     pools = (PoolSpec("main", 1), PoolSpec("side", 5))
     spec = event_spec(pools=pools, categories=(category("std"), category("on_side", "side")))
     event = partition.create(replace(spec, waitlist=Waitlist(5)))
@@ -295,21 +281,20 @@ def test_where_the_event_is_strict_other_pools_go_on(partition: Partition):
     assert kinds(partition.register(event, "on_side")) == [FactKind.REGISTRATION_CONFIRMED]
 
 
-def test_prices_are_those_of_the_decision(partition: Partition):
-    """A seat keeps the price it was decided at, and gets the other category's when it moves."""
+def test_ticket_keeps_its_price_until_its_type_changes(partition: Partition):
     both = (category("std", price_minor=100), category("vip", price_minor=900))
     event = partition.create(event_spec(categories=both))
     registration = partition.registered(event)
-    dearer = (replace(both[0], price_minor=500), replace(both[1], price_minor=1_000))
-    partition.ask(ask.ChangeEvent(replace(partition.event(event).spec, categories=dearer), 2), event)
+    raised = (replace(both[0], price_minor=500), replace(both[1], price_minor=1_000))
+    partition.ask(ask.ChangeEvent(replace(partition.event(event).spec, categories=raised), 2), event)
     [seat] = partition.registration(registration).seats
     assert seat.price_minor == 100
     partition.ask(ask.Move(registration, seat.number, "vip"), event)
     assert partition.registration(registration).seats[0].price_minor == 1_000
 
 
-def test_lowered_capacity_takes_nobodys_seat(partition: Partition):
-    """Below what is taken nothing is free; each freed seat lowers the ceiling until capacity is reached."""
+def test_lowering_capacity_keeps_existing_registrations(partition: Partition):
+    """The pool's ceiling falls with each cancellation until it reaches the new capacity."""
     event = partition.create(event_spec(3))
     holders = [partition.registered(event) for _ in range(3)]
     partition.ask(ask.ChangeEvent(with_capacity(partition.event(event).spec, main=1), 2), event)
@@ -321,8 +306,7 @@ def test_lowered_capacity_takes_nobodys_seat(partition: Partition):
     assert [*seen, (pool.taken, pool.ceiling, pool.free)] == [(3, 3, 0), (2, 2, 0), (1, 1, 0), (0, 1, 1)]
 
 
-def test_unknown_rules_stop_the_owner(partition: Partition):
-    """A partition under rules that this code lacks, or that is to adopt them, is not decided here."""
+def test_unknown_rules_version_raises_instead_of_deciding(partition: Partition):
     with pytest.raises(RulesUnknown):
         partition.ask(ask.AdoptRules(99))
     partition.state.rules_version = 99
@@ -330,16 +314,15 @@ def test_unknown_rules_stop_the_owner(partition: Partition):
         partition.ask(ask.CreateEvent(event_spec(), "key_hash"))
 
 
-def test_adopted_rules_are_recorded(partition: Partition):
-    """Each decision records the version that decided; the adoption itself is the old version's last."""
+def test_adopting_rules_records_a_fact_and_the_version(partition: Partition):
     version = partition.state.rules_version
     judgement = partition.ask(ask.AdoptRules(version))
     assert kinds(judgement) == [FactKind.RULES_ADOPTED]
     assert judgement.decision.rules_version == partition.state.rules_version == version
 
 
-def test_what_was_quarantined_keeps_its_key(partition: Partition):
-    """Every decision keeps its key id, so that erasing the person destroys it: also of a repeated command."""
+def test_quarantined_decision_records_its_encryption_key(partition: Partition):
+    """Erasing the person must be able to find and destroy the key."""
     envelope = partition.envelope(ask.Register("ann", sealed("cmd_" + "1" * 32), ("std",), 1), "evt_1")
     first = refuse_record(partition.state, 0, Refusal.QUARANTINED, "raised", envelope).decision
     again = refuse_record(partition.state, 1, Refusal.QUARANTINED, "raised", envelope).decision
@@ -349,14 +332,13 @@ def test_what_was_quarantined_keeps_its_key(partition: Partition):
     assert (first.command, again.command) == (envelope.id, "")
 
 
-def test_a_reason_is_short_whatever_the_record_said(partition: Partition):
-    """What a hostile record smuggles into its error does not fill the ledger."""
+def test_refusal_detail_is_truncated(partition: Partition):
+    """A hostile log record must not be able to fill the ledger through its error message."""
     decision = refuse_record(partition.state, 0, Refusal.MALFORMED, "x" * 100_000).decision
     assert len(decision.detail) <= limits.DETAIL_MAX_CHARS
 
 
-def test_a_repeated_command_has_its_first_decision(partition: Partition):
-    """Same key and same body: a duplicate that names the first offset; other body: the key is reused."""
+def test_repeated_command_is_a_duplicate_or_a_reused_key_depending_on_its_body(partition: Partition):
     event = partition.create(event_spec())
     first = partition.register(event, key="mine").decision
     envelope, _ = partition.log[-1]
@@ -368,15 +350,13 @@ def test_a_repeated_command_has_its_first_decision(partition: Partition):
     assert again.key_id is None, "the first decision keeps the key; this one must not offer it as unused"
 
 
-def test_a_slug_is_an_organizers_own(partition: Partition):
-    """Two organizers may use one slug; one organizer may not use it twice."""
+def test_slug_is_unique_per_organizer(partition: Partition):
     partition.create(event_spec())
     assert partition.ask(ask.CreateEvent(event_spec(), "key_hash")).decision.refusal is Refusal.SLUG_TAKEN
     partition.create(event_spec(), organizer="org_2")
 
 
-def test_calling_an_event_off_is_one_fact_and_the_end_of_it(partition: Partition):
-    """Cancelling an event leaves its registrations as they are, and nobody can touch them any more."""
+def test_cancelling_an_event_emits_one_fact_and_blocks_further_changes(partition: Partition):
     event = partition.create(event_spec())
     registrations = [partition.registered(event) for _ in range(5)]
     assert kinds(partition.ask(ask.CancelEvent(), event)) == [FactKind.EVENT_CANCELLED]
@@ -386,8 +366,7 @@ def test_calling_an_event_off_is_one_fact_and_the_end_of_it(partition: Partition
         assert partition.ask(body, event).decision.refusal is Refusal.EVENT_CANCELLED
 
 
-def test_a_change_names_what_it_changed(partition: Partition):
-    """A consumer needs no history to tell what a change was; the same specification changes nothing."""
+def test_change_fact_lists_the_changed_fields_and_a_no_op_emits_nothing(partition: Partition):
     event = partition.create(event_spec())
     spec = replace(partition.event(event).spec, venue=Text("en", {"en": "Hall"}), one_per_email=True)
     [fact] = partition.ask(ask.ChangeEvent(spec, 2), event).facts
@@ -398,58 +377,56 @@ def test_a_change_names_what_it_changed(partition: Partition):
 
 def test_ids_come_from_the_command_and_log_time(partition: Partition):
     """The same command at the same log time makes the same ids on every replay."""
-    made = []
+    event_ids = []
     for _ in range(2):
         partition = Partition()
         envelope: Envelope = partition.envelope(ask.CreateEvent(event_spec(), "key_hash"))
-        made.append(judge(partition.state, envelope, 0, partition.now_ms).decision.event)
-    assert made[0] == made[1]
-    assert made[0].startswith(f"evt_{partition.now_ms:012x}0000")
+        event_ids.append(judge(partition.state, envelope, 0, partition.now_ms).decision.event)
+    assert event_ids[0] == event_ids[1]
+    assert event_ids[0].startswith(f"evt_{partition.now_ms:012x}0000")
 
 
-def test_an_attendee_is_taken_out_whatever_became_of_the_registration(partition: Partition):
-    """A cancelled registration of a cancelled event is encrypted anew as well; only from what it is now, and
-    nobody is told."""
+def test_attendee_can_be_removed_from_a_cancelled_registration(partition: Partition):
+    """The remaining data is re-encrypted. That needs the current version, and notifies nobody."""
     partition.ask(ask.AdoptRules(max(3, partition.state.rules_version)), actor=Actor.SYSTEM)
     event = partition.create(event_spec())
     registration = partition.registered(event, "std", "std")
     partition.ask(ask.Cancel(registration), event)
     partition.ask(ask.CancelEvent(), event)
-    found = partition.registration(registration)
-    left = sealed("cmd_" + "1" * 32)
+    stored = partition.registration(registration)
+    remaining_data = sealed("cmd_" + "1" * 32)
 
-    def taken_out(version: int) -> Judgement:
+    def remove_attendee(version: int) -> Judgement:
         envelope = partition.envelope(
-            ask.RemoveAttendee(found.id, found.person, left), event, actor=Actor.SYSTEM
+            ask.RemoveAttendee(stored.id, stored.person, remaining_data), event, actor=Actor.SYSTEM
         )
         return partition.judge(replace(envelope, version=version))
 
-    assert taken_out(found.version - 1).decision.refusal is Refusal.VERSION_CONFLICT
-    judgement = taken_out(found.version)
-    assert (judgement.decision.person, judgement.decision.key_id) == (found.person, left.key_id)
+    assert remove_attendee(stored.version - 1).decision.refusal is Refusal.VERSION_CONFLICT
+    judgement = remove_attendee(stored.version)
+    assert (judgement.decision.person, judgement.decision.key_id) == (stored.person, remaining_data.key_id)
     assert kinds(judgement) == [FactKind.REGISTRATION_CHANGED]
     assert addressees(judgement.facts[0]) == []
-    assert partition.registration(registration).box == left
+    assert partition.registration(registration).box == remaining_data
 
 
-def test_a_key_that_a_registration_needs_is_attributed_to_nobody_else(partition: Partition):
-    """The decision names key and person only once the registration stands under another key, or where all of
-    the data is theirs; a refusal names no key, or erasing the person would destroy it."""
+def test_key_in_use_is_attributed_to_a_guest_only_if_all_its_data_is_theirs(partition: Partition):
+    """Erasing a person destroys the keys that their decisions name, so a refusal must name no key."""
     partition.ask(ask.AdoptRules(max(3, partition.state.rules_version)), actor=Actor.SYSTEM)
     event = partition.create(event_spec())
-    found = partition.registration(partition.registered(event))
-    key_id = found.box.key_id
+    registration = partition.registration(partition.registered(event))
+    key_id = registration.box.key_id
 
-    def attributed(whole: bool = False) -> tuple[Refusal | None, str | None, str | None]:
-        body = ask.AttributeKey("guest", key_id, found.id, whole)
+    def attribute_key(whole: bool = False) -> tuple[Refusal | None, str | None, str | None]:
+        body = ask.AttributeKey("guest", key_id, registration.id, whole)
         decision = partition.ask(body, event, actor=Actor.SYSTEM).decision
         return decision.refusal, decision.person, decision.key_id
 
-    assert attributed() == (Refusal.VERSION_CONFLICT, "guest", None)
-    assert attributed(whole=True) == (None, "guest", key_id)
+    assert attribute_key() == (Refusal.VERSION_CONFLICT, "guest", None)
+    assert attribute_key(whole=True) == (None, "guest", key_id)
     envelope = partition.envelope(
-        ask.RemoveAttendee(found.id, found.person, sealed("cmd_" + "1" * 32)), event
+        ask.RemoveAttendee(registration.id, registration.person, sealed("cmd_" + "1" * 32)), event
     )
-    envelope.version = found.version
+    envelope.version = registration.version
     partition.judge(replace(envelope, actor=Actor.SYSTEM))
-    assert attributed() == (None, "guest", key_id)
+    assert attribute_key() == (None, "guest", key_id)

@@ -1,4 +1,7 @@
-"""The rules by example: a conference with workshops, codes, guests and payments."""
+"""Example tests of the ticketing rules: waitlists, add-ons, access codes, attendees and payment.
+
+The sample event is a conference whose add-ons are two workshops (`rust`, `cook`) and a dinner.
+"""
 
 from __future__ import annotations
 
@@ -61,12 +64,10 @@ def partition() -> Partition:
 
 
 def seat_of(registration: Registration, key: str) -> Seat:
-    """The seat of a category."""
     return next(seat for seat in registration.seats if seat.category == key)
 
 
 def paid(partition: Partition, registration: Registration, amount_minor: int) -> Judgement:
-    """Money arrives."""
     body = ask.RecordPayment(registration.id, registration.person, amount_minor)
     return partition.ask(body, registration.event)
 
@@ -75,7 +76,6 @@ def paid(partition: Partition, registration: Registration, amount_minor: int) ->
 
 
 def test_a_full_workshop_does_not_close_the_conference(partition: Partition):
-    """Whoever waits for a workshop has a seat at the conference, and so do those who come later."""
     event = partition.create(conference())
     with_workshop(partition, event)
     second = with_workshop(partition, event)
@@ -85,7 +85,7 @@ def test_a_full_workshop_does_not_close_the_conference(partition: Partition):
 
 
 def test_a_party_waits_only_for_the_pools_that_are_short(partition: Partition):
-    """A seat with a workshop in one category needs both. Others who need only the conference pass it."""
+    """The type `both` needs the conference and the workshop pool. A conference-only ticket overtakes it."""
     both = category("both", "main", "rust")
     event = partition.create(conference(categories=(category("std"), both)))
     for kind in ("both", "both", "std"):
@@ -112,19 +112,17 @@ def test_nothing_is_reserved_for_a_waiting_party(partition: Partition):
 @pytest.mark.parametrize(
     ("mode", "status"), [(WaitlistMode.STRICT, "waitlisted"), (WaitlistMode.SKIP, "confirmed")]
 )
-def test_a_small_party_passes_a_big_one_only_where_the_event_skips(
+def test_small_party_overtakes_a_larger_one_only_in_skip_mode(
     partition: Partition, mode: WaitlistMode, status: str
 ):
-    """Two wait for two seats, and one is free: it is short for them, so a strict event keeps the order."""
     event = partition.create(event_spec(3, waitlist=Waitlist(5, mode)))
     for party in (("std", "std"), ("std", "std"), ("std",)):
         partition.register(event, *party)
     assert partition.statuses(event) == ["confirmed", "waitlisted", status]
 
 
-def test_nobody_passes_those_who_are_due_but_not_seated_yet(partition: Partition):
-    """One decision seats 64 people. The others are due, so a newcomer goes behind them, and the last seats
-    are theirs."""
+def test_newcomer_does_not_overtake_pending_promotions(partition: Partition):
+    """One decision promotes at most 64 people, so the remaining promotions are still pending."""
     event = partition.create(event_spec(1, waitlist=Waitlist(200)))
     for _ in range(131):
         partition.register(event)
@@ -136,9 +134,8 @@ def test_nobody_passes_those_who_are_due_but_not_seated_yet(partition: Partition
     assert partition.registration(newcomer).status is RegistrationStatus.WAITLISTED
 
 
-def test_old_rules_stay_as_they_are():
-    """A log that was decided before version 4 has the same result: the full workshop closes the
-    conference."""
+def test_full_workshop_blocks_the_conference_only_under_old_rules():
+    """Logs decided before rules version 4 must replay unchanged."""
     spec = conference(categories=(category("std"), category("both", "main", "rust")))
     before, after = under_rules(3), under_rules(TICKETING)
     for partition in (before, after):
@@ -150,8 +147,7 @@ def test_old_rules_stay_as_they_are():
     assert after.statuses(new) == ["confirmed", "waitlisted", "confirmed"]
 
 
-def test_new_rules_seat_whom_the_old_ones_kept_waiting():
-    """Once a partition has adopted the version, its next command gives them their seats."""
+def test_first_command_after_an_upgrade_promotes_parties_blocked_by_old_rules():
     partition = under_rules(3)
     event = partition.create(conference(categories=(category("std"), category("both", "main", "rust"))))
     for kind in ("both", "both", "std"):
@@ -164,7 +160,7 @@ def test_new_rules_seat_whom_the_old_ones_kept_waiting():
 # -- add-ons -------------------------------------------------------------------------------------
 
 
-def test_a_place_in_line_dates_from_the_request(partition: Partition):
+def test_addon_waitlist_position_dates_from_the_request(partition: Partition):
     """Anna has no ticket yet when she asks for the workshop. Ben asks later, and is behind her."""
     event = partition.create(conference(2))
     first = with_workshop(partition, event)
@@ -195,15 +191,17 @@ def test_an_addon_is_given_only_once_its_ticket_has_a_seat(partition: Partition)
     assert addons(partition.registration(waiting.id)) == {"rust": AddOnStatus.GIVEN}
 
 
-def test_who_asked_first_gets_the_workshop_also_if_the_ticket_comes_with_it(partition: Partition):
-    """A seat and a place in the workshop become free together. Anna waits for both and asked before Ben, who
-    has a ticket."""
+def test_earlier_request_gets_the_workshop_when_ticket_and_workshop_free_up_together(partition: Partition):
     event = partition.create(conference(2))
     first = with_workshop(partition, event)
     partition.registered(event)
     anna = with_workshop(partition, event)
-    ben = partition.of(event).registrations
-    second = next(each for each in ben.values() if each and each.id not in (first.id, anna.id))
+    registrations = partition.of(event).registrations
+    second = next(
+        registration
+        for registration in registrations.values()
+        if registration and registration.id not in (first.id, anna.id)
+    )
     partition.ask(ask.ChooseAddOn(second.id, second.seats[0].number, "rust"), event)
     partition.ask(ask.Cancel(first.id), event)
     assert addons(partition.registration(anna.id)) == {"rust": AddOnStatus.GIVEN}
@@ -220,8 +218,7 @@ def test_an_addon_needs_room_in_all_its_pools(partition: Partition):
     assert partition.of(event).pools["rust"].taken == 0
 
 
-def test_a_waiting_addon_is_the_choice_of_its_group(partition: Partition):
-    """One workshop per time slot, whether it has a place or not. Another one is a move."""
+def test_waitlisted_addon_counts_as_the_one_choice_of_its_group(partition: Partition):
     event = partition.create(conference())
     with_workshop(partition, event)
     waiting = with_workshop(partition, event)
@@ -233,8 +230,7 @@ def test_a_waiting_addon_is_the_choice_of_its_group(partition: Partition):
     assert addons(partition.registration(waiting.id)) == {"cook": AddOnStatus.GIVEN}
 
 
-def test_an_addon_is_chosen_with_a_ticket_that_it_goes_with(partition: Partition):
-    """Nobody registers for the workshop alone, for two at once, or for the dinner with a student ticket."""
+def test_addon_needs_a_compatible_ticket_and_at_most_one_per_group(partition: Partition):
     event = partition.create(conference())
     for tickets, chosen in (
         (("rust",), ()),
@@ -257,18 +253,16 @@ def test_without_a_waitlist_a_full_workshop_is_left_out(partition: Partition):
 
 
 def test_each_workshop_has_a_waitlist_of_its_own(partition: Partition):
-    """A long line for one workshop closes neither that of another one nor the event's."""
     event = partition.create(conference(4, waitlist=Waitlist(1)))
     with_workshop(partition, event, "rust")
     with_workshop(partition, event, "cook")
-    seen = [addons(with_workshop(partition, event, key)) for key in ("rust", "cook")]
-    assert seen == [{"rust": AddOnStatus.WAITING}, {"cook": AddOnStatus.WAITING}]
+    statuses = [addons(with_workshop(partition, event, key)) for key in ("rust", "cook")]
+    assert statuses == [{"rust": AddOnStatus.WAITING}, {"cook": AddOnStatus.WAITING}]
     assert partition.register(event).decision.refusal is None
     assert partition.register(event).decision.refusal is Refusal.WAITLIST_FULL
 
 
 def test_cancelling_a_ticket_ends_its_addons(partition: Partition):
-    """The places in workshops become free, and waits end; other tickets keep theirs."""
     event = partition.create(conference())
     chosen = ((0, "rust"), (0, "dinner"), (1, "rust"))
     party = of_decision(partition.register(event, "std", "std", addons=chosen))
@@ -281,8 +275,7 @@ def test_cancelling_a_ticket_ends_its_addons(partition: Partition):
     assert partition.of(event).waiting.parties == 0
 
 
-def test_an_addon_can_be_chosen_and_given_back_without_end(partition: Partition):
-    """It keeps its seat, so the registration does not grow."""
+def test_repeatedly_choosing_and_cancelling_an_addon_reuses_its_number(partition: Partition):
     event = partition.create(conference())
     registration = partition.registration(partition.registered(event))
     [ticket] = registration.seats
@@ -290,7 +283,7 @@ def test_an_addon_can_be_chosen_and_given_back_without_end(partition: Partition)
         chosen = by_contact(partition, registration, ask.ChooseAddOn(registration.id, ticket.number, "rust"))
         seat = seat_of(of_decision(chosen), "rust").number
         by_contact(partition, registration, ask.Cancel(registration.id, seat))
-    assert [each.number for each in partition.registration(registration.id).seats] == [1, 2]
+    assert [item.number for item in partition.registration(registration.id).seats] == [1, 2]
 
 
 def test_one_ticket_code_covers_the_addons(partition: Partition):
@@ -307,14 +300,13 @@ SPEAKERS = AccessCode("speakers", uses=2, categories=("speaker", "speakers-dinne
 
 
 def with_speakers(*codes: AccessCode, **changes: Any) -> EventSpec:
-    """A conference with a category that only speakers can have."""
-    more = (category("speaker"), category("speakers-dinner", "dinner", addon_to=("speaker",)))
+    """Return a conference with a ticket type and an add-on that are only for speakers."""
+    speaker_types = (category("speaker"), category("speakers-dinner", "dinner", addon_to=("speaker",)))
     spec = conference(places=5, codes_by_category=True, access_codes=codes or (SPEAKERS,), **changes)
-    return replace(spec, categories=(*spec.categories, *more))
+    return replace(spec, categories=(*spec.categories, *speaker_types))
 
 
-def test_a_code_for_speakers_locks_only_theirs(partition: Partition):
-    """Everybody else registers without a code, and a speaker needs it."""
+def test_speaker_code_locks_only_the_speaker_ticket_type(partition: Partition):
     event = partition.create(with_speakers())
     assert partition.register(event, "std").decision.refusal is None
     assert partition.register(event, "speaker").decision.refusal is Refusal.ACCESS_CODE_REQUIRED
@@ -330,13 +322,14 @@ def test_a_code_that_lowers_all_prices_unlocks_nothing(partition: Partition):
     event = partition.create(with_speakers(SPEAKERS, sale))
     refused = partition.register(event, "speaker", access_code="sale").decision.refusal
     assert refused is Refusal.ACCESS_CODE_INVALID
-    found = partition.registration(partition.registered(event, "std", access_code="sale"))
-    moved = by_contact(partition, found, ask.Move(found.id, found.seats[0].number, "speaker"))
+    registration = partition.registration(partition.registered(event, "std", access_code="sale"))
+    moved = by_contact(
+        partition, registration, ask.Move(registration.id, registration.seats[0].number, "speaker")
+    )
     assert moved.decision.refusal is Refusal.CATEGORY_NOT_ON_SALE
 
 
-def test_events_with_codes_of_before_keep_their_rule(partition: Partition):
-    """Until the organizer changes the codes, any code locks the whole event, and counts registrations."""
+def test_legacy_codes_lock_the_whole_event_and_count_registrations(partition: Partition):
     event = partition.create(replace(with_speakers(), codes_by_category=False))
     assert partition.register(event, "std").decision.refusal is Refusal.ACCESS_CODE_REQUIRED
     party = partition.register(event, "speaker", "speaker", access_code="speakers")
@@ -344,8 +337,7 @@ def test_events_with_codes_of_before_keep_their_rule(partition: Partition):
     assert partition.register(event, "speaker", access_code="speakers").decision.refusal is None
 
 
-def test_a_code_without_categories_locks_the_whole_event(partition: Partition):
-    """As before, unless it only reduces prices."""
+def test_unrestricted_code_locks_the_whole_event_unless_locking_is_off(partition: Partition):
     event = partition.create(with_speakers(AccessCode("members")))
     assert partition.register(event, "std").decision.refusal is Refusal.ACCESS_CODE_REQUIRED
     assert partition.register(event, "std", access_code="members").decision.refusal is None
@@ -353,8 +345,7 @@ def test_a_code_without_categories_locks_the_whole_event(partition: Partition):
     assert partition.register(open_to_all, "std").decision.refusal is None
 
 
-def test_a_ticket_with_its_addons_is_one_use(partition: Partition):
-    """Twenty uses are for twenty people, however many workshops they choose. Cancelling gives a use back."""
+def test_ticket_with_addons_consumes_one_code_use_until_cancelled(partition: Partition):
     event = partition.create(with_speakers())
     dinner = ((0, "speakers-dinner"),)
     first = partition.registered(event, "speaker", access_code="speakers", addons=dinner)
@@ -368,10 +359,10 @@ def test_a_ticket_with_its_addons_is_one_use(partition: Partition):
 def test_the_code_of_a_ticket_still_counts_when_addons_are_chosen(partition: Partition):
     """A speaker adds the speakers' dinner later, without the code and without another use."""
     event = partition.create(with_speakers())
-    found = partition.registration(partition.registered(event, "speaker", access_code="speakers"))
+    registration = partition.registration(partition.registered(event, "speaker", access_code="speakers"))
     other = partition.registration(partition.registered(event, "std"))
-    chosen = ask.ChooseAddOn(found.id, found.seats[0].number, "speakers-dinner")
-    assert by_contact(partition, found, chosen).decision.refusal is None
+    chosen = ask.ChooseAddOn(registration.id, registration.seats[0].number, "speakers-dinner")
+    assert by_contact(partition, registration, chosen).decision.refusal is None
     assert partition.of(event).code_uses == {"speakers": 1}
     moved = by_contact(partition, other, ask.Move(other.id, other.seats[0].number, "speaker"))
     assert moved.decision.refusal is Refusal.CATEGORY_NOT_ON_SALE
@@ -389,14 +380,14 @@ def test_the_code_of_a_ticket_still_counts_when_addons_are_chosen(partition: Par
     ],
     ids=str,
 )
-def test_a_code_reduces_prices(partition: Partition, discount: Discount, price_minor: int):
-    """By a percentage, by an amount or to a fixed price, never below zero and never up; only in its
-    categories."""
+def test_code_discounts_only_its_ticket_types_and_never_below_zero_or_upward(
+    partition: Partition, discount: Discount, price_minor: int
+):
     code = AccessCode("code", categories=("std",), discount=discount, locks=False)
     event = partition.create(with_speakers(code))
-    found = with_workshop(partition, event, access_code="code")
-    assert [seat.price_minor for seat in found.seats] == [price_minor, 5_000]
-    assert [seat.code or None for seat in found.seats] == ["code", None]
+    registration = with_workshop(partition, event, access_code="code")
+    assert [seat.price_minor for seat in registration.seats] == [price_minor, 5_000]
+    assert [seat.code or None for seat in registration.seats] == ["code", None]
 
 
 def test_a_discount_reaches_as_many_tickets_as_uses_are_left(partition: Partition):
@@ -410,8 +401,7 @@ def test_a_discount_reaches_as_many_tickets_as_uses_are_left(partition: Partitio
     )
 
 
-def test_a_code_is_valid_within_its_dates(partition: Partition):
-    """Before and after, it opens nothing."""
+def test_expired_code_is_refused(partition: Partition):
     closes_ms = partition.now_ms + 1_000
     event = partition.create(with_speakers(replace(SPEAKERS, valid=Window(None, closes_ms))))
     assert partition.register(event, "speaker", access_code="speakers").decision.refusal is None
@@ -420,8 +410,7 @@ def test_a_code_is_valid_within_its_dates(partition: Partition):
     assert late.decision.refusal is Refusal.ACCESS_CODE_INVALID
 
 
-def test_each_code_of_a_batch_is_for_one_ticket(partition: Partition):
-    """Thousands of codes need no room in the event, and none can be used twice."""
+def test_each_code_of_a_batch_is_valid_for_one_ticket(partition: Partition):
     batch = CodeBatch("press", 5_000, replace(SPEAKERS, hash="", uses=None))
     event = partition.create(replace(with_speakers(), access_codes=(), code_batches=(batch,)))
     first = partition.registered(event, "speaker", access_code="press/4711")
@@ -438,17 +427,16 @@ def test_each_code_of_a_batch_is_for_one_ticket(partition: Partition):
 # -- attendees -----------------------------------------------------------------------------------
 
 
-def friends(partition: Partition, event: str, **rest: Any) -> Registration:
-    """Anna registers herself and Ben, who has an address of his own. Both go to a workshop."""
+def friends(partition: Partition, event: str, **options: Any) -> Registration:
+    """Register Anna and Ben, who has his own e-mail address, each with a workshop."""
     chosen = ((0, "rust"), (1, "cook"))
     return of_decision(
-        partition.register(event, "std", "std", person="anna", guests=(None, "ben"), addons=chosen, **rest)
+        partition.register(event, "std", "std", person="anna", guests=(None, "ben"), addons=chosen, **options)
     )
 
 
 def test_an_attendee_changes_only_their_own_ticket(partition: Partition):
-    """Ben's link corrects and cancels Ben's ticket, with its workshop. Anna's is out of reach, and what costs
-    more is hers to choose."""
+    """Ben's link can correct and cancel his ticket, but cannot touch Anna's or change the price."""
     event = partition.create(conference())
     party = friends(partition, event)
     annas, bens, *_ = party.seats
@@ -469,17 +457,16 @@ def test_an_attendee_changes_only_their_own_ticket(partition: Partition):
     assert [seat.active for seat in partition.registration(party.id).seats] == [True, False, True, False]
 
 
-def test_passing_on_takes_ticket_and_addons_along(partition: Partition):
-    """Cleo has a registration of her own, with the workshop or its place in line. Anna cannot change it any
-    more, not even by cancelling everything."""
+def test_transfer_moves_a_ticket_and_its_addons_to_a_new_registration(partition: Partition):
+    """A waitlisted add-on keeps its position, and the previous holder loses all access."""
     event = partition.create(conference())
     ahead = of_decision(partition.register(event, "std", addons=((0, "rust"),)))
     anna = with_workshop(partition, event, "rust", "dinner", person="anna")
-    gift = ask.Transfer(anna.id, "cleo", sealed("cmd_" + "1" * 32), anna.seats[0].number)
-    passed = by_contact(partition, anna, gift)
-    assert kinds(passed) == [FactKind.REGISTRATION_TRANSFERRED, FactKind.REGISTRATION_RECEIVED]
-    cleo = of_decision(passed)
-    assert (cleo.person, cleo.box, cleo.status) == ("cleo", gift.box, RegistrationStatus.CONFIRMED)
+    transfer = ask.Transfer(anna.id, "cleo", sealed("cmd_" + "1" * 32), anna.seats[0].number)
+    judgement = by_contact(partition, anna, transfer)
+    assert kinds(judgement) == [FactKind.REGISTRATION_TRANSFERRED, FactKind.REGISTRATION_RECEIVED]
+    cleo = of_decision(judgement)
+    assert (cleo.person, cleo.box, cleo.status) == ("cleo", transfer.box, RegistrationStatus.CONFIRMED)
     assert addons(cleo) == {"rust": AddOnStatus.WAITING, "dinner": AddOnStatus.GIVEN}
     assert partition.registration(anna.id).status is RegistrationStatus.CANCELLED
     by_contact(partition, anna, ask.Cancel(anna.id))
@@ -490,21 +477,22 @@ def test_passing_on_takes_ticket_and_addons_along(partition: Partition):
     assert addons(partition.registration(cleo.id))["rust"] is AddOnStatus.GIVEN
 
 
-def test_money_goes_along_with_a_ticket(partition: Partition):
-    """Who paid for two tickets and gives one away has paid for one, and so has the friend."""
+def test_transferred_ticket_takes_its_share_of_the_payment(partition: Partition):
     event = partition.create(conference(payment=PaymentTerms(transfer=TRANSFER)))
     party = friends(partition, event)
     paid(partition, party, 70_000)
     cleo = of_decision(
         partition.ask(ask.Transfer(party.id, "cleo", sealed("cmd_1"), party.seats[1].number), event)
     )
-    for found in (partition.registration(party.id), cleo):
-        assert (found.payment.method, found.payment.paid_minor) == (PaymentMethod.TRANSFER, 35_000)
-        assert found.total_minor() == 35_000
+    for registration in (partition.registration(party.id), cleo):
+        assert (registration.payment.method, registration.payment.paid_minor) == (
+            PaymentMethod.TRANSFER,
+            35_000,
+        )
+        assert registration.total_minor() == 35_000
 
 
-def test_a_whole_registration_changes_hands_without_its_guests(partition: Partition):
-    """Cleo is the new contact and has Anna's ticket. Ben keeps his, with the same code."""
+def test_transferring_a_registration_leaves_guests_tickets_unchanged(partition: Partition):
     event = partition.create(conference())
     party = friends(partition, event)
     after = of_decision(partition.ask(ask.Transfer(party.id, "cleo", sealed("cmd_1")), event))
@@ -513,32 +501,30 @@ def test_a_whole_registration_changes_hands_without_its_guests(partition: Partit
     assert after.seats[1].box == party.seats[1].box
 
 
-def test_tickets_stay_together_while_they_wait(partition: Partition):
-    """Then only the attendee of the ticket changes."""
+def test_transfer_within_a_waitlisted_party_changes_only_the_attendee(partition: Partition):
     event = partition.create(conference(2, payment=PaymentTerms(transfer=TRANSFER)))
     partition.registered(event)
     party = friends(partition, event)
-    given = partition.ask(ask.Transfer(party.id, "cleo", sealed("cmd_1"), party.seats[1].number), event)
-    assert kinds(given) == [FactKind.REGISTRATION_TRANSFERRED]
-    assert [(seat.person or None, seat.holder) for seat in of_decision(given).tickets()] == [
+    judgement = partition.ask(ask.Transfer(party.id, "cleo", sealed("cmd_1"), party.seats[1].number), event)
+    assert kinds(judgement) == [FactKind.REGISTRATION_TRANSFERRED]
+    assert [(seat.person or None, seat.holder) for seat in of_decision(judgement).tickets()] == [
         (None, 1),
         ("cleo", 2),
     ]
 
 
-def test_an_event_may_forbid_to_pass_on_and_to_return(partition: Partition):
-    """Organizers still can, and everybody may leave a waitlist."""
+def test_event_can_forbid_transfers_and_cancellations_by_registrants(partition: Partition):
+    """Organizers can still cancel, and anyone may leave the waitlist."""
     event = partition.create(conference(1, passing_on=False, returning=False))
-    found = partition.registration(partition.registered(event))
+    registration = partition.registration(partition.registered(event))
     waiting = partition.registration(partition.registered(event))
-    for body in (ask.Cancel(found.id), ask.Transfer(found.id, "cleo", sealed("cmd_1"))):
-        assert by_contact(partition, found, body).decision.refusal is Refusal.ORGANIZER_MUST_CHANGE
+    for body in (ask.Cancel(registration.id), ask.Transfer(registration.id, "cleo", sealed("cmd_1"))):
+        assert by_contact(partition, registration, body).decision.refusal is Refusal.ORGANIZER_MUST_CHANGE
     assert by_contact(partition, waiting, ask.Cancel(waiting.id)).decision.refusal is None
-    assert partition.ask(ask.Cancel(found.id), event).decision.refusal is None
+    assert partition.ask(ask.Cancel(registration.id), event).decision.refusal is None
 
 
-def test_tickets_can_be_given_back_until_a_time(partition: Partition):
-    """Later only the organizer cancels them."""
+def test_only_organizers_can_cancel_after_the_return_deadline(partition: Partition):
     event = partition.create(conference(2, returning_until=48))
     first, second = (partition.registration(partition.registered(event)) for _ in range(2))
     ends_s = (partition.event(event).spec.starts_ms() - partition.now_ms) // 1000 - 48 * 3600
@@ -550,9 +536,7 @@ def test_tickets_can_be_given_back_until_a_time(partition: Partition):
     assert partition.ask(ask.Cancel(second.id), event).decision.refusal is None
 
 
-def test_somebody_with_a_ticket_may_not_get_another_where_one_is_allowed(partition: Partition):
-    """Passing on respects the limits of the one who receives; a new code for one's own ticket is no
-    limit."""
+def test_transfer_respects_one_per_email_unless_it_is_to_oneself(partition: Partition):
     event = partition.create(conference(one_per_email=True))
     anna = partition.registration(partition.registered(event, person="anna"))
     partition.registered(event, person="ben")
@@ -573,7 +557,7 @@ def by_transfer(partition: Partition) -> str:
     return partition.create(conference(payment=PaymentTerms(at_door=True, transfer=TRANSFER)))
 
 
-def test_only_what_is_paid_by_transfer_is_held(partition: Partition, by_transfer: str):
+def test_only_orders_paid_by_bank_transfer_are_held(partition: Partition, by_transfer: str):
     """Free tickets and those that are paid at the door are confirmed at once."""
     at_door = of_decision(partition.register(by_transfer, "std", payment=PaymentMethod.AT_DOOR))
     held = of_decision(partition.register(by_transfer, "std"))
@@ -586,47 +570,47 @@ def test_only_what_is_paid_by_transfer_is_held(partition: Partition, by_transfer
     assert of_decision(partition.register(free, "std")).status is RegistrationStatus.CONFIRMED
 
 
-def test_money_confirms_a_ticket_and_people_cannot(partition: Partition, by_transfer: str):
-    """A part of it does not, and says what is still missing."""
+def test_only_full_payment_confirms_a_held_ticket(partition: Partition, by_transfer: str):
     held = of_decision(partition.register(by_transfer, "std"))
-    alone = by_contact(partition, held, ask.ConfirmHold(held.id))
-    assert alone.decision.refusal is Refusal.ORGANIZER_MUST_CONFIRM
+    by_registrant = by_contact(partition, held, ask.ConfirmHold(held.id))
+    assert by_registrant.decision.refusal is Refusal.ORGANIZER_MUST_CONFIRM
     part = paid(partition, held, 10_000)
     assert kinds(part) == [FactKind.REGISTRATION_PAYMENT_RECORDED]
     assert of_decision(part).status is RegistrationStatus.HELD
     assert kinds(paid(partition, held, 20_000)) == [FactKind.REGISTRATION_CONFIRMED]
 
 
-def test_people_cannot_confirm_what_they_owe_after_the_terms_changed(partition: Partition, by_transfer: str):
-    """The organizer stops taking money through Veltrix. Who registered before still owes it."""
+def test_registrant_cannot_confirm_an_unpaid_hold_after_payments_are_disabled(
+    partition: Partition, by_transfer: str
+):
     held = of_decision(partition.register(by_transfer, "std"))
     spec = replace(partition.event(by_transfer).spec, payment=None, holds=Holds(600))
     partition.ask(ask.ChangeEvent(spec, 2), by_transfer)
-    alone = by_contact(partition, held, ask.ConfirmHold(held.id))
-    assert alone.decision.refusal is Refusal.ORGANIZER_MUST_CONFIRM
+    by_registrant = by_contact(partition, held, ask.ConfirmHold(held.id))
+    assert by_registrant.decision.refusal is Refusal.ORGANIZER_MUST_CONFIRM
     assert kinds(partition.ask(ask.ConfirmHold(held.id), by_transfer)) == [FactKind.REGISTRATION_CONFIRMED]
 
 
-def test_the_price_is_the_one_at_the_request(partition: Partition, by_transfer: str):
-    """Somebody waits for a workshop while it becomes dearer. They owe the old price, once it is theirs."""
+def test_waitlisted_addon_keeps_the_price_at_the_time_of_request(partition: Partition, by_transfer: str):
     first = with_workshop(partition, by_transfer)
     second = with_workshop(partition, by_transfer)
     assert second.total_minor() == 30_000
     spec = partition.event(by_transfer).spec
-    dearer = tuple(replace(each, price_minor=each.price_minor * 2) for each in spec.categories)
-    partition.ask(ask.ChangeEvent(replace(spec, categories=dearer), 2), by_transfer)
+    doubled = tuple(
+        replace(ticket_type, price_minor=ticket_type.price_minor * 2) for ticket_type in spec.categories
+    )
+    partition.ask(ask.ChangeEvent(replace(spec, categories=doubled), 2), by_transfer)
     partition.ask(ask.Cancel(first.id), by_transfer)
     assert partition.registration(second.id).total_minor() == 35_000
 
 
 def confirmed(partition: Partition, event: str) -> Registration:
-    """Somebody who has paid for a ticket."""
     held = of_decision(partition.register(event, "std"))
     return of_decision(paid(partition, held, 30_000))
 
 
-def test_nobody_gets_a_paid_ticket_after_the_time_for_transfers():
-    """Where that was the only way to pay. Free tickets go on, and organizers register people who owe it."""
+def test_priced_tickets_are_refused_after_the_bank_transfer_cutoff():
+    """Bank transfer is the only method here. Free tickets and organizer registrations still work."""
     partition = under_rules()
     free = replace(category("free"), price_minor=0)
     spec = conference(payment=PaymentTerms(transfer=replace(TRANSFER, ends_days=5)))
@@ -638,11 +622,12 @@ def test_nobody_gets_a_paid_ticket_after_the_time_for_transfers():
     assert (late.status, late.payment.method) == (RegistrationStatus.HELD, PaymentMethod.TRANSFER)
 
 
-def test_an_unpaid_addon_alone_is_released(partition: Partition, by_transfer: str):
-    """The ticket is paid and stays."""
-    found = confirmed(partition, by_transfer)
+def test_unpaid_addon_expires_without_affecting_its_paid_ticket(partition: Partition, by_transfer: str):
+    registration = confirmed(partition, by_transfer)
     chosen = of_decision(
-        by_contact(partition, found, ask.ChooseAddOn(found.id, found.seats[0].number, "rust"))
+        by_contact(
+            partition, registration, ask.ChooseAddOn(registration.id, registration.seats[0].number, "rust")
+        )
     )
     assert (chosen.status, addons(chosen)) == (RegistrationStatus.CONFIRMED, {"rust": AddOnStatus.HELD})
     expiry = ask.ExpireHold(chosen.id, chosen.hold_number)
@@ -651,38 +636,37 @@ def test_an_unpaid_addon_alone_is_released(partition: Partition, by_transfer: st
     assert early.decision.refusal is Refusal.HOLD_NOT_DUE
     partition.later(1)
     assert kinds(partition.ask(expiry, by_transfer, actor=Actor.SYSTEM)) == [FactKind.ADDON_EXPIRED]
-    after = partition.registration(found.id)
+    after = partition.registration(registration.id)
     assert (after.status, addons(after)) == (RegistrationStatus.CONFIRMED, {"rust": AddOnStatus.EXPIRED})
     assert after.hold_deadline_ms is None
     assert partition.of(by_transfer).pools["rust"].taken == 0
 
 
 def test_each_addon_has_its_own_deadline(partition: Partition, by_transfer: str):
-    """Another choice does not extend an unpaid one. Money pays for the first one first."""
-    found = confirmed(partition, by_transfer)
-    ticket = found.seats[0].number
-    by_contact(partition, found, ask.ChooseAddOn(found.id, ticket, "rust"))
+    registration = confirmed(partition, by_transfer)
+    ticket = registration.seats[0].number
+    by_contact(partition, registration, ask.ChooseAddOn(registration.id, ticket, "rust"))
     partition.later(DAY_S)
-    chosen = of_decision(by_contact(partition, found, ask.ChooseAddOn(found.id, ticket, "dinner")))
+    chosen = of_decision(
+        by_contact(partition, registration, ask.ChooseAddOn(registration.id, ticket, "dinner"))
+    )
     partition.later(13 * DAY_S)
-    partition.ask(ask.ExpireHold(found.id, chosen.hold_number), by_transfer, actor=Actor.SYSTEM)
-    after = partition.registration(found.id)
+    partition.ask(ask.ExpireHold(registration.id, chosen.hold_number), by_transfer, actor=Actor.SYSTEM)
+    after = partition.registration(registration.id)
     assert addons(after) == {"rust": AddOnStatus.EXPIRED, "dinner": AddOnStatus.HELD}
     assert after.hold_deadline_ms == partition.now_ms + DAY_S * 1000
     assert after.hold_number > chosen.hold_number
-    assert addons(of_decision(paid(partition, found, 4_000)))["dinner"] is AddOnStatus.GIVEN
+    assert addons(of_decision(paid(partition, registration, 4_000)))["dinner"] is AddOnStatus.GIVEN
 
 
 def test_an_addon_does_not_extend_the_hold_of_a_ticket(partition: Partition, by_transfer: str):
-    """Who has not paid yet cannot keep the seat by choosing workshops."""
     held = of_decision(partition.register(by_transfer, "std"))
     partition.later(DAY_S)
     chosen = by_contact(partition, held, ask.ChooseAddOn(held.id, held.seats[0].number, "rust"))
     assert of_decision(chosen).hold_deadline_ms == held.hold_deadline_ms
 
 
-def test_late_money_gives_the_seat_back_if_nobody_waits(partition: Partition, by_transfer: str):
-    """The hold has ended and the seat is free: the ticket is confirmed after all, with its workshop."""
+def test_late_payment_reinstates_ticket_and_addon_if_still_available(partition: Partition, by_transfer: str):
     held = with_workshop(partition, by_transfer)
     partition.later(14 * DAY_S)
     partition.ask(ask.ExpireHold(held.id, 1), by_transfer, actor=Actor.SYSTEM)
@@ -693,8 +677,7 @@ def test_late_money_gives_the_seat_back_if_nobody_waits(partition: Partition, by
     assert addons(of_decision(late)) == {"rust": AddOnStatus.GIVEN}
 
 
-def test_late_money_that_buys_no_seat_is_owed_back(partition: Partition):
-    """The seat went to somebody who waited. What was paid and what it bought differ by the refund."""
+def test_late_payment_for_a_resold_seat_is_refundable(partition: Partition):
     event = partition.create(conference(1, payment=PaymentTerms(transfer=TRANSFER)))
     held = of_decision(partition.register(event, "std"))
     partition.registered(event)
@@ -707,8 +690,7 @@ def test_late_money_that_buys_no_seat_is_owed_back(partition: Partition):
     assert paid(partition, held, -1).decision.refusal is Refusal.PAYMENT_REFUSED
 
 
-def test_late_money_gives_what_is_still_free(partition: Partition, by_transfer: str):
-    """The workshop went to somebody else meanwhile. The ticket is confirmed, and the rest is owed back."""
+def test_late_payment_reinstates_the_ticket_without_a_resold_addon(partition: Partition, by_transfer: str):
     held = with_workshop(partition, by_transfer)
     with_workshop(partition, by_transfer)
     partition.later(14 * DAY_S)
@@ -718,20 +700,20 @@ def test_late_money_gives_what_is_still_free(partition: Partition, by_transfer: 
     assert after.total_minor() == 30_000
 
 
-def test_what_is_paid_is_not_released_when_the_rest_is_cancelled(partition: Partition, by_transfer: str):
-    """Money for one of two tickets arrives, then the other one is cancelled: the first one is paid."""
+def test_cancelling_the_unpaid_ticket_confirms_the_paid_one(partition: Partition, by_transfer: str):
     party = of_decision(partition.register(by_transfer, "std", "std"))
     paid(partition, party, 30_000)
     cancelled = by_contact(partition, party, ask.Cancel(party.id, party.seats[1].number))
     assert kinds(cancelled) == [FactKind.REGISTRATION_SEAT_CANCELLED, FactKind.REGISTRATION_CONFIRMED]
 
 
-def test_moving_to_a_dearer_ticket_is_up_to_the_organizer_once_paid(partition: Partition, by_transfer: str):
-    """Otherwise a cheap ticket would buy a dear one. A cheaper one leaves a refund."""
+def test_paid_ticket_is_upgraded_only_by_the_organizer_but_downgraded_by_its_holder(
+    partition: Partition, by_transfer: str
+):
     held = of_decision(partition.register(by_transfer, "student"))
-    found = of_decision(paid(partition, held, 10_000))
-    up = ask.Move(found.id, found.seats[0].number, "std")
-    assert by_contact(partition, found, up).decision.refusal is Refusal.PAYMENT_REFUSED
+    registration = of_decision(paid(partition, held, 10_000))
+    up = ask.Move(registration.id, registration.seats[0].number, "std")
+    assert by_contact(partition, registration, up).decision.refusal is Refusal.PAYMENT_REFUSED
     assert of_decision(partition.ask(up, by_transfer)).total_minor() == 30_000
-    down = ask.Move(found.id, found.seats[0].number, "student")
-    assert of_decision(by_contact(partition, found, down)).total_minor() == 10_000
+    down = ask.Move(registration.id, registration.seats[0].number, "student")
+    assert of_decision(by_contact(partition, registration, down)).total_minor() == 10_000

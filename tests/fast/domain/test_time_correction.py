@@ -1,4 +1,7 @@
-"""Log time that followed a wrong clock is corrected by a command, and holds keep their length."""
+"""Tests of setting log time (the clock by which commands are decided) back after the system clock ran ahead.
+
+Holds created under the wrong time keep their intended length.
+"""
 
 from __future__ import annotations
 
@@ -39,14 +42,13 @@ def correct(partition: Partition, *, by_s: float) -> None:
 
 
 def correct_hold(partition: Partition, event: str, registration: str, ahead_s: float) -> list[Fact]:
-    """What the ticker asks for a hold of the wrong time; its facts."""
+    """Send `CorrectHold` for a hold created while the clock was `ahead_s` ahead, and return the facts."""
     number = partition.registration(registration).hold_number
     body = ask.CorrectHold(registration, number, round(ahead_s * 1000))
     return partition.ask(body, event, actor=Actor.SYSTEM).facts
 
 
-def test_log_time_goes_back_to_the_right_time(partition: Partition):
-    """After the clock was a day ahead, commands are decided by the right time: a window is open again."""
+def test_correction_sets_log_time_back_and_reopens_a_sales_window(partition: Partition):
     partition.later(DAY_S)
     closes_ms = NOW_MS + 3600_000
     event = partition.create(event_spec(windows=(Window(None, closes_ms),)))
@@ -57,17 +59,18 @@ def test_log_time_goes_back_to_the_right_time(partition: Partition):
 
 
 @given(times, st.tuples(times, times, times), st.integers(0, 2), times)
-def test_one_wrong_clock_cannot_move_it(previous: int, clocks: tuple[int, int, int], wrong: int, at: int):
-    """Whatever one of the three clocks says, the new time is not beyond what the other two say."""
-    told = [*clocks]
-    told[wrong] = at
-    now = corrected_time(previous, *told)
-    others = [clock for number, clock in enumerate(told) if number != wrong]
+def test_one_wrong_clock_cannot_move_log_time_beyond_the_other_two(
+    previous: int, clocks: tuple[int, int, int], wrong_index: int, wrong_ms: int
+):
+    readings = [*clocks]
+    readings[wrong_index] = wrong_ms
+    now = corrected_time(previous, *readings)
+    others = [clock for number, clock in enumerate(readings) if number != wrong_index]
     assert now == previous or min(others) <= now <= max(others)
 
 
-def test_a_small_difference_is_waited_for():
-    """Clocks always differ a little: log time then stands still, as without a correction."""
+def test_small_difference_does_not_set_log_time_back():
+    """Clocks always differ slightly, so log time stands still until they catch up."""
     back_ms = limits.TIME_BACK_MIN_MS
     assert corrected_time(NOW_MS, *[NOW_MS - back_ms] * 3) == NOW_MS
     assert corrected_time(NOW_MS, *[NOW_MS - back_ms - 1] * 3) == NOW_MS - back_ms - 1
@@ -75,8 +78,7 @@ def test_a_small_difference_is_waited_for():
     assert corrected_time(NOW_MS, 0, None, 0) == NOW_MS
 
 
-def test_older_rules_do_not_know_it():
-    """A partition that may still be decided by an older process refuses the command as that one does."""
+def test_older_rules_refuse_a_time_correction_as_unknown():
     partition = Partition(PartitionState(0, rules_version=CORRECTING_RULES - 1))
     partition.create(event_spec())
     partition.later(-DAY_S)
@@ -85,8 +87,7 @@ def test_older_rules_do_not_know_it():
     assert partition.state.log_time_ms == NOW_MS
 
 
-def test_the_command_that_comes_again_does_not_move_time_back_again(partition: Partition):
-    """A repeated correction is a witness of time like any other command."""
+def test_duplicate_correction_does_not_set_log_time_back_again(partition: Partition):
     partition.create(event_spec())
     partition.later(DAY_S)
     partition.create(event_spec(slug="wrong"))
@@ -98,8 +99,8 @@ def test_the_command_that_comes_again_does_not_move_time_back_again(partition: P
     assert partition.state.log_time_ms == NOW_MS + 3_600_000
 
 
-def test_a_hold_of_the_wrong_time_keeps_its_length(partition: Partition):
-    """Ten minutes are ten minutes; the person is told until when, but not that there is more time."""
+def test_hold_created_under_the_wrong_time_keeps_its_length(partition: Partition):
+    """The registrant is sent the corrected deadline, not a notice of an extension."""
     partition.later(DAY_S)
     event = partition.create(event_spec(holds=Holds(600)))
     registration = partition.registered(event)
@@ -109,12 +110,11 @@ def test_a_hold_of_the_wrong_time_keeps_its_length(partition: Partition):
     held = partition.registration(registration)
     assert (fact.kind, held.status) == (FactKind.REGISTRATION_HOLD_EXTENDED, RegistrationStatus.HELD)
     assert held.hold_deadline_ms == NOW_MS + 600_000
-    assert [told.kind for told in addressees(fact)] == [NoticeKind.HELD]
-    assert correct_hold(partition, event, registration, DAY_S) == [], "it is right now"
+    assert [addressee.kind for addressee in addressees(fact)] == [NoticeKind.HELD]
+    assert correct_hold(partition, event, registration, DAY_S) == [], "the deadline is already correct"
 
 
-def test_a_hold_of_the_right_time_stays_as_it_is(partition: Partition):
-    """Its deadline was never wrong, and holds never become shorter than they were meant to be."""
+def test_hold_created_under_the_correct_time_is_unchanged(partition: Partition):
     event = partition.create(event_spec(holds=Holds(2 * DAY_S)))
     registration = partition.registered(event)
     partition.later(DAY_S)
@@ -124,8 +124,8 @@ def test_a_hold_of_the_right_time_stays_as_it_is(partition: Partition):
     assert partition.registration(registration).hold_deadline_ms == NOW_MS + 2 * DAY_S * 1000
 
 
-def test_a_hold_gets_its_whole_length_if_nobody_knows_how_wrong_time_was(partition: Partition):
-    """Another ticker than the one that corrected the time: rather too long than too short."""
+def test_hold_restarts_in_full_if_the_clock_error_is_unknown(partition: Partition):
+    """Only the process that corrected the time knows the error. Too long a hold is the safer mistake."""
     partition.later(DAY_S)
     event = partition.create(event_spec(holds=Holds(600)))
     registration = partition.registered(event)
@@ -135,7 +135,7 @@ def test_a_hold_gets_its_whole_length_if_nobody_knows_how_wrong_time_was(partiti
     assert partition.registration(registration).hold_deadline_ms == NOW_MS + 60_000 + 600_000
 
 
-def test_a_hold_that_the_end_of_the_event_had_cut_gets_its_length_back(partition: Partition):
+def test_hold_shortened_by_the_event_end_regains_its_length(partition: Partition):
     """By the wrong clock the event was nearly over, by the right one it is not."""
     partition.later(-partition.now_ms / 1000 + event_spec().ends_ms() / 1000 - 60)
     event = partition.create(event_spec(holds=Holds(600)))
@@ -146,8 +146,7 @@ def test_a_hold_that_the_end_of_the_event_had_cut_gets_its_length_back(partition
     assert partition.registration(registration).hold_deadline_ms == partition.now_ms + 600_000
 
 
-def test_decisions_already_made_stand(partition: Partition):
-    """What expired or ended by the wrong clock stays so."""
+def test_correction_does_not_undo_expiries_or_the_end_of_an_event(partition: Partition):
     event = partition.create(event_spec(holds=Holds(60)))
     registration = partition.registered(event)
     over_s = (event_spec().ends_ms() - partition.now_ms) / 1000
@@ -159,9 +158,7 @@ def test_decisions_already_made_stand(partition: Partition):
     assert partition.event(event).status is EventStatus.ENDED
 
 
-def test_free_seats_are_offered_again(partition: Partition):
-    """An event that was over by the wrong clock is not: the waitlist gets seats, whether the partition's
-    state was just loaded or not."""
+def test_waitlist_resumes_if_the_event_only_seemed_to_be_over(partition: Partition):
     event = partition.create(event_spec(1, waitlist=Waitlist(5)))
     first, second = partition.registered(event), partition.registered(event)
     over_s = (event_spec().ends_ms() - partition.now_ms) / 1000
@@ -173,8 +170,7 @@ def test_free_seats_are_offered_again(partition: Partition):
     assert partition.registration(second).status is RegistrationStatus.CONFIRMED
 
 
-def test_who_registered_by_the_wrong_clock_hears_of_the_cancelled_event(partition: Partition):
-    """The order of the log says who was there, not the time."""
+def test_cancellation_notice_goes_by_log_order_not_by_time(partition: Partition):
     partition.later(DAY_S)
     event = partition.create(event_spec())
     early = partition.registered(event)

@@ -1,4 +1,4 @@
-"""Long scenarios as readable transcripts, in tests/golden/transcripts."""
+"""Replays the scenarios in tests/golden/transcripts, which list commands with their expected results."""
 
 from __future__ import annotations
 
@@ -14,11 +14,9 @@ TRANSCRIPTS = sorted((GOLDEN / "transcripts").glob("*.txt"))
 
 
 @pytest.mark.parametrize("path", TRANSCRIPTS, ids=lambda path: path.stem)
-def test_the_evening_goes_as_it_is_told(goldens: Goldens, path: Path):
-    """Every command of the transcript leads to what stands below it."""
+def test_replay_matches_the_transcript(goldens: Goldens, path: Path):
     goldens.check(f"transcripts/{path.name}", played(path).encode())
 
 
-def test_there_are_transcripts():
-    """None was lost."""
+def test_at_least_eight_transcripts_are_found():
     assert len(TRANSCRIPTS) >= 8

@@ -1,46 +1,50 @@
-"""Links and devices of helpers, and people who come without a ticket."""
+"""Tests of helper links, which authorize volunteers' phones for check-in, and of walk-in sales."""
 
 from tests.support.house import a_house, quick
 from veltrix.door.access import DOOR_DEVICE_PREFIX
 
 
-async def test_a_link_makes_phones_doors_until_it_ends():
-    """Each device is known by the name that its helper entered, and can be locked out alone."""
+async def test_helper_link_authorizes_devices_until_it_or_they_are_revoked():
     async with a_house() as house:
         event = await house.open_event(check_in_lists=[{"key": "day-1"}])
         path = f"/v1/events/{event}/doors"
-        made = (await house.organizer.post(path, json={"label": "Main entrance", "lists": ["day-1"]})).json()
+        created = (
+            await house.organizer.post(path, json={"label": "Main entrance", "lists": ["day-1"]})
+        ).json()
         access = house.service.features.door_access
         entry = await house.service.base.event_cache.find(event)
-        secret = made["url"].rpartition("/")[2]
+        secret = created["url"].rpartition("/")[2]
         link = await access.find_link(entry, secret)
         assert await access.find_link(entry, secret[:-1]) is None
         phones = [await access.join(entry, link, name, "Firefox") for name in ("Tom", "Eve")]
         devices = [await access.authenticate_device(entry, phone) for phone in phones]
         assert [device.value.name for device in devices] == ["Tom", "Eve"]
-        other = await house.service.base.event_cache.find(await house.open_event())
-        assert await access.authenticate_device(other, phones[0]) is None, "it is a door of one event"
+        other_event = await house.service.base.event_cache.find(await house.open_event())
+        assert await access.authenticate_device(other_event, phones[0]) is None, (
+            "a device is bound to its event"
+        )
         assert (await house.organizer.delete(f"{path}/{devices[0].id}")).status_code == 204
         assert [await access.authenticate_device(entry, phone) is None for phone in phones] == [True, False]
-        shown = (await house.organizer.get(path)).json()
-        assert {each["name"]: each["revoked"] for each in shown["devices"]} == {"Tom": True, "Eve": False}
-        assert (await house.organizer.delete(f"{path}/{made['id']}")).status_code == 204
+        listing = (await house.organizer.get(path)).json()
+        assert {device["name"]: device["revoked"] for device in listing["devices"]} == {
+            "Tom": True,
+            "Eve": False,
+        }
+        assert (await house.organizer.delete(f"{path}/{created['id']}")).status_code == 204
         assert await access.authenticate_device(entry, phones[1]) is None
         assert (await house.organizer.get(path)).json()["links"] == []
         assert await access.find_link(entry, secret) is None
 
 
-async def test_a_link_is_for_lists_and_a_time_that_exist():
-    """Other lists and times in the past are named with what is possible."""
+async def test_helper_link_rejects_unknown_lists_and_a_past_expiry():
     async with a_house() as house:
         event = await house.open_event()
         body = {"lists": ["day-1"], "expires_at": "2020-01-01T00:00:00Z"}
-        answer = await house.organizer.post(f"/v1/events/{event}/doors", json=body)
-        assert [each["field"] for each in answer.json()["errors"]] == ["/lists/0", "/expires_at"]
+        response = await house.organizer.post(f"/v1/events/{event}/doors", json=body)
+        assert [error["field"] for error in response.json()["errors"]] == ["/lists/0", "/expires_at"]
 
 
-async def test_a_walk_in_pays_and_comes_in():
-    """Once, however often the request is sent, and only while there is room."""
+async def test_walk_in_sale_is_idempotent_and_respects_capacity():
     async with a_house(quick()) as house:
         event = await house.open_event(payment={"at_door": True}, pools=[{"key": "main", "capacity": 1}])
         door = house.client(await house.new_key("door"))
@@ -57,8 +61,7 @@ async def test_a_walk_in_pays_and_comes_in():
         assert DOOR_DEVICE_PREFIX not in str(rows)
 
 
-async def test_a_walk_in_waits_for_no_confirmation():
-    """Where others are held until they confirm or pay, people at the door come in at once."""
+async def test_walk_in_is_checked_in_without_a_hold():
     transfer = {"account_holder": "Acme", "iban": "DE02120300000000202051", "days": 14}
     async with a_house() as house:
         door = house.client(await house.new_key("door"))
@@ -66,14 +69,12 @@ async def test_a_walk_in_waits_for_no_confirmation():
             event = await house.open_event(**terms)
             for paid in (False, True):
                 body = {"category": "std", "scan_id": f"{number}{paid}", "paid": paid}
-                answer = await door.post(f"/v1/events/{event}/walk-ins", json=body)
-                assert answer.status_code == 200, answer.text
-                assert answer.json()["checked_in_at"]
+                response = await door.post(f"/v1/events/{event}/walk-ins", json=body)
+                assert response.status_code == 200, response.text
+                assert response.json()["checked_in_at"]
 
 
-async def test_a_sale_by_mistake_is_undone():
-    """The seat is free again, nobody counts as checked in, and the cash box is right, however often it is
-    sent. Also if no money was taken."""
+async def test_undoing_a_walk_in_frees_the_seat_and_reverses_check_in_and_payment():
     async with a_house(quick()) as house:
         await house.adopted()
         event = await house.open_event(payment={"at_door": True}, pools=[{"key": "main", "capacity": 1}])
@@ -91,12 +92,11 @@ async def test_a_sale_by_mistake_is_undone():
         assert [
             (row["status"], row["payment"]["paid_minor"], row["payment"]["due_minor"]) for row in rows
         ] == [("cancelled", 0, 0)] * 3
-        nothing = await door.post(path, json={"category": "std", "scan_id": "never", "undo": True})
-        assert nothing.json()["type"].endswith("unknown_registration")
+        unknown_sale = await door.post(path, json={"category": "std", "scan_id": "never", "undo": True})
+        assert unknown_sale.json()["type"].endswith("unknown_registration")
 
 
-async def test_a_family_is_one_sale():
-    """All of them are in, and paid; and out again if it was a mistake."""
+async def test_group_walk_in_is_sold_checked_in_and_undone_as_one_order():
     async with a_house(quick()) as house:
         await house.adopted()
         event = await house.open_event(payment={"at_door": True}, pools=[{"key": "main", "capacity": 4}])

@@ -23,11 +23,13 @@ GROUP_OF_FOUR = {"min_tickets": 4, "percent": 25, "all_tickets": True}
 
 
 class Till:
+    """API client of one box office device."""
+
     def __init__(self, client, event):
         self.client, self.event, self.path = client, event, f"/v1/events/{event}"
 
     async def post(self, path, **body):
-        """The response, or the code of its problem. Every request is sent twice."""
+        """Post twice to check idempotency, and return the response body or its error code."""
         body["scan_id"] = f"scan-{next(SCANS)}"
         first, second = [await self.client.post(f"{self.path}/{path}", json=body) for _ in range(2)]
         assert first.is_error == second.is_error
@@ -36,8 +38,8 @@ class Till:
         assert first.json() == second.json()
         return first.json()
 
-    async def sell(self, tickets=1, paid_by="at_door", **more):
-        return await self.post("door-sales", seats=[{"category": "std"}] * tickets, paid_by=paid_by, **more)
+    async def sell(self, tickets=1, paid_by="at_door", **fields):
+        return await self.post("door-sales", seats=[{"category": "std"}] * tickets, paid_by=paid_by, **fields)
 
     async def undo(self, sale, **body):
         return await self.post(f"door-sales/{sale['registration']}/undo", **body)
@@ -58,7 +60,7 @@ async def two_tills(rules=NEWEST_RULES, **settings):
         yield house, *[Till(house.client(await house.new_key("door")), event) for _ in range(2)]
 
 
-async def test_each_device_sums_up_its_own_evening():
+async def test_summary_covers_only_the_calling_device():
     """A refund counts for the device that paid it out, and organizers see all devices."""
     async with two_tills() as (house, till, other):
         assert (await house.organizer.post(f"{till.path}/close")).is_success
@@ -81,8 +83,8 @@ async def test_each_device_sums_up_its_own_evening():
         assert len(await organizer.totals()) == 5
 
 
-async def test_a_sale_is_paid_in_its_first_fact():
-    """Even if the event only offers bank transfers online."""
+async def test_sale_is_confirmed_and_paid_in_a_single_step():
+    """This holds even if the event's online checkout offers only bank transfers."""
     async with two_tills() as (house, till, _):
         sale = await till.sell(paid_by="terminal")
         order = (await house.organizer.get(f"/v1/registrations/{sale['registration']}")).json()[
@@ -120,8 +122,7 @@ async def test_an_online_order_is_not_printed_undone_or_refunded():
 @pytest.mark.parametrize("percent", [0, 30, 100])
 @pytest.mark.parametrize("cancelled", ["nothing", "order", "event"])
 async def test_each_ticket_is_refunded_once(cancelled, percent):
-    """By the refund terms, or in full after the organizer's cancellation; in any order,
-    and also if two devices try at once."""
+    """The amount follows the refund terms, or is the full price after the organizer's cancellation."""
     async with two_tills(refund_steps=[{"hours": 1, "percent": percent}] if percent else []) as (
         house,
         till,
@@ -135,18 +136,17 @@ async def test_each_ticket_is_refunded_once(cancelled, percent):
         for code in (sale["codes"][index] for index in (1, 0, 2)):
             preview = await till.post("door-refunds", ticket=code, dry_run=True)
             assert (preview["cash_minor"], preview["terminal_minor"]) == (0, refund_minor)
-            both = await asyncio.gather(
+            results = await asyncio.gather(
                 *(device.post("door-refunds", ticket=code) for device in (till, other))
             )
-            assert both.count(preview) == 1
+            assert results.count(preview) == 1
             assert await till.post("door-refunds", ticket=code) == "payment_refused"
         assert (await payment_of(house, sale["registration"]))[1:] == (3 * (2500 - refund_minor), 0)
 
 
 @pytest.mark.parametrize("percent", [None, 30, 100])
 @pytest.mark.parametrize("discount", [{"min_tickets": 2, "percent": 50}, GROUP_OF_FOUR])
-async def test_a_return_costs_the_same_as_online(discount, percent):
-    """After each returned ticket, including one that refunds nothing. The preview names the amount."""
+async def test_box_office_refund_matches_its_preview_and_an_online_cancellation(discount, percent):
     steps = [{"hours": 1, "percent": percent}] if percent else []
     settings = {"quantity_discounts": [discount], "refund_steps": steps, "returning": True}
     async with two_tills(payment={"at_door": True}, **settings) as (house, till, _):
@@ -166,7 +166,7 @@ async def test_a_return_costs_the_same_as_online(discount, percent):
 
 
 async def test_a_return_under_rules_12_refunds_the_whole_price():
-    """A pinned installation behaves like its release."""
+    """An installation pinned to rules 12 must behave like the release that introduced them."""
     async with two_tills(12, quantity_discounts=[GROUP_OF_FOUR]) as (_, till, _):
         code = (await till.sell(4))["codes"][0]
         for dry_run in True, False:
@@ -175,7 +175,7 @@ async def test_a_return_under_rules_12_refunds_the_whole_price():
 
 @pytest.mark.parametrize(("rules", "reissued"), [(12, True), (13, False)])
 async def test_undoing_an_invoiced_sale_issues_only_a_credit_note(rules, reissued):
-    """Rules 12 also issued an invoice for nothing."""
+    """Rules 12 also issued an invoice with a total of zero."""
     async with two_tills(rules) as (house, till, _):
         (await house.organizer.put("/v1/invoice-details", json=SELLER)).raise_for_status()
         sale = await till.sell(2, check_in=True)
@@ -197,19 +197,18 @@ async def test_an_undo_reverses_only_the_amount_that_is_handed_back():
         assert await till.undo(sale, paid_minor=5000) == "payment_refused"
 
 
-async def test_of_an_undo_and_a_refund_at_once_one_is_refused():
-    """Only one cashier is told to hand money back."""
+async def test_only_one_of_a_concurrent_undo_and_refund_succeeds():
     async with two_tills() as (_, till, other):
         sale = await till.sell(2)
-        both = await asyncio.gather(
+        results = await asyncio.gather(
             till.undo(sale, paid_minor=5000), other.post("door-refunds", ticket=sale["codes"][0])
         )
-        assert sum(isinstance(result, dict) for result in both) == 1
+        assert sum(isinstance(result, dict) for result in results) == 1
 
 
 @pytest.mark.usefixtures("nothing_is_cached")
 async def test_a_restore_pauses_the_box_office_too():
-    """It would sell the seats of lost orders again."""
+    """After a restore from backup, the box office could resell the seats of lost orders."""
     async with two_tills() as (house, till, _):
         await paused(house, all_sales=True)
         assert await till.sell() == "not_open"
@@ -217,8 +216,7 @@ async def test_a_restore_pauses_the_box_office_too():
         assert (await till.sell())["status"] == "confirmed"
 
 
-async def test_refusals_take_no_money():
-    """Only the accepted sale is in the summary."""
+async def test_refused_requests_do_not_appear_in_the_totals():
     terms = {"transfer": ACCOUNT, "cash_at_door": False}
     async with two_tills(payment=terms, pools=[{"key": "main", "capacity": 1}]) as (_, till, _):
         assert await till.sell() == "payment_refused"
@@ -230,8 +228,8 @@ async def test_refusals_take_no_money():
         assert await till.totals() == [("terminal", "payment", 1, 2500)]
 
 
-def test_earlier_rules_never_see_a_terminal():
-    """Their release could not read the command."""
+def test_card_terminal_payment_needs_rules_12():
+    """Earlier releases cannot decode the command."""
     assert required_rules(RecordPayment("", "", 1, source=MoneySource.TERMINAL)) == 12
 
 

@@ -1,4 +1,4 @@
-"""Check-in lists over HTTP, and the list of tickets that doors keep."""
+"""Tests of the check-in API and of the ticket list that check-in devices sync."""
 
 import hmac
 
@@ -11,27 +11,28 @@ LISTS = [
 ]
 
 
-async def scanned(client, event, scan, **body):
-    """The answer to a scan."""
-    sent = {"scan_id": scan, **body}
-    return await client.post(f"/v1/events/{event}/check-ins", json=sent)
+async def scanned(client, event, scan_id, **body):
+    payload = {"scan_id": scan_id, **body}
+    return await client.post(f"/v1/events/{event}/check-ins", json=payload)
 
 
 async def tickets_after(door, event, cursor=""):
-    """All changes since a cursor by seat, the next cursor, and the key of the hashes."""
-    found, complete = {}, False
+    """Return the tickets changed since the cursor, the next cursor, and the key of the code hashes.
+
+    The tickets are keyed by number, or are None if the device must sync from scratch.
+    """
+    tickets, complete = {}, False
     while not complete:
         query = {"cursor": cursor} if cursor else {}
         page = (await door.get(f"/v1/events/{event}/check-ins", params=query)).json()
-        found |= {each["seat"]: each for each in page["tickets"]}
+        tickets |= {ticket["seat"]: ticket for ticket in page["tickets"]}
         cursor, complete, key = page["next_cursor"], page["complete"], page["key"]
         if cursor is None:
             return None, "", key
-    return found, cursor, key
+    return tickets, cursor, key
 
 
-async def test_a_ticket_is_checked_in_on_each_list():
-    """As its QR code has it, or its code alone. Each refusal says what is wrong, and when it was used."""
+async def test_scan_accepts_qr_url_or_code_and_explains_each_refusal():
     async with a_house() as house:
         event = await house.open_event(check_in_lists=LISTS)
         other = await house.open_event(title="Other party")
@@ -40,7 +41,7 @@ async def test_a_ticket_is_checked_in_on_each_list():
         door = house.client(await house.new_key("check-in"))
         url = ticket_url("https://example.org", event, code)
         first = (await scanned(door, event, "a", ticket=url, list="day-1")).json()
-        assert [(each["list"], each["times"]) for each in first["check_ins"]] == [("day-1", 1)]
+        assert [(check_in["list"], check_in["times"]) for check_in in first["check_ins"]] == [("day-1", 1)]
         again = (await scanned(door, event, "b", ticket=code, list="day-1")).json()
         assert (again["refusal"], again["checked_in"]["time"]) == (
             "already_checked_in",
@@ -55,8 +56,8 @@ async def test_a_ticket_is_checked_in_on_each_list():
         assert (await scanned(door, event, "f", seat=seat["number"], holder=1)).status_code == 403
 
 
-async def test_doors_keep_a_list_without_codes_and_addresses():
-    """They recognize a ticket by a keyed hash of its code, and see changes of other doors at once."""
+async def test_synced_list_contains_no_ticket_codes_or_email_addresses():
+    """Devices recognize a ticket by a keyed hash of its code, and fetch changes incrementally."""
     async with a_house() as house:
         event = await house.open_event(payment={"at_door": True})
         (seat,) = (await house.register(event)).json()["registration"]["seats"]
@@ -74,21 +75,20 @@ async def test_doors_keep_a_list_without_codes_and_addresses():
         await until(lambda: board.last == house.ledger._tables.partitions[0].head.next_seq - 1)
         changed, cursor, _ = await tickets_after(door, event, cursor)
         assert changed[number]["checked_in_at"]
-        assert sorted(each["status"] for each in changed.values()) == ["cancelled", "valid"]
+        assert sorted(row["status"] for row in changed.values()) == ["cancelled", "valid"]
         assert (await tickets_after(door, event, cursor))[0] == {}
 
 
-async def test_doors_read_what_they_missed_from_the_ledger():
-    """After facts were lost, or when a door was away for long; after an erasure they start again."""
+async def test_sync_falls_back_to_the_ledger_and_restarts_after_an_erasure():
     async with a_house() as house:
         event = await house.open_event()
         door = house.client(await house.new_key("door"))
         _, cursor, _ = await tickets_after(door, event)
         await house.register(event)
         house.service.features.door_lists.reset_partition(0)
-        changed, later, _ = await tickets_after(door, event, cursor)
-        assert [each["name"] for each in changed.values()] == ["Ada"]
+        changed, next_cursor, _ = await tickets_after(door, event, cursor)
+        assert [ticket["name"] for ticket in changed.values()] == ["Ada"]
         erased = await house.organizer.post(f"/v1/events/{event}/erasures", json={"email": "ada@example.org"})
         assert erased.status_code == 200, erased.text
         house.service.features.door_lists.reset_partition(0)
-        assert (await tickets_after(door, event, later))[0] is None
+        assert (await tickets_after(door, event, next_cursor))[0] is None

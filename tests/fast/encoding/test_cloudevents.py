@@ -1,4 +1,4 @@
-"""Facts are CloudEvents 1.0 in structured JSON mode; the rules are those of its specification."""
+"""Checks that encoded facts (domain events) conform to CloudEvents 1.0 in structured JSON mode."""
 
 from __future__ import annotations
 
@@ -20,8 +20,7 @@ INT32 = range(-(2**31), 2**31)
 
 
 @pytest.mark.parametrize("kind", FactKind)
-def test_attributes_keep_the_rules(kind: FactKind):
-    """Names are lower-case letters and digits, required ones are there, none is empty or of no known type."""
+def test_attribute_names_and_types_conform_to_the_specification(kind: FactKind):
     event = json.loads(encode_fact(FACTS[kind]))
     assert event["specversion"] == "1.0"
     for name in ("id", "source", "type"):
@@ -40,23 +39,22 @@ def test_attributes_keep_the_rules(kind: FactKind):
     assert re.fullmatch(r"00-[0-9a-f]{32}-[0-9a-f]{16}-[0-9a-f]{2}", event["traceparent"])
 
 
-def test_optional_attributes_are_left_out():
-    """What there is nothing to say about is absent: an attribute must not be empty."""
+def test_empty_optional_attributes_are_omitted():
     numbered = replace(FACTS[FactKind.RULES_ADOPTED], trace="")
     event = json.loads(encode_fact(numbered))
     assert "subject" not in event
     assert "traceparent" not in event
 
 
-@given(places=st.lists(st.tuples(st.integers(0, 4_095), st.integers(1, 2**62)), unique=True, max_size=20))
-def test_source_and_id_name_one_fact(places: list[tuple[int, int]]):
-    """No two facts of a ledger have the same source and id."""
+@given(positions=st.lists(st.tuples(st.integers(0, 4_095), st.integers(1, 2**62)), unique=True, max_size=20))
+def test_source_and_id_uniquely_identify_a_fact(positions: list[tuple[int, int]]):
     example = FACTS[FactKind.EVENT_OPENED]
     events = [
-        json.loads(encode_fact(replace(example, partition=partition, seq=seq))) for partition, seq in places
+        json.loads(encode_fact(replace(example, partition=partition, seq=seq)))
+        for partition, seq in positions
     ]
-    assert len({(event["source"], event["id"]) for event in events}) == len(places)
-    assert [int(event["sequence"]) for event in events] == [seq for _, seq in places]
+    assert len({(event["source"], event["id"]) for event in events}) == len(positions)
+    assert [int(event["sequence"]) for event in events] == [seq for _, seq in positions]
 
 
 @given(ms=st.integers(0, 253_402_300_799_999))

@@ -1,4 +1,4 @@
-"""Boxes and keyed hashes."""
+"""Tests of the authenticated encryption of personal data, and of keyed hashes."""
 
 from __future__ import annotations
 
@@ -35,15 +35,13 @@ ADA = Person(
 )
 
 
-def test_a_box_opens_with_its_key():
-    """What was sealed is what is opened."""
-    box = encrypt_person(ADA, KEY, NONCE, EVENT, COMMAND, KEY_ID, 3)
-    assert decrypt_payload(box, EVENT, KEY) == ADA
-    assert b"Ada" not in box.sealed
+def test_payload_round_trips_and_hides_its_plaintext():
+    payload = encrypt_person(ADA, KEY, NONCE, EVENT, COMMAND, KEY_ID, 3)
+    assert decrypt_payload(payload, EVENT, KEY) == ADA
+    assert b"Ada" not in payload.sealed
 
 
-def test_without_its_key_nobody_reads_a_box():
-    """A destroyed key leaves nothing to read, and that is no error."""
+def test_decrypting_with_a_destroyed_key_returns_none():
     assert decrypt_payload(encrypt_person(ADA, KEY, NONCE, EVENT, COMMAND, KEY_ID, 3), EVENT, None) is None
 
 
@@ -58,34 +56,31 @@ def test_without_its_key_nobody_reads_a_box():
         {"sealed": b"\x02" + b"x" * 60},
     ],
 )
-def test_a_box_belongs_where_it_was_sealed(change):
-    """A box that was moved to another command, key or form, or altered, does not open."""
-    box = encrypt_person(ADA, KEY, NONCE, EVENT, COMMAND, KEY_ID, 3)
+def test_payload_with_altered_metadata_or_ciphertext_is_rejected(change):
+    payload = encrypt_person(ADA, KEY, NONCE, EVENT, COMMAND, KEY_ID, 3)
     with pytest.raises(DecryptionError):
-        decrypt_payload(replace(box, **change), EVENT, KEY)
+        decrypt_payload(replace(payload, **change), EVENT, KEY)
 
 
-def test_a_box_belongs_to_one_event_and_key():
-    """A box of another event, or under another key, does not open."""
-    box = encrypt_person(ADA, KEY, NONCE, EVENT, COMMAND, KEY_ID, 3)
+def test_payload_is_rejected_for_another_event_or_key():
+    payload = encrypt_person(ADA, KEY, NONCE, EVENT, COMMAND, KEY_ID, 3)
     with pytest.raises(DecryptionError):
-        decrypt_payload(box, "evt_" + "9" * 32, KEY)
+        decrypt_payload(payload, "evt_" + "9" * 32, KEY)
     with pytest.raises(DecryptionError):
-        decrypt_payload(box, EVENT, b"x" * 32)
+        decrypt_payload(payload, EVENT, b"x" * 32)
 
 
 @given(st.integers(0, 200), st.integers(0, 7))
-def test_no_bit_of_a_box_can_change(position, bit):
-    """Whichever bit is turned, the box does not open."""
-    box = encrypt_person(ADA, KEY, NONCE, EVENT, COMMAND, KEY_ID, 3)
-    sealed = bytearray(box.sealed)
-    sealed[position % len(sealed)] ^= 1 << bit
+def test_any_flipped_bit_is_detected(position, bit):
+    payload = encrypt_person(ADA, KEY, NONCE, EVENT, COMMAND, KEY_ID, 3)
+    ciphertext = bytearray(payload.sealed)
+    ciphertext[position % len(ciphertext)] ^= 1 << bit
     with pytest.raises(DecryptionError):
-        decrypt_payload(replace(box, sealed=bytes(sealed)), EVENT, KEY)
+        decrypt_payload(replace(payload, sealed=bytes(ciphertext)), EVENT, KEY)
 
 
-def test_hashes_are_kept_apart():
-    """Persons, codes and requests have hashes of their own domain, HMAC-SHA256 cut to 128 bits."""
+def test_keyed_hashes_are_domain_separated():
+    """Each is an HMAC-SHA256, truncated to 128 bits."""
     hashes = KeyedHashes(KEY)
     assert hashes.person("x") == hmac.digest(KEY, b"p\0x", hashlib.sha256).hex()[:32]
     assert len({hashes.person("x"), hashes.access_code("x"), hashes.request(b"x")}) == 3
@@ -94,8 +89,7 @@ def test_hashes_are_kept_apart():
 
 
 @pytest.mark.parametrize("code", ["Early Bird", "early–bird", "ÉTÉ 2031", "STRASSE", "\ua7c0x", "su\u200bn"])
-def test_codes_of_the_last_release_are_found(code):
-    """Whatever an organizer chose as a code there, people get in with it as it is written."""
+def test_access_codes_hashed_by_the_previous_release_still_match(code):
     stored = unicodedata.normalize("NFC", code).casefold()
     key = hmac.new(b"k" * 32, b"a\0" + stored.encode(), hashlib.sha256).digest()[:16].hex()
     assert key in KeyedHashes(b"k" * 32).access_codes(code)

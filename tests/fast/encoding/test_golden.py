@@ -1,4 +1,4 @@
-"""Records of version 1 stay readable: their bytes are kept as files."""
+"""Checks the version 1 encoding of commands and facts against frozen golden files."""
 
 from __future__ import annotations
 
@@ -24,28 +24,26 @@ from veltrix.encoding.wire import (
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_a_command_of_version_1_reads_as_it_was_meant(goldens: Goldens, kind: str):
-    """Each kind of command is written as its golden file says, and the file reads back as the value."""
+def test_command_encodes_to_and_decodes_from_its_golden_file(goldens: Goldens, kind: str):
     goldens.check(f"commands/v1/{kind}.json", encode_command(ENVELOPES[kind]) + b"\n", frozen=True)
     assert decode_command((GOLDEN / f"commands/v1/{kind}.json").read_bytes()) == ENVELOPES[kind]
 
 
 @pytest.mark.parametrize("kind", FactKind)
-def test_a_fact_of_version_1_reads_as_it_was_meant(goldens: Goldens, kind: FactKind):
-    """Each kind of fact is written as its golden file says, and the file reads back as the value."""
+def test_fact_encodes_to_and_decodes_from_its_golden_file(goldens: Goldens, kind: FactKind):
     goldens.check(f"facts/v1/{kind}.json", encode_fact(FACTS[kind]) + b"\n", frozen=True)
     assert decode_fact((GOLDEN / f"facts/v1/{kind}.json").read_bytes()) == FACTS[kind]
 
 
-def test_no_golden_file_is_left_over():
-    """Each file stands for a kind that there is: a kind is never taken away."""
+def test_golden_files_match_the_known_kinds():
+    """A kind must never be removed, because stored logs may contain it."""
     assert {path.stem for path in (GOLDEN / "commands/v1").iterdir()} == set(KINDS)
     assert {path.stem for path in (GOLDEN / "facts/v1").iterdir()} == set(FactKind)
 
 
 @dataclass
 class Spec:
-    """A value with two fields that came later."""
+    """Sample type with two fields that were added after its first release."""
 
     slug: str
     venue: str | None = field(default=None, metadata=ADDED_LATER)
@@ -53,7 +51,7 @@ class Spec:
 
 
 @pytest.mark.parametrize(
-    ("spec", "written"),
+    ("spec", "encoded"),
     [
         (Spec("a"), b'{"slug":"a"}'),
         (Spec("a", seats=10), b'{"slug":"a","seats":10}'),
@@ -61,14 +59,14 @@ class Spec:
         (Spec(',"seats":1', "b", 2), b'{"slug":",\\"seats\\":1","venue":"b","seats":2}'),
     ],
 )
-def test_a_later_field_is_left_out_while_it_has_its_default(spec: Spec, written: bytes):
-    """A value without the field keeps its bytes, whichever of several later fields are set."""
-    assert msgspec.json.encode(without_added_defaults(spec)) == written
+def test_a_later_field_is_left_out_while_it_has_its_default(spec: Spec, encoded: bytes):
+    """Values that do not use a newer field must keep their original encoding."""
+    assert msgspec.json.encode(without_added_defaults(spec)) == encoded
 
 
 @dataclass
 class Tour:
-    """A value that always had fields with the names of `Spec`'s later ones."""
+    """Sample type whose original fields have the same names as `Spec`'s newer ones."""
 
     stops: tuple[Spec, ...]
     venue: str | None = None
@@ -77,13 +75,13 @@ class Tour:
 
 def test_a_field_with_the_same_name_in_another_type_is_written():
     """Defaults are left out by type, not by the name of the field."""
-    written = msgspec.json.encode(without_added_defaults(Tour((Spec("a"),))))
-    assert written == b'{"stops":[{"slug":"a"}],"venue":null,"seats":1}'
+    encoded = msgspec.json.encode(without_added_defaults(Tour((Spec("a"),))))
+    assert encoded == b'{"stops":[{"slug":"a"}],"venue":null,"seats":1}'
 
 
 @pytest.mark.parametrize("kind", KINDS)
-def test_a_reader_ignores_fields_that_it_does_not_know(kind: str):
-    """A later writer may add a field to a command without breaking a reader of today."""
+def test_decoder_ignores_unknown_fields(kind: str):
+    """Newer writers must be able to add fields without breaking older readers."""
     value = json.loads(encode_command(ENVELOPES[kind]))
     value["later"] = 1
     value["body"]["later"] = {"more": [1, 2, 3]}
@@ -91,10 +89,9 @@ def test_a_reader_ignores_fields_that_it_does_not_know(kind: str):
 
 
 @pytest.mark.parametrize("kind", FactKind)
-def test_a_reader_does_not_mind_order_or_space(kind: FactKind):
-    """JSON written by others, in another order and with spaces, is the same fact."""
+def test_decoder_ignores_key_order_and_whitespace(kind: FactKind):
     value = json.loads(encode_fact(FACTS[kind]))
-    other = json.dumps(dict(reversed(value.items())), indent=2).encode()
-    assert decode_fact(other) == FACTS[kind]
+    reordered = json.dumps(dict(reversed(value.items())), indent=2).encode()
+    assert decode_fact(reordered) == FACTS[kind]
     command = json.loads(encode_command(ENVELOPES["register"]))
     assert decode_command(json.dumps(dict(reversed(command.items()))).encode()) == ENVELOPES["register"]

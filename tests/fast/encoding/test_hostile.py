@@ -1,4 +1,4 @@
-"""Reading any bytes gives a value or raises `WireError`."""
+"""Tests that decoding arbitrary bytes as a command or fact either succeeds or raises `WireError`."""
 
 from __future__ import annotations
 
@@ -35,13 +35,13 @@ anything = st.recursive(
 
 
 def command_value(kind: str = "register") -> dict[str, Any]:
-    """An example as a JSON object."""
+    """Return the sample command of this kind as a JSON object."""
     value: dict[str, Any] = json.loads(encode_command(ENVELOPES[kind]))
     return value
 
 
 def refusal_of(value: object) -> Refusal:
-    """Why a command is none."""
+    """Assert that decoding fails, and return the reason."""
     raw = value if isinstance(value, bytes) else json.dumps(value).encode()
     with pytest.raises(WireError) as caught:
         decode_command(raw)
@@ -56,16 +56,14 @@ def refusal_of(value: object) -> Refusal:
 @example(b'{"v":1,"kind":"register","body":' + DEEP)
 @example(b"NaN")
 @example(b"\x00")
-def test_random_bytes_are_no_value(raw: bytes):
-    """Random bytes, deep nesting and the like raise `WireError` and nothing else."""
+def test_random_bytes_raise_wire_error(raw: bytes):
     for decode in (decode_command, decode_fact):
         with pytest.raises(WireError):
             decode(raw)
 
 
 @given(kind=st.sampled_from(list(KINDS)), data=st.data())
-def test_a_damaged_command_is_refused_or_read(kind: str, data: st.DataObject):
-    """With bytes overwritten, cut out or put in, a command is a value or a `WireError`."""
+def test_corrupted_command_is_rejected_or_round_trips(kind: str, data: st.DataObject):
     raw = damaged(encode_command(ENVELOPES[kind]), data)
     try:
         decoded = decode_command(raw)
@@ -76,8 +74,7 @@ def test_a_damaged_command_is_refused_or_read(kind: str, data: st.DataObject):
 
 
 @given(kind=st.sampled_from(FactKind), data=st.data())
-def test_a_damaged_fact_is_refused_or_read(kind: FactKind, data: st.DataObject):
-    """The same for facts."""
+def test_corrupted_fact_is_rejected_or_round_trips(kind: FactKind, data: st.DataObject):
     raw = damaged(encode_fact(FACTS[kind]), data)
     try:
         decoded = decode_fact(raw)
@@ -88,18 +85,19 @@ def test_a_damaged_fact_is_refused_or_read(kind: FactKind, data: st.DataObject):
 
 
 def damaged(raw: bytes, data: st.DataObject) -> bytes:
-    """The bytes with one stretch replaced."""
+    """Return the bytes with a random slice replaced."""
     start = data.draw(st.integers(0, len(raw)))
     end = data.draw(st.integers(start, min(len(raw), start + 20)))
     return raw[:start] + data.draw(st.binary(max_size=8)) + raw[end:]
 
 
-@given(kind=st.sampled_from(list(KINDS)), wrong=anything, data=st.data())
-def test_a_field_of_another_type_is_refused_or_read(kind: str, wrong: Any, data: st.DataObject):
-    """Any JSON in the place of any field is a value or a `WireError`."""
+@given(kind=st.sampled_from(list(KINDS)), replacement=anything, data=st.data())
+def test_arbitrary_json_in_any_field_raises_nothing_but_wire_error(
+    kind: str, replacement: Any, data: st.DataObject
+):
     value = command_value(kind)
     inner = data.draw(st.sampled_from([value, value["body"] or value]))
-    inner[data.draw(st.sampled_from(sorted(inner)))] = wrong
+    inner[data.draw(st.sampled_from(sorted(inner)))] = replacement
     with suppress(WireError):
         decode_command(json.dumps(value).encode())
 
@@ -130,8 +128,10 @@ def test_a_field_of_another_type_is_refused_or_read(kind: str, wrong: Any, data:
     ],
     ids=str,
 )
-def test_what_is_wrong_is_named(change: dict[str, Any], refusal: Refusal):
-    """Another version or kind is unknown, before anything else is judged; the rest is malformed."""
+def test_invalid_envelope_is_refused_as_unknown_version_or_malformed(
+    change: dict[str, Any], refusal: Refusal
+):
+    """An unknown version or kind takes precedence over all other errors."""
     assert refusal_of({**command_value(), **change}) is refusal
 
 
@@ -166,8 +166,8 @@ NUMBERS = [
 
 
 @pytest.mark.parametrize(("kind", "field"), NUMBERS, ids=str)
-def test_numbers_are_such_as_every_store_can_hold(kind: str, field: str):
-    """A whole number beyond 53 bits is malformed: JSON elsewhere and 64-bit columns would not hold it."""
+def test_integer_beyond_53_bits_is_malformed(kind: str, field: str):
+    """Other JSON parsers cannot represent larger integers exactly."""
     value = command_value(kind)
     for number in (0, INT_MAX, -INT_MAX):
         value["body"][field] = number
@@ -177,42 +177,43 @@ def test_numbers_are_such_as_every_store_can_hold(kind: str, field: str):
         assert refusal_of(value) is Refusal.MALFORMED
 
 
-def test_every_number_of_a_command_is_bounded():
-    """The list above is complete."""
-    found = {
+def test_integer_field_list_is_complete():
+    integer_fields = {
         (kind, field)
         for kind in KINDS
         for field, value in command_value(kind)["body"].items()
         if isinstance(value, int) and not isinstance(value, bool)
     }
-    assert found == set(NUMBERS)
+    assert integer_fields == set(NUMBERS)
 
 
 BOX = {"key_id": "key_1", "command": "cmd_1", "form_version": 1, "sealed": ""}
 CHECKED_WHEN_READ = ("status", "id", "kind", "actor", "source", "sealed")
-"""Their form is fixed, or they may be as long as the record."""
+"""Fields exempt from the length check: they have a fixed format, or only the record size limits them."""
 
 
 @pytest.mark.parametrize("kind", KINDS)
 def test_every_text_of_a_command_is_bounded(kind: str):
-    """A text that no request can lead to is readable, because old logs may have it, but named as wrong. An
-    event's specification has its own limits."""
+    """An overlong text still decodes, because old logs may contain one, but is reported as invalid."""
     assert describe_invalid_value(ENVELOPES[kind]) == ""
     value = command_value(kind)
-    most = limits.COMMAND_TEXT_MAX_CHARS
+    max_chars = limits.COMMAND_TEXT_MAX_CHARS
     for inner, prefix in ((value, ""), (value["body"], "body."), (value["body"].get("box", {}), "body.box.")):
         for name, text in list(inner.items()):
             if isinstance(text, str) and name not in CHECKED_WHEN_READ:
-                inner[name] = "x" * most
+                inner[name] = "x" * max_chars
                 assert describe_invalid_value(decode_command(json.dumps(value).encode())) == ""
-                inner[name] = "x" * (most + 1)
-                found = describe_invalid_value(decode_command(json.dumps(value).encode()))
-                assert found == f"{prefix}{name} has {most + 1} characters; at most {most} are accepted"
+                inner[name] = "x" * (max_chars + 1)
+                message = describe_invalid_value(decode_command(json.dumps(value).encode()))
+                assert (
+                    message
+                    == f"{prefix}{name} has {max_chars + 1} characters; at most {max_chars} are accepted"
+                )
                 inner[name] = text
 
 
 @pytest.mark.parametrize(
-    ("kind", "change", "named"),
+    ("kind", "change", "expected_prefix"),
     [
         ("register", {"categories": ["std", "x" * 501]}, "body.categories"),
         ("register", {"addons": [{"seat": 0, "category": "x" * 501}]}, "body.addons"),
@@ -223,20 +224,20 @@ def test_every_text_of_a_command_is_bounded(kind: str):
     ],
     ids=str,
 )
-def test_other_values_that_no_store_expects_are_wrong(kind: str, change: dict[str, Any], named: str):
-    """Keys in a list, and times that cannot be written as a date."""
+def test_overlong_nested_texts_and_impossible_times_are_reported(
+    kind: str, change: dict[str, Any], expected_prefix: str
+):
     value = command_value(kind)
     value["body"].update(change)
-    assert describe_invalid_value(decode_command(json.dumps(value).encode())).startswith(named)
+    assert describe_invalid_value(decode_command(json.dumps(value).encode())).startswith(expected_prefix)
 
 
 @pytest.mark.parametrize("path", ["pools.0.capacity", "categories.1.window.opens_ms", "form.version"])
 def test_numbers_inside_a_specification_are_bounded_too(path: str):
-    """Also where they lie deep."""
     value = command_value("create_event")
-    *where, last = path.split(".")
+    *parents, last = path.split(".")
     inner = value["body"]["spec"]
-    for step in where:
+    for step in parents:
         inner = inner[int(step)] if step.isdecimal() else inner[step]
     inner[last] = "here"
     for digits in (16, 30, 5_000):
@@ -251,7 +252,7 @@ def test_numbers_inside_a_specification_are_bounded_too(path: str):
     [("a\x00b", True), ("a\\u0000b", False), ("a\\\x00b", True), ("\\\\u0000", False), ("\x01", False)],
 )
 def test_a_text_with_a_nul_is_malformed(person: str, refused: bool):
-    """NUL cannot be stored everywhere; a text that merely spells its escape can."""
+    """Some stores cannot hold NUL. A text that only spells out its escape sequence is valid."""
     value = command_value()
     value["body"]["person"] = person
     raw = json.dumps(value).encode()
@@ -262,21 +263,19 @@ def test_a_text_with_a_nul_is_malformed(person: str, refused: bool):
 
 
 @pytest.mark.parametrize("escape", [rb"\ud800", rb"\udc00", rb"\ud800\ud800", rb"\ud83d"])
-def test_half_a_character_is_malformed(escape: bytes):
-    """A surrogate without its other half is no text, and could not be written again."""
+def test_lone_surrogate_is_malformed(escape: bytes):
     raw = encode_command(ENVELOPES["register"]).replace(b'"std"', b'"st' + escape + b'"')
     assert refusal_of(raw) is Refusal.MALFORMED
 
 
-@pytest.mark.parametrize("again", [b'"v":2', b'"kind":"transfer"', b'"kind":"dance"'])
-def test_a_version_or_kind_that_is_given_twice_is_malformed(again: bytes):
-    """JSON with a key twice means what the reader likes; where it decides how to read, it means nothing."""
+@pytest.mark.parametrize("duplicate", [b'"v":2', b'"kind":"transfer"', b'"kind":"dance"'])
+def test_a_version_or_kind_that_is_given_twice_is_malformed(duplicate: bytes):
+    """Duplicate JSON keys are ambiguous, and these two determine how the rest is decoded."""
     raw = encode_command(ENVELOPES["register"])
-    assert refusal_of(raw[:-1] + b"," + again + b"}") is Refusal.MALFORMED
+    assert refusal_of(raw[:-1] + b"," + duplicate + b"}") is Refusal.MALFORMED
 
 
-def test_an_oversized_record_is_not_even_read():
-    """One byte more than the bound is oversized, whatever the bytes say; at the bound it is read."""
+def test_record_above_the_size_limit_is_refused_before_parsing():
     raw = encode_command(ENVELOPES["register"])
     assert decode_command(raw.ljust(limits.RECORD_MAX_BYTES)) == ENVELOPES["register"]
     assert refusal_of(raw.ljust(limits.RECORD_MAX_BYTES + 1)) is Refusal.OVERSIZED
@@ -312,10 +311,11 @@ FACT_DAMAGE: list[tuple[str, Any]] = [
 ]
 
 
-@pytest.mark.parametrize(("field", "wrong"), FACT_DAMAGE, ids=str)
-def test_a_fact_says_one_thing_in_one_way(field: str, wrong: Any):
-    """A fact whose envelope is of another version, contradicts itself or is written otherwise is none."""
+@pytest.mark.parametrize(("field", "replacement"), FACT_DAMAGE, ids=str)
+def test_fact_with_an_unknown_inconsistent_or_non_canonical_envelope_is_rejected(
+    field: str, replacement: Any
+):
     value = json.loads(encode_fact(FACTS[FactKind.REGISTRATION_CONFIRMED]))
-    value[field] = wrong
+    value[field] = replacement
     with pytest.raises(WireError):
         decode_fact(json.dumps(value).encode())

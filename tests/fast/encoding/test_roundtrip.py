@@ -1,4 +1,4 @@
-"""Written values are read back equal, and equal values have equal bytes."""
+"""Property tests that commands, facts and event specifications survive encoding and decoding."""
 
 from __future__ import annotations
 
@@ -47,7 +47,7 @@ PLAIN: dict[Any, st.SearchStrategy[Any]] = {
 
 @cache
 def values_of(hint: Any) -> st.SearchStrategy[Any]:
-    """Values of a type as annotations write it: any value, sensible or not."""
+    """Return a strategy for any value of the annotated type, whether valid in the domain or not."""
     if hint in PLAIN:
         return PLAIN[hint]
     origin, arguments = get_origin(hint), get_args(hint)
@@ -63,9 +63,11 @@ def values_of(hint: Any) -> st.SearchStrategy[Any]:
         return st.sampled_from(hint)
     assert is_dataclass(hint) or issubclass(hint, Struct), f"no values of {hint} are known"
     assert isinstance(hint, type)
-    # Money can contain money that was taken from it, so the parts wait until one is drawn.
+    # Deferred because the money types are recursive.
     fields = get_type_hints(hint)
-    return st.deferred(lambda: st.builds(hint, **{name: values_of(each) for name, each in fields.items()}))
+    return st.deferred(
+        lambda: st.builds(hint, **{name: values_of(field_type) for name, field_type in fields.items()})
+    )
 
 
 identities = st.integers().map(lambda seed: command_id([str(seed)]))
@@ -73,8 +75,7 @@ identities = st.integers().map(lambda seed: command_id([str(seed)]))
 
 @settings(max_examples=settings().max_examples * 4)
 @given(kind=st.sampled_from(list(KINDS)), data=st.data())
-def test_commands_come_back(kind: str, data: st.DataObject):
-    """Any envelope reads back as itself and is written as the same bytes again."""
+def test_any_command_round_trips(kind: str, data: st.DataObject):
     hints = get_type_hints(Envelope) | {"body": KINDS[kind]}
     drawn = {name: data.draw(values_of(hint), name) for name, hint in hints.items() if name != "id"}
     envelope = Envelope(id=data.draw(identities), **drawn)
@@ -84,32 +85,30 @@ def test_commands_come_back(kind: str, data: st.DataObject):
 
 
 @given(kind=st.sampled_from(FactKind), data=st.data())
-def test_facts_come_back(kind: FactKind, data: st.DataObject):
-    """Any fact reads back as itself and is written as the same bytes again."""
+def test_any_fact_round_trips(kind: FactKind, data: st.DataObject):
     hints = {name: hint for name, hint in get_type_hints(Fact).items() if name != "kind"}
     fact = Fact(kind, **{name: data.draw(values_of(hint), name) for name, hint in hints.items()})
-    place = data.draw(st.tuples(st.integers(0, 4_095), st.integers(1, 2**62), st.integers(0, 2**62)))
+    position = data.draw(st.tuples(st.integers(0, 4_095), st.integers(1, 2**62), st.integers(0, 2**62)))
     log_time_ms = data.draw(st.integers(0, 253_402_300_799_999))
-    numbered = NumberedFact(*place, data.draw(identities), log_time_ms, data.draw(texts), fact)
+    numbered = NumberedFact(*position, data.draw(identities), log_time_ms, data.draw(texts), fact)
     raw = encode_fact(numbered)
     assert decode_fact(raw) == numbered
     assert encode_fact(decode_fact(raw)) == raw
 
 
 @given(values_of(EventSpec))
-def test_specifications_come_back(spec: EventSpec):
-    """Any specification reads back as itself."""
+def test_any_event_specification_round_trips(spec: EventSpec):
     assert decode_spec(encode_spec(spec)) == spec
     assert decode_spec(encode_spec(spec).decode()) == spec
 
 
 def test_maps_keep_their_order():
-    """Choices and languages come back in the order in which they were given: people see them in it."""
+    """Choices and languages are displayed in their stored order."""
     title = Text("en", {"en": "a", "de": "b"})
     spec = EventSpec(**{**_fields(any_spec(Random(1), "conf")), "title": title})
-    read = decode_spec(encode_spec(spec))
-    assert list(read.title.values) == ["en", "de"]
-    assert encode_spec(read) == encode_spec(spec)
+    decoded = decode_spec(encode_spec(spec))
+    assert list(decoded.title.values) == ["en", "de"]
+    assert encode_spec(decoded) == encode_spec(spec)
 
 
 def _fields(spec: EventSpec) -> dict[str, Any]:
@@ -117,8 +116,7 @@ def _fields(spec: EventSpec) -> dict[str, Any]:
 
 
 @given(st.randoms(use_true_random=True))
-def test_what_is_decided_comes_back(random: Random):
-    """Commands and facts of a random evening read back as themselves."""
+def test_commands_and_facts_of_a_random_scenario_round_trip(random: Random):
     partition = Partition(PartitionState(0, rules_version=NEWEST_RULES))
     created = partition.judge(
         partition.envelope(CreateEvent(any_spec(random, "conf", NEWEST_RULES), "key_hash"))

@@ -1,4 +1,4 @@
-"""How a process handles records that are newer than itself, during an upgrade."""
+"""Tests of how an old process handles records in a newer format during an upgrade."""
 
 from __future__ import annotations
 
@@ -13,8 +13,7 @@ from veltrix.encoding.wire import COMMAND_VERSION, FACT_VERSION, WireError, deco
 
 
 @pytest.mark.parametrize("path", sorted((GOLDEN / "commands").glob("v1/*.json")), ids=lambda path: path.stem)
-def test_a_command_of_a_newer_version_is_refused_by_name(path: Path):
-    """A reader that is too old says so, whatever else the record holds; it neither guesses nor stops."""
+def test_newer_command_is_refused_as_an_unknown_version(path: Path):
     newer = {
         **json.loads(path.read_text(encoding="utf-8")),
         "v": COMMAND_VERSION + 1,
@@ -25,17 +24,16 @@ def test_a_command_of_a_newer_version_is_refused_by_name(path: Path):
     assert raised.value.refusal is Refusal.UNKNOWN_VERSION
 
 
-def test_a_fact_of_a_newer_version_is_none_of_ours():
-    """A feed that meets one has a gap there, and the ledger fills it."""
+def test_newer_fact_is_rejected():
+    """A fact feed treats the rejected fact as a gap, and fills it from the ledger."""
     for path in (GOLDEN / "facts").glob("v1/*.json"):
-        written = json.loads(path.read_text(encoding="utf-8"))
-        written["type"] = written["type"].replace(f".v{FACT_VERSION}", f".v{FACT_VERSION + 1}")
+        fact = json.loads(path.read_text(encoding="utf-8"))
+        fact["type"] = fact["type"].replace(f".v{FACT_VERSION}", f".v{FACT_VERSION + 1}")
         with pytest.raises(WireError):
-            decode_fact(json.dumps(written).encode())
+            decode_fact(json.dumps(fact).encode())
 
 
 def test_every_version_that_was_ever_written_has_its_golden_files():
-    """The versions that can be read are those that golden files hold: none is left out in between."""
     for kind, newest in (("commands", COMMAND_VERSION), ("facts", FACT_VERSION)):
-        held = {path.name for path in (GOLDEN / kind).iterdir()}
-        assert held == {f"v{number}" for number in range(1, newest + 1)}
+        versions = {path.name for path in (GOLDEN / kind).iterdir()}
+        assert versions == {f"v{number}" for number in range(1, newest + 1)}

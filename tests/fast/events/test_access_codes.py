@@ -1,4 +1,4 @@
-"""Access codes can be read again by their organizer, and by nobody else."""
+"""Tests that access codes are stored encrypted, and that only their organizer can read them back."""
 
 from __future__ import annotations
 
@@ -23,8 +23,7 @@ async def log_of(house: Any) -> bytes:
     return b"".join(record.value for record in await house.log.read(0, 0, 1_000, 0))
 
 
-async def test_a_code_is_read_again_as_it_was_typed():
-    """Also by a key that only reads, and after a change that keeps it by its id. The public gets none."""
+async def test_code_is_returned_as_typed_to_the_organizer_but_not_to_the_public():
     async with a_house() as house:
         event = await house.open_event(access_codes=SPEAKERS)
         path = f"/v1/events/{event}"
@@ -36,7 +35,6 @@ async def test_a_code_is_read_again_as_it_was_typed():
 
 
 async def test_a_code_is_never_stored_in_clear_text():
-    """Neither the log nor the facts have it."""
     async with a_house() as house:
         event = await house.open_event(access_codes=SPEAKERS)
         log, facts = await log_of(house), await house.organizer.get("/v1/facts")
@@ -48,7 +46,7 @@ async def test_a_code_is_never_stored_in_clear_text():
 
 
 async def test_old_rules_store_only_the_hash():
-    """The last release would drop the text when it decides. The code works, and sending it again adds it."""
+    """A release with rules 10 would drop the text. Resending the code after the upgrade stores it."""
     async with a_house(rules_version=10) as house:
         event = await house.open_event(access_codes=SPEAKERS)
         assert b'"encrypted"' not in await log_of(house)
@@ -59,20 +57,20 @@ async def test_old_rules_store_only_the_hash():
         assert await codes_of(house.organizer, event) == [TEXT]
 
 
-async def test_the_dates_of_a_series_get_the_codes():
-    """Nobody has to type them again."""
+async def test_occurrences_of_a_series_inherit_the_codes():
     async with a_house() as house:
         day = local_today() + timedelta(days=2)
         times = {"starts_at": f"{day}T10:00", "ends_at": f"{day}T12:00"}
         event = await house.open_event(access_codes=SPEAKERS, **times)
-        made = await house.organizer.post("/v1/series", json={"event": event, "rule": "FREQ=WEEKLY;COUNT=2"})
-        await settled(house, made.json()["id"])
-        dates = (await house.organizer.get(f"/v1/series/{made.json()['id']}/dates")).json()["items"]
+        response = await house.organizer.post(
+            "/v1/series", json={"event": event, "rule": "FREQ=WEEKLY;COUNT=2"}
+        )
+        await settled(house, response.json()["id"])
+        dates = (await house.organizer.get(f"/v1/series/{response.json()['id']}/dates")).json()["items"]
         assert [await codes_of(house.organizer, date["event"]) for date in dates] == [[TEXT], [TEXT]]
 
 
-async def test_a_copy_gets_the_codes():
-    """They work there, although its key is another one."""
+async def test_copied_event_inherits_working_codes_despite_its_different_key():
     async with a_house() as house:
         event = await house.open_event(access_codes=SPEAKERS)
         body = copy_request_body((await house.organizer.get(f"/v1/events/{event}")).json())
@@ -81,8 +79,8 @@ async def test_a_copy_gets_the_codes():
         assert (await house.register(copy, person(access_code=TEXT))).status_code == 201
 
 
-async def test_a_series_with_an_old_code_passes_a_new_code_on():
-    """Its dates have only the hash of the old one, but its template has the text."""
+async def test_new_code_propagates_through_a_series_that_has_a_hash_only_code():
+    """The occurrences have only the old code's hash, but the series template has its text."""
     async with a_house(rules_version=10) as house:
         day = local_today() + timedelta(days=2)
         event = await house.open_event(

@@ -1,4 +1,4 @@
-"""A new time or place is named in mails and on pages, and reveals nothing private."""
+"""Tests that a new time or venue is announced in mails and on pages without leaking private details."""
 
 import asyncio
 import re
@@ -23,7 +23,7 @@ async def change(house, event, **patch):
 
 
 async def announced(mailbox):
-    """Recipient, subject and text of the mails about changes."""
+    """Wait for delivery, and return the recipient, subject and text of each announcement."""
     await asyncio.sleep(20)
     mails = [(mail.recipient, opened(mail.content)) for mail in mailbox.sent.values()]
     rows = [(to, str(mail.message["subject"]), mail.text) for to, mail in mails]
@@ -64,7 +64,7 @@ async def test_mail_and_pages_say_what_changed():
 
 @in_simulated_time
 async def test_applicants_and_unanswered_invitees_are_notified_without_the_link():
-    """Once each. Neither the note nor the previous venue reveals the link."""
+    """Neither the change note nor the previous venue may reveal the join link."""
     async with a_host(venue=LINK, needs_approval=True) as host:
         await host.decline(await host.invite(GRACE))
         await host.invite("Bob <bob@example.org>")
@@ -86,7 +86,6 @@ async def test_applicants_and_unanswered_invitees_are_notified_without_the_link(
 
 
 async def test_a_moved_day_is_announced_with_its_own_times():
-    """Not with those of the whole course."""
     days = [{"starts_at": f"2031-10-0{day}T19:00", "ends_at": f"2031-10-0{day}T21:00"} for day in (1, 3, 8)]
     async with a_house() as house:
         event = await house.open_event(days=days, starts_at=days[0]["starts_at"], ends_at=days[2]["ends_at"])
@@ -97,7 +96,7 @@ async def test_a_moved_day_is_announced_with_its_own_times():
         assert "New time: Saturday" in html and "Instead of Friday" in html
 
 
-async def test_note_and_silence_apply_to_all_later_dates():
+async def test_change_note_and_notify_flag_apply_to_later_occurrences():
     """A new room in the same building is named in full."""
     async with a_house() as house:
         series = await a_series(house)
@@ -115,7 +114,7 @@ async def test_note_and_silence_apply_to_all_later_dates():
 
 @in_simulated_time
 async def test_earlier_rules_change_an_event_but_refuse_a_note():
-    """They would lose it."""
+    """Rules 11 cannot store the note."""
     async with a_shop(rules_version=11) as (house, _, event):
         assert "changes" not in await change(house, event, venue="Quay")
         refused = await house.organizer.patch(f"/v1/events/{event}", json=MOVE)

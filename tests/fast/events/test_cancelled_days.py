@@ -1,4 +1,4 @@
-"""What becomes of day tickets, passes and the waitlist when a festival's day is cancelled."""
+"""Tests of day tickets, all-day tickets and the waitlist when one day of a festival is cancelled."""
 
 from __future__ import annotations
 
@@ -38,7 +38,7 @@ async def order(house, event, name, *categories, addons=()):
 
 
 async def orders_once(house, event, *statuses):
-    """The event's orders, as soon as they have these statuses."""
+    """Wait until the event's orders have these statuses, and return them."""
     rows = []
 
     async def have_statuses():
@@ -49,8 +49,7 @@ async def orders_once(house, event, *statuses):
     return rows
 
 
-async def test_a_sold_out_day_blocks_no_pass_once_it_is_cancelled():
-    """The waitlist comes first."""
+async def test_cancelling_a_sold_out_day_makes_all_day_tickets_available_again():
     async with a_house() as house:
         event = await house.open_event(**FESTIVAL)
         await order(house, event, "Ada", "pass", "pass", "pass")
@@ -62,7 +61,7 @@ async def test_a_sold_out_day_blocks_no_pass_once_it_is_cancelled():
 
 @pytest.mark.parametrize(("refund", "amount"), [(True, "refund_minor"), (False, "undecided_minor")])
 async def test_tickets_without_another_day_are_cancelled(refund, amount):
-    """Whether paid, unpaid or waiting. None is confirmed or promoted on the way, and other tickets stay."""
+    """Paid, unpaid and waitlisted tickets are all cancelled, and none is confirmed or promoted meanwhile."""
     async with a_house() as house:
         event = await house.open_event(**FESTIVAL)
         ada = await order(house, event, "Ada", "sun", addons=["meal"])
@@ -83,7 +82,7 @@ async def test_tickets_without_another_day_are_cancelled(refund, amount):
 
 
 def test_a_late_payment_brings_back_no_ticket_for_a_cancelled_day():
-    """The day's job passes over expired orders."""
+    """The day's refund job skips expired orders, so the payment itself must check the day."""
     partition = under_rules()
     days = [Day(f"day-{day}", f"2027-05-0{day}T10:00", f"2027-05-0{day}T18:00") for day in (1, 2)]
     ticket = category("std", price_minor=3000, valid_days=("day-2",))

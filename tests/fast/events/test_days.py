@@ -1,4 +1,4 @@
-"""An event with several days in the API: its list, changes, check-ins, attendance and refunds."""
+"""API tests of multi-day events: the list of days, moving and cancelling a day, attendance and refunds."""
 
 import csv
 import io
@@ -34,8 +34,8 @@ CODES = (
 WITHOUT_TIMES = {name: value for name, value in EVENT.items() if name not in ("starts_at", "ends_at")}
 
 
-def evening(date, starts="18:00", ends="20:00", **more):
-    return {"starts_at": f"2031-{date}T{starts}", "ends_at": f"2031-{date}T{ends}", **more}
+def evening(date, starts="18:00", ends="20:00", **fields):
+    return {"starts_at": f"2031-{date}T{starts}", "ends_at": f"2031-{date}T{ends}", **fields}
 
 
 def set_clock(house, date):
@@ -49,9 +49,9 @@ def faults(response):
 
 
 def _code_of(error):
-    """The one of these tests' faults whose English words the error has."""
-    words = texts("en", "faults")
-    patterns = {code: re.sub(r"\\\{.*?\\\}", ".*", re.escape(words[code]["fault"])) for code in CODES}
+    """Return the fault code whose English message matches the error."""
+    messages = texts("en", "faults")
+    patterns = {code: re.sub(r"\\\{.*?\\\}", ".*", re.escape(messages[code]["fault"])) for code in CODES}
     return next(code for code in CODES if re.search(patterns[code], " ".join(error.values())))
 
 
@@ -79,8 +79,8 @@ async def notices_since_cancellation(house):
     return holders, [notice.kind for fact in facts for notice in buyer_notices(fact)]
 
 
-async def test_a_rule_becomes_a_list_with_the_same_local_times():
-    """Also across a clock change. The event spans its days, and a copy has them shifted."""
+async def test_recurrence_rule_expands_to_days_with_the_same_local_times():
+    """The days cross a daylight saving change. A copy of the event has shifted days."""
     async with a_house() as house:
         await house.adopted()
         body = WITHOUT_TIMES | {"days": RULE | {"without": ["2031-03-20"]}}
@@ -100,8 +100,7 @@ async def test_a_rule_becomes_a_list_with_the_same_local_times():
         assert faults(series) == [("/event", "days_in_series")]
 
 
-async def test_wrong_days_are_explained():
-    """Each fault points into the request."""
+async def test_invalid_days_report_the_field_and_the_fault():
     cases = [
         ({}, "/starts_at", "missing"),
         ({"days": [evening("03-20"), evening("03-13")]}, "/days/1/starts_at", "day_order"),
@@ -130,15 +129,14 @@ async def test_wrong_days_are_explained():
 
 
 async def test_days_need_the_current_rules():
-    """Release 0.7.0 would lose them."""
+    """Release 0.7.0 (rules 10) would drop the days."""
     async with a_house(rules_version=10) as house:
         await house.adopted()
         response = await house.organizer.post("/v1/events", json=EVENT | COURSE)
         assert response.json()["type"].endswith("upgrade_in_progress")
 
 
-async def test_a_day_that_people_registered_for_is_not_removed():
-    """Before that it can be. Other changes keep the days and their keys."""
+async def test_day_can_be_removed_only_before_anyone_registers():
     async with a_house() as house:
         await house.adopted()
         event = await house.open_event(**COURSE)
@@ -186,7 +184,7 @@ async def test_moving_and_cancelling_change_the_span_and_the_feed():
 
 
 async def test_attendance_is_listed_and_exported_by_day():
-    """A scan without a list counts for today, if that is one of the days. Who came stays listed."""
+    """A scan without a list counts for the current day. Attendees stay listed after cancelling."""
     async with a_house() as house:
         await house.adopted()
         event = await house.open_event(**COURSE)
@@ -195,8 +193,8 @@ async def test_attendance_is_listed_and_exported_by_day():
         ticket = registration["seats"][0]["ticket"]
         await house.register(event, person("Bo"))
 
-        async def scan(**more):
-            body = {"ticket": ticket, "scan_id": strong_key(), **more}
+        async def scan(**fields):
+            body = {"ticket": ticket, "scan_id": strong_key(), **fields}
             response = await house.organizer.post(f"{path}/check-ins", json=body)
             return "admitted" if response.is_success else response.json()["refusal"]
 
@@ -235,7 +233,6 @@ async def test_attendance_is_listed_and_exported_by_day():
 
 
 async def test_a_bulk_check_in_counts_for_the_current_day():
-    """Who came on an earlier day is checked in again."""
     async with a_house() as house:
         await house.adopted()
         event = await house.open_event(**COURSE)
@@ -282,8 +279,7 @@ async def test_each_cancelled_day_refunds_its_share_once_with_one_mail():
         assert (await notices_since_cancellation(house))[0][-2:] == ["cancelled", "refunded"]
 
 
-async def test_the_payer_gets_the_share_of_a_ticket_that_was_passed_on():
-    """And it is not refunded again in the new holder's registration."""
+async def test_day_refund_for_a_transferred_ticket_goes_to_its_payer_once():
     async with a_shop(**COURSE) as (house, provider, event):
         ada, _, payment = await paid(house, provider, event, "Ada", 2)
         await house.organizer.post(f"/v1/registrations/{ada}/transfer", json=BO | {"seat": 1})
@@ -299,7 +295,7 @@ async def test_the_payer_gets_the_share_of_a_ticket_that_was_passed_on():
 
 
 async def test_the_refund_job_is_not_misled_by_a_stale_read(monkeypatch):
-    """A former primary may still show the day as scheduled, which would mean that nothing is to be done."""
+    """A former database primary may still show the day as scheduled, and the job would then do nothing."""
     async with a_shop(**COURSE) as (house, _, event):
         ada, _ = await bought(house, event, "Ada")
         queries = house.service.base.ports.queries
@@ -318,8 +314,7 @@ async def test_the_refund_job_is_not_misled_by_a_stale_read(monkeypatch):
         assert await balance(house, ada) == (15_750, 0)
 
 
-async def test_a_course_that_has_begun_says_so():
-    """Its page shows which days are over, and the price is for the others."""
+async def test_page_of_a_started_course_shows_past_and_remaining_days():
     transfer = {"account_holder": "Acme", "iban": "DE02120300000000202051"}
     async with a_house() as house:
         await house.adopted()
@@ -332,7 +327,7 @@ async def test_a_course_that_has_begun_says_so():
 
 
 async def test_the_calendar_file_has_only_the_tickets_days():
-    """The organizer's list with a day's key says which."""
+    """A check-in list with a day's key determines which ticket types are valid on that day."""
     categories = [{"key": "std"}, {"key": "full"}]
     lists = [{"key": "day-2", "title": "Workshop", "categories": ["full"]}]
     async with a_house() as house:
@@ -343,7 +338,6 @@ async def test_the_calendar_file_has_only_the_tickets_days():
 
 
 async def test_a_corrected_invoice_names_the_cancelled_day():
-    """It explains the lower price."""
     async with business.a_business(**COURSE) as (house, event):
         registration, _ = await business.registered(house, event)
         await business.invoiced(house, registration)

@@ -1,4 +1,7 @@
-"""The published proof and list of a draw."""
+"""Tests of the published proof, entry list and results with which anyone can verify a draw (ticket lottery).
+
+The draw's randomness comes from a drand beacon, which is fetched from relays.
+"""
 
 import asyncio
 import json
@@ -22,7 +25,7 @@ def known(proof):
 
 
 async def verified(house, event, directory, public_key=draw_protocol.QUICKNET.public_key):
-    """What `veltrix draw verify` finds in the downloaded files."""
+    """Download the draw's files and verify them as `veltrix draw verify` does."""
     proof, entries = directory / "proof", directory / "entries"
     proof.write_bytes((await house.public.get(f"/v1/events/{event}/draw")).content)
     entries.write_bytes((await house.public.get(f"/v1/events/{event}/draw/entries")).content)
@@ -89,10 +92,9 @@ async def test_each_phase_shows_only_what_is_known():
     assert "reg_" not in json.dumps(done)
 
 
-async def test_the_files_give_everybody_their_place(tmp_path):
-    """With the real adapter and a relay. Unconfirmed, withdrawn and late people are not listed, and erasing
-    one who is changes nothing."""
-    with drand_double(lambda: house.clock.now_ms()) as double:  # noqa: PLW0108 - the house comes later
+async def test_published_files_reproduce_the_drawn_order(tmp_path):
+    """Unconfirmed, withdrawn and late entries are not listed. Erasing a listed person changes no file."""
+    with drand_double(lambda: house.clock.now_ms()) as double:  # noqa: PLW0108 - the variable is bound later
         beacon = DrandRelays([double.url], PUBLIC_KEY, 60)
         async with a_house(quick(beacon_public_key=PUBLIC_KEY), beacon=beacon) as house:
             draw = await open_draw(house)
@@ -103,7 +105,10 @@ async def test_the_files_give_everybody_their_place(tmp_path):
             await draw.close()
             await draw.request("Late")
             await draw.finish()
-            stored = sorted([await draw.stored(entry) for entry in entries], key=lambda one: one.entry.place)
+            stored = sorted(
+                [await draw.stored(entry) for entry in entries],
+                key=lambda registration: registration.entry.place,
+            )
             erased = await house.organizer.post(
                 f"/v1/events/{draw.event}/erasures", json={"email": "ada@example.org"}
             )
@@ -117,23 +122,23 @@ async def test_the_files_give_everybody_their_place(tmp_path):
 
 
 async def test_the_proof_shows_that_the_beacon_was_given_up_or_never_used(tmp_path):
-    """Both pass as weaker proofs, also with an empty list."""
+    """Such draws still verify, with a reported weakness, even if the list is empty."""
     async with a_house() as house:
-        alone = await open_draw(house, beacon=False)
-        await alone.finish()
+        without_beacon = await open_draw(house, beacon=False)
+        await without_beacon.finish()
         given_up = await open_draw(house)
         await given_up.enter()
         await given_up.make_beacon_overdue()
         (await house.organizer.post(f"/v1/events/{given_up.event}/draw/give-up-beacon")).raise_for_status()
         await given_up.finish()
-        results = [await verified(house, draw.event, tmp_path) for draw in (alone, given_up)]
+        results = [await verified(house, draw.event, tmp_path) for draw in (without_beacon, given_up)]
     assert [(result.failures, result.weaknesses, len(result.order)) for result in results] == [
         ({}, [Weakness.NO_BEACON], 0),
         ({}, [Weakness.GIVEN_UP], 1),
     ]
 
 
-async def test_the_files_show_who_removed_entries_and_the_seats_outside(tmp_path):
+async def test_files_disclose_removed_entries_and_seats_given_outside_the_draw(tmp_path):
     """Seats cannot be added after closing. What a winner does afterwards changes no file."""
     async with a_house() as house:
         draw = await open_draw(house)
@@ -141,8 +146,8 @@ async def test_the_files_show_who_removed_entries_and_the_seats_outside(tmp_path
         ada, bob, _, dan = [await draw.enter(name) for name in NAMES[:4]]
         await house.organizer.post(f"{path}/registrations", json=person("Guest"))
         await draw.make_beacon_overdue()
-        more = await house.organizer.patch(path, json={"pools": [{"key": "main", "capacity": 9}]})
-        assert [error["field"] for error in more.json()["errors"]] == ["/pools"]
+        response = await house.organizer.patch(path, json={"pools": [{"key": "main", "capacity": 9}]})
+        assert [error["field"] for error in response.json()["errors"]] == ["/pools"]
         await house.public.post(f"/v1/registrations/{ada['link']}/cancel")
         await house.organizer.post(f"/v1/registrations/{bob['registration']['id']}/cancel")
         await house.organizer.post(f"{path}/erasures", json={"email": "cyd@example.org"})
@@ -158,8 +163,8 @@ async def test_the_files_show_who_removed_entries_and_the_seats_outside(tmp_path
 
 @pytest.mark.parametrize("gives_up", [True, False])
 async def test_without_a_relay_entries_close_and_the_round_waits(gives_up, tmp_path):
-    """The wait is a task. It ends with a round that is still to come, or by giving up."""
-    with drand_double(lambda: house.clock.now_ms()) as double:  # noqa: PLW0108 - the house comes later
+    """The organizer sees a task until a relay is reachable again or the beacon is given up."""
+    with drand_double(lambda: house.clock.now_ms()) as double:  # noqa: PLW0108 - the variable is bound later
         double.fault, beacon = Fault.DOWN, DrandRelays([double.url], PUBLIC_KEY, 60)
         async with a_house(quick(beacon_public_key=PUBLIC_KEY), beacon=beacon) as house:
             draw = await open_draw(house)
@@ -182,7 +187,7 @@ async def test_without_a_relay_entries_close_and_the_round_waits(gives_up, tmp_p
 
 @pytest.mark.parametrize("file", ["draw", "draw/entries", "draw/results"])
 async def test_only_public_draws_have_files(file):
-    """A draft has none even for its organizer, whose response a proxy would share."""
+    """A draft's files are hidden even from its organizer, because a proxy could cache the response."""
     async with a_house() as house:
         await house.adopted()
         draft = (await house.organizer.post("/v1/events", json=EVENT | {"draw": draw_body(house)})).json()[
@@ -192,7 +197,7 @@ async def test_only_public_draws_have_files(file):
             assert (await house.organizer.get(f"/v1/events/{event}/{file}")).status_code == 404
 
 
-async def test_a_crowd_shares_one_build_of_the_list():
+async def test_concurrent_requests_share_one_build_of_the_list():
     """Every coding has the same content, and the list can be revalidated."""
     async with a_house() as house:
         draw = await open_draw(house)
@@ -210,8 +215,7 @@ async def test_a_crowd_shares_one_build_of_the_list():
     assert responses[0].headers["cache-control"] == "public, max-age=86400, immutable"
 
 
-async def test_a_list_that_cannot_be_rebuilt_is_not_served_or_remembered():
-    """Neither when the ledger fails, nor when it has other entries than were fixed."""
+async def test_list_is_neither_served_nor_cached_if_the_ledger_fails_or_disagrees():
 
     async def failing(_):
         raise Unavailable("the ledger is down")
@@ -230,8 +234,7 @@ async def test_a_list_that_cannot_be_rebuilt_is_not_served_or_remembered():
     assert statuses == [503, 503, 200]
 
 
-async def test_old_lists_make_room(monkeypatch):
-    """The newest is kept however large it is."""
+async def test_full_cache_evicts_old_lists_but_keeps_the_newest(monkeypatch):
     monkeypatch.setattr(limits, "DRAW_LISTS_CACHED_BYTES", 1)
     async with a_house() as house:
         first, second = await open_draw(house), await open_draw(house)

@@ -1,4 +1,4 @@
-"""A draw through the API, with the worker that closes and reveals it."""
+"""API tests of draws (ticket lotteries), including the background worker that closes and reveals them."""
 
 import asyncio
 import csv
@@ -28,8 +28,7 @@ async def view_of(house, entry):
     return (await house.public.get(f"/v1/registrations/{entry['link']}")).json()["registration"]
 
 
-async def test_a_draw_runs_by_itself(monkeypatch):
-    """Places and waitlist positions agree in views, exports and webhooks, and the audit repeats it."""
+async def test_draw_runs_automatically_and_views_exports_webhooks_and_audit_agree(monkeypatch):
     monkeypatch.setattr(limits, "DRAWN_PER_DECISION", 3)
     async with a_house() as house:
         draw = await open_draw(house)
@@ -59,8 +58,7 @@ async def test_a_draw_runs_by_itself(monkeypatch):
         assert (report.passed, report.draws) == (True, 1)
 
 
-async def test_only_the_mail_lets_an_entry_in():
-    """Neither the response nor its link is enough."""
+async def test_entry_is_verified_only_with_the_mailed_code():
     async with a_house() as house:
         draw = await open_draw(house)
         entry = await draw.request()
@@ -74,8 +72,8 @@ async def test_only_the_mail_lets_an_entry_in():
         assert (await draw.verify(entry)).json()["registration"]["status"] == "entered"
 
 
-async def test_without_its_round_a_draw_waits_for_the_organizer():
-    """Until then the secret is in no record, and other events sell."""
+async def test_draw_waits_for_an_overdue_beacon_until_the_organizer_gives_up():
+    """Meanwhile the secret stays out of the log, and other events keep selling."""
     async with a_house() as house:
         draw = await open_draw(house)
         await draw.enter()
@@ -90,8 +88,7 @@ async def test_without_its_round_a_draw_waits_for_the_organizer():
         assert progress.secret.encode() not in before
 
 
-async def test_a_new_process_finds_a_draw_whose_continuation_is_lost(monkeypatch):
-    """What is due is in the ledger."""
+async def test_restarted_service_resumes_a_draw_whose_follow_up_command_was_lost(monkeypatch):
     async with a_house() as house:
         draw = await open_draw(house, beacon=False)
         entry = await draw.enter()
@@ -112,7 +109,7 @@ async def test_a_new_process_finds_a_draw_whose_continuation_is_lost(monkeypatch
 
 
 async def test_a_corrected_entry_counts_for_its_new_mailbox():
-    """Once that is confirmed. Only then is the old one free again. One that has an entry is refused."""
+    """The old mailbox is freed only when the new one is verified. A mailbox with an entry is refused."""
     async with a_house() as house:
         draw = await open_draw(house)
         entry, _ = await draw.enter("Ada"), await draw.enter("Bo")
@@ -129,8 +126,7 @@ async def test_a_corrected_entry_counts_for_its_new_mailbox():
         await draw.enter("Ada")
 
 
-async def test_erasing_an_entrant_leaves_a_fixed_list():
-    """The list has nothing of the person. The entry is skipped."""
+async def test_erasing_an_entrant_cancels_the_entry_but_keeps_the_fixed_list():
     async with a_house() as house:
         draw = await open_draw(house)
         entry = await draw.enter("Ada")
@@ -149,7 +145,6 @@ async def test_erasing_an_entrant_leaves_a_fixed_list():
 
 
 async def test_an_unverified_entry_is_exported_and_erased():
-    """It counts for nothing, but has personal data. Once erased, it cannot enter."""
     async with a_house() as house:
         draw = await open_draw(house)
         entry, address = await draw.request("Ada"), {"email": "ada@example.org"}
@@ -178,8 +173,8 @@ def selection(house, event, ids):
 
 
 @pytest.mark.parametrize("scan", [attendee_search, export, selection])
-async def test_a_scan_that_overlaps_the_draw_has_everybody_once(scan, monkeypatch):
-    """The draw moves rows to both sides of its position. Erasures and data exports search for attendees."""
+async def test_paginated_scan_during_a_draw_returns_each_registration_once(scan, monkeypatch):
+    """The draw reorders rows across the scan's cursor. Erasures and data exports rely on such scans."""
     async with a_house() as house:
         draw = await open_draw(house)
         ids = [(await draw.enter(name))["registration"]["id"] for name in NAMES]
@@ -194,7 +189,7 @@ async def test_a_scan_that_overlaps_the_draw_has_everybody_once(scan, monkeypatc
 
 
 async def test_a_selection_keeps_its_order_through_a_draw():
-    """A message that is being sent finds its position by it."""
+    """A bulk message that is being sent tracks its progress by this order."""
     async with a_house() as house:
         draw = await open_draw(house)
         entries = tuple([(await draw.enter(name))["registration"]["id"] for name in NAMES])
@@ -202,8 +197,7 @@ async def test_a_selection_keeps_its_order_through_a_draw():
         assert await select_registration_ids(house.service.base.people, house.signer, event, {}) == entries
 
 
-async def test_a_draw_brings_a_waitlist_and_survives_other_changes():
-    """Once somebody has entered, it cannot be removed."""
+async def test_draw_enables_a_waitlist_and_cannot_be_removed_after_the_first_entry():
     async with a_house() as house:
         draw = await open_draw(house, waitlist=None)
         path = f"/v1/events/{draw.event}"
@@ -216,8 +210,7 @@ async def test_a_draw_brings_a_waitlist_and_survives_other_changes():
             assert [error["field"] for error in refused.json()["errors"]] == [field]
 
 
-async def test_a_draw_closes_in_the_future():
-    """Nobody could enter otherwise."""
+async def test_closing_time_in_the_past_is_rejected():
     async with a_house() as house:
         refused = await house.organizer.post(
             "/v1/events", json=EVENT | {"draw": {"closes_at": "2020-01-01T00:00:00Z"}}
@@ -225,8 +218,7 @@ async def test_a_draw_closes_in_the_future():
         assert [error["field"] for error in refused.json()["errors"]] == ["/draw/closes_at"]
 
 
-async def test_a_copy_has_another_secret():
-    """Its time moves with the event."""
+async def test_copied_event_gets_a_new_secret_and_a_shifted_closing_time():
     async with a_house() as house:
         path = f"/v1/events/{await house.open_event(draw=draw_body(house))}"
         original = (await house.organizer.get(path)).json()

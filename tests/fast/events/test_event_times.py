@@ -1,4 +1,4 @@
-"""Events on the nights when clocks change."""
+"""Tests of event times around daylight saving changes and across time zones."""
 
 from __future__ import annotations
 
@@ -27,43 +27,41 @@ from tests.support.site.ticket_form import words
         ),
     ],
 )  # fmt: skip
-async def test_each_end_of_an_event_has_its_offset(starts, ends, start_time, end_time, page):
-    """The API and the page say which instants are meant, also of times that the clock shows twice."""
+async def test_start_and_end_each_have_their_own_utc_offset(starts, ends, start_time, end_time, page):
+    """The offsets disambiguate local times that occur twice."""
     async with a_house() as house:
         event = await house.open_event(starts_at=starts, ends_at=ends, venue="Online")
-        shown = (await house.public.get(f"/v1/events/{event}")).json()
-        assert (shown["starts_at"], shown["ends_at"]) == (starts, ends)
-        assert (shown["start_time"], shown["end_time"]) == (start_time, end_time)
+        body = (await house.public.get(f"/v1/events/{event}")).json()
+        assert (body["starts_at"], body["ends_at"]) == (starts, ends)
+        assert (body["start_time"], body["end_time"]) == (start_time, end_time)
         text = (await house.public.get(f"/e/{event}?lang=en")).text
         assert page in words(text)
         assert f'"startDate":"{start_time}","endDate":"{end_time}"' in text
 
 
-async def test_a_time_that_the_clock_skips_is_named():
-    """On the night when clocks go forward there is no 02:30; whoever asks for it learns that."""
+async def test_time_skipped_by_daylight_saving_is_rejected_with_an_explanation():
     async with a_house(deciding=False) as house:
         times = {"starts_at": "2031-03-30T02:30", "ends_at": "2031-03-30T06:00"}
-        answer = await house.organizer.post("/v1/events", json=EVENT | times)
-        (error,) = answer.json()["errors"]
+        response = await house.organizer.post("/v1/events", json=EVENT | times)
+        (error,) = response.json()["errors"]
         assert error["field"] == "/starts_at"
         assert "clocks go forward" in error["fault"]
 
 
-async def test_an_event_does_not_end_before_it_starts():
-    """On any other night an end before the start stays a mistake."""
+async def test_end_before_start_is_rejected_on_a_night_without_a_clock_change():
     async with a_house(deciding=False) as house:
         times = {"starts_at": "2031-10-27T02:30", "ends_at": "2031-10-27T02:15"}
-        answer = await house.organizer.post("/v1/events", json=EVENT | times)
-        assert [error["field"] for error in answer.json()["errors"]] == ["/ends_at"]
+        response = await house.organizer.post("/v1/events", json=EVENT | times)
+        assert [error["field"] for error in response.json()["errors"]] == ["/ends_at"]
 
 
-async def test_only_people_who_come_to_a_place_read_tomorrow():
-    """For others, the same moment may be on another day."""
+async def test_only_in_person_events_say_tomorrow_instead_of_the_date():
+    """Online attendees may be in a time zone where the date differs."""
     closes = datetime.now(UTC) + timedelta(days=1)
     async with a_house() as house:
-        for venue, near in (("Old Town Hall", True), ("Online", False)):
+        for venue, in_person in (("Old Town Hall", True), ("Online", False)):
             ticket = {"key": "std", "closes_at": closes.strftime("%Y-%m-%dT12:00:00Z")}
             event = await house.open_event(venue=venue, categories=[ticket], time_zone="UTC")
             page = (await house.public.get(f"/e/{event}?lang=en")).text
-            assert ("tomorrow" in page) is near
-            assert (f"{closes.day}\u00a0{closes:%B}" in page.replace(" ", "\u00a0")) is not near
+            assert ("tomorrow" in page) is in_person
+            assert (f"{closes.day}\u00a0{closes:%B}" in page.replace(" ", "\u00a0")) is not in_person

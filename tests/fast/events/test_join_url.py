@@ -25,12 +25,12 @@ ONLINE = {
 }
 
 
-async def link_of(office, name, **more):
-    return (await office.house.register(office.event, person(name, **more))).json()["link"]
+async def link_of(office, name, **options):
+    return (await office.house.register(office.event, person(name, **options))).json()["link"]
 
 
 async def new_mails(office):
-    """The mails since the last call, by the name in the address."""
+    """Return the mails sent since the last call, by the local part of the recipient's address."""
     await office.until(office.notification.settled)
     mails = {}
     for mail in office.mailbox.sent.values():
@@ -89,7 +89,7 @@ async def test_the_link_is_on_no_public_route_and_in_no_mail_to_others():
             if operation.method == "GET" and not operation.path.endswith("stream")
         ]
 
-        async def showing_link(links):
+        async def routes_showing_link(links):
             paths = {
                 re.sub(r"\{(\w+)\}", lambda match, link=link: values.get(match[1], link), template): template
                 for template in templates
@@ -99,14 +99,17 @@ async def test_the_link_is_on_no_public_route_and_in_no_mail_to_others():
                 paths[path] for path in paths if SECRET.encode() in (await house.public.get(path)).content
             }
 
-        assert await showing_link([applicant, cancelled, previous, unpaid, waiting]) == set()
+        assert await routes_showing_link([applicant, cancelled, previous, unpaid, waiting]) == set()
         templates = [template for template in templates if "{event}" not in template]
-        assert await showing_link([holder]) >= {"/r/{link}", "/r/{link}/tickets", "/r/{link}/calendar.ics"}
+        assert await routes_showing_link([holder]) >= {
+            "/r/{link}",
+            "/r/{link}/tickets",
+            "/r/{link}/calendar.ics",
+        }
         assert (await house.public.get(f"/v1/registrations/{holder}")).json()["join_url"] == LINK
 
 
 async def test_a_new_link_is_mailed_only_to_holders():
-    """It is in the text and in the calendar entry."""
     async with an_office(**ONLINE) as office:
         await link_of(office, "Ada")
         await link_of(office, "Una", category="paid")
@@ -121,7 +124,7 @@ async def test_a_new_link_is_mailed_only_to_holders():
         assert mail.calendar["location"] == new_link
 
 
-async def test_an_organizers_template_brings_the_link_with_the_tickets():
+async def test_custom_template_includes_the_link_in_its_ticket_list():
     """Templates that were written before the event went online need no change."""
     async with an_office(**ONLINE) as office:
         text = {"subject": "Welcome", "text": "{{ seats }}\n{{ link }}"}
@@ -136,7 +139,6 @@ async def test_an_organizers_template_brings_the_link_with_the_tickets():
     [(None, "Online", "Online"), ("Boathouse, Quay 4", "Boathouse, or online", "Mixed")],
 )
 async def test_the_public_page_says_that_the_event_is_online(venue, place, mode):
-    """With its time zone, and for search engines."""
     async with a_house() as house:
         page = (await house.public.get(f"/e/{await house.open_event(**ONLINE, venue=venue)}")).text
         for expected in (
@@ -153,13 +155,12 @@ async def test_the_public_page_says_that_the_event_is_online(venue, place, mode)
     "link", ["http://a.example/x", "javascript:alert(1)", "https://", "https://a b", "x"]
 )
 async def test_only_https_links_are_accepted(link):
-    """The fault names the field."""
     async with a_house() as house:
         refused = await house.organizer.post("/v1/events", json=EVENT | {"join_url": link})
         assert [fault["field"] for fault in refused.json()["errors"]] == ["/join_url"]
 
 
-async def test_pinned_rules_know_no_link():
+async def test_join_url_is_refused_under_rules_10():
     """Release 0.7.0 could not read such an event."""
     async with a_house(rules_version=10) as house:
         refused = await house.organizer.post("/v1/events", json=EVENT | {"join_url": LINK})
@@ -167,7 +168,7 @@ async def test_pinned_rules_know_no_link():
 
 
 async def test_the_console_sets_changes_and_removes_the_link():
-    """Before a change, it says how many holders get a mail."""
+    """The console asks for confirmation first, because ticket holders will be notified."""
     async with a_console() as (house, _, browser):
         member = await browser()
         await member.open("/console/events/new")
@@ -185,8 +186,8 @@ async def test_the_console_sets_changes_and_removes_the_link():
 
 
 @pytest.mark.parametrize("venue", [None, "Online"])
-async def test_an_online_event_has_no_door_to_pay_at(venue):
-    """At a hybrid one the link waits for the money, unless the organizer lets a guest pay later."""
+async def test_payment_at_the_door_is_rejected_for_an_online_event(venue):
+    """A hybrid event allows it, but withholds the link until payment unless the organizer defers it."""
     at_door = ONLINE | {"payment": {"at_door": True}}
     async with a_house() as house:
         refused = await house.organizer.post("/v1/events", json=EVENT | at_door | {"venue": venue})
@@ -198,12 +199,11 @@ async def test_an_online_event_has_no_door_to_pay_at(venue):
             json=person("Bo", category="paid") | {"arrangement": "pay_later"},
             headers={"idempotency-key": strong_key()},
         )
-        pages = [await house.public.get(f"/r/{made.json()['link']}") for made in (buyer, guest)]
+        pages = [await house.public.get(f"/r/{response.json()['link']}") for response in (buyer, guest)]
         assert [SECRET in page.text for page in pages] == [False, True]
 
 
 async def test_the_console_says_why_a_webinar_cannot_be_paid_at_the_door():
-    """In the form for a new event."""
     async with a_console() as (_, _, browser):
         member = await browser()
         await member.open("/console/events/new")
@@ -222,7 +222,7 @@ async def test_a_guest_whose_ticket_is_cancelled_does_not_get_the_link():
             {"category": "std"},
             {"category": "std", "attendee": {"name": "Gus", "email": "gus@example.org"}},
         ]
-        made = (await house.register(office.event, order)).json()
+        created = (await house.register(office.event, order)).json()
         (mail,) = (await new_mails(office))["gus"]
         guest = re.search(r"/r/(\w+)", mail.text)[1]
 
@@ -232,8 +232,8 @@ async def test_a_guest_whose_ticket_is_cancelled_does_not_get_the_link():
 
         assert await shows_link(guest) == [True, True]
         cancelled = await house.public.post(
-            f"/v1/registrations/{made['link']}/cancel",
-            json={"seat": made["registration"]["seats"][1]["number"]},
+            f"/v1/registrations/{created['link']}/cancel",
+            json={"seat": created["registration"]["seats"][1]["number"]},
             headers={"idempotency-key": strong_key()},
         )
         assert cancelled.status_code == 200
@@ -241,11 +241,11 @@ async def test_a_guest_whose_ticket_is_cancelled_does_not_get_the_link():
         mails = await new_mails(office)
         assert not any(SECRET in whole(mail) for mail in mails.get("gus", []))
         assert await shows_link(guest) == [False, False]
-        assert await shows_link(made["link"]) == [True, True]
+        assert await shows_link(created["link"]) == [True, True]
 
 
 @pytest.mark.parametrize("venue", [None, "Boathouse"])
-async def test_only_an_event_with_a_door_shows_qr_codes(venue):
+async def test_qr_codes_are_shown_only_for_an_event_with_a_venue(venue):
     """The link may be typed without its scheme."""
     async with an_office(**ONLINE | {"join_url": LINK.removeprefix("https://")}, venue=venue) as office:
         page = (await office.house.public.get(f"/r/{await link_of(office, 'Ada')}")).text
@@ -254,8 +254,7 @@ async def test_only_an_event_with_a_door_shows_qr_codes(venue):
         assert ('class="qr"' in page) == ("cid:ticket" in mail.html) == bool(venue)
 
 
-async def test_a_webinar_from_the_console_has_room_and_takes_each_address_once():
-    """Like any new event, it has the defaults for applications and invitations."""
+async def test_new_webinar_defaults_to_a_large_capacity_and_one_registration_per_email():
     async with a_console() as (house, _, browser):
         member = await browser()
         await member.open("/console/events/new")

@@ -1,4 +1,4 @@
-"""The language of an event's texts: on its pages, in stored data, for mails."""
+"""Tests of which language is chosen for an event's pages and stored for its registrants."""
 
 from __future__ import annotations
 
@@ -10,7 +10,7 @@ TITLE = {"default": "en-US", "values": {"en-US": "Evening", "de-DE": "Abend", "i
 
 
 @pytest.mark.parametrize(
-    ("query", "accepted", "title", "page"),
+    ("query", "accept_language", "title", "page_language"),
     [
         ("?lang=de", "", "Abend", "de"),
         ("?lang=DE", "en", "Abend", "de"),
@@ -25,61 +25,63 @@ TITLE = {"default": "en-US", "values": {"en-US": "Evening", "de-DE": "Abend", "i
         ("", ";q=0.5,,\xff", "Evening", "en"),
     ],
 )
-async def test_a_page_finds_the_text_for_its_reader(query, accepted, title, page):
-    """Region and letter case hide no text, and nothing that a browser sends fails a page."""
+async def test_page_language_follows_the_query_and_accept_language(
+    query, accept_language, title, page_language
+):
+    """Matching tolerates other regions and letter case, and malformed values never cause an error."""
     async with a_house() as house:
         event = await house.open_event(title=TITLE)
-        headers = {"accept-language": accepted.encode("latin-1")} if accepted else {}
-        shown = await house.public.get(f"/e/{event}{query}", headers=headers)
-        assert shown.status_code == 200
-        assert f">{title}</h1>" in shown.text
-        assert shown.headers["content-language"] == page
+        headers = {"accept-language": accept_language.encode("latin-1")} if accept_language else {}
+        response = await house.public.get(f"/e/{event}{query}", headers=headers)
+        assert response.status_code == 200
+        assert f">{title}</h1>" in response.text
+        assert response.headers["content-language"] == page_language
 
 
-async def test_a_reader_who_names_no_language_gets_the_events():
-    """A German event is German for who sends no Accept-Language, unless the address says otherwise."""
+async def test_event_language_is_the_default_without_accept_language():
     async with a_house() as house:
         event = await house.open_event(title={"default": "de", "values": {"de": "Abend"}})
         assert (await house.public.get(f"/e/{event}")).headers["content-language"] == "de"
         assert (await house.public.get(f"/e/{event}?lang=en")).headers["content-language"] == "en"
-        made = (await house.register(event)).json()
-        registration = (await house.organizer.get(f"/v1/registrations/{made['registration']['id']}")).json()
+        created = (await house.register(event)).json()
+        registration = (
+            await house.organizer.get(f"/v1/registrations/{created['registration']['id']}")
+        ).json()
         assert registration["contact"]["locale"] == "de"
-        page = await house.public.get(f"/r/{made['link']}")
+        page = await house.public.get(f"/r/{created['link']}")
         assert page.headers["content-language"] == "de"
 
 
 async def test_imported_guests_get_the_events_language():
-    """What the importer's browser speaks says nothing about the guests."""
+    """The importer's browser language says nothing about the guests."""
     async with a_house() as house:
         event = await house.open_event(title={"default": "de", "values": {"de": "Abend"}})
-        sent = await house.organizer.post(
+        response = await house.organizer.post(
             f"/v1/events/{event}/imports",
             content=b"name,email,categories\nAda,ada@example.org,std\n",
             headers={"content-type": "text/csv", "accept-language": "en"},
         )
-        assert sent.status_code == 200
+        assert response.status_code == 200
         (row,) = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         assert row["contact"]["locale"] == "de"
 
 
 @pytest.mark.parametrize(
-    ("sent", "kept"), [("de_DE", "de-DE"), ("tlh", "tlh"), ("zh-Hant-TW", "zh-Hant-TW"), ("x-own", "x-own")]
+    ("locale", "stored"),
+    [("de_DE", "de-DE"), ("tlh", "tlh"), ("zh-Hant-TW", "zh-Hant-TW"), ("x-own", "x-own")],
 )
-async def test_well_formed_locales_are_taken(sent, kept):
-    """A locale that nobody knows, or that is spelled as systems do, is no reason to turn anybody away."""
+async def test_unknown_and_posix_style_locales_are_accepted(locale, stored):
     async with a_house() as house:
         event = await house.open_event()
         body = person()
-        body["contact"]["locale"] = sent
-        made = await house.register(event, body)
-        assert made.status_code == 201
-        found = await house.organizer.get(f"/v1/registrations/{made.json()['registration']['id']}")
-        assert found.json()["contact"]["locale"] == kept
+        body["contact"]["locale"] = locale
+        created = await house.register(event, body)
+        assert created.status_code == 201
+        response = await house.organizer.get(f"/v1/registrations/{created.json()['registration']['id']}")
+        assert response.json()["contact"]["locale"] == stored
 
 
-async def test_the_default_may_be_written_in_another_way():
-    """`default` names a text whatever letter case or region it is written with."""
+async def test_default_language_is_matched_regardless_of_case_and_region():
     async with a_house() as house:
         event = await house.open_event(title={"default": "DE", "values": {"en": "Evening", "de-DE": "Abend"}})
         title = (await house.public.get(f"/v1/events/{event}")).json()["title"]

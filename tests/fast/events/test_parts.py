@@ -1,4 +1,4 @@
-"""Ticket types, codes and questions, changed one at a time."""
+"""Tests of the API routes that change a single ticket type, access code or question of an event."""
 
 import asyncio
 

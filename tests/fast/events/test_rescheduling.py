@@ -1,4 +1,4 @@
-"""When the time of an event changes, everything follows."""
+"""Tests that tickets, time slots, helper links, sales windows and mails follow a rescheduled event."""
 
 import pytest
 
@@ -17,7 +17,7 @@ async def go_to(moment):
 
 
 async def mails_after(host, change):
-    """The texts that a change sends, by recipient. Nobody gets two."""
+    """Await the change and return the text of its mails by recipient. Assert that nobody gets two."""
     await settle()
     earlier = len(host.mailbox.sent)
     assert earlier, "the orders were confirmed by mail"
@@ -30,7 +30,7 @@ async def mails_after(host, change):
 
 
 async def test_a_rain_date_admits_or_refunds_checked_in_guests():
-    """Also on the next morning. Each guest gets one mail, and the first check-in stays in the history."""
+    """The event is rescheduled on the morning after it ended. The first check-in stays in the history."""
     async with a_mailing_host(**FILM) as host:
         show = Show(host.house, host.event)
         ada, bob = await show.buy("Ada"), await show.buy("Bob")
@@ -54,7 +54,7 @@ async def test_a_rain_date_admits_or_refunds_checked_in_guests():
 
 
 async def test_tickets_are_valid_again_at_once_after_each_rescheduling():
-    """The door does not wait for the job, and the job does not undo a later check-in."""
+    """Check-in does not wait for the background job, and the job does not undo a later check-in."""
     async with a_house() as house:
         show = await a_show(house)
         order = await show.buy()
@@ -68,7 +68,7 @@ async def test_tickets_are_valid_again_at_once_after_each_rescheduling():
 
 @pytest.mark.parametrize(("method", "path"), [("PATCH", ""), ("POST", "/reschedule")])
 async def test_used_tickets_stay_used_and_are_promised_no_refund(method, path):
-    """Only the organizer's choice revalidates a ticket. A mail offers only what its reader can take."""
+    """Tickets are revalidated only on request, so the mail offers a refund only for unused ones."""
     async with a_mailing_host(**FILM) as host:
         show = Show(host.house, host.event)
         ada, bob = await show.buy("Ada"), await show.buy("Bob", tickets=2)
@@ -81,7 +81,7 @@ async def test_used_tickets_stay_used_and_are_promised_no_refund(method, path):
 
 
 @pytest.mark.parametrize(("method", "path"), [("PATCH", ""), ("POST", "/reschedule")])
-async def test_only_links_with_the_default_expiry_follow(method, path):
+async def test_helper_links_move_with_the_event_only_if_they_have_the_default_expiry(method, path):
     """A link that an earlier release stored follows too, and a revoked link stays revoked."""
     async with a_house() as house:
         show, links = await a_show(house), house.service.features.door_access.links
@@ -116,8 +116,7 @@ async def test_appointments_follow_a_later_start_with_one_mail():
         assert "19:00" not in text and "23:00" not in text
 
 
-async def test_longer_hours_move_and_mail_nobody():
-    """Even if the event now begins on an earlier date."""
+async def test_extending_the_event_moves_no_slot_and_sends_no_mail():
     async with a_mailing_host(**VISITS) as host:
         show = Show(host.house, host.event)
         await show.order(seats=SECOND_VISIT)
@@ -138,8 +137,8 @@ async def test_a_patch_or_a_moved_day_leaves_no_slot_behind():
         assert (await show.slot_starts())["visit/2"] == "2031-04-06T11:30"
 
 
-async def test_a_row_grows_in_both_directions_without_moving_a_slot():
-    """Keys keep their times, the event spans the row, and only moving the row sends a mail."""
+async def test_slots_can_be_added_before_and_after_without_moving_existing_ones():
+    """The event grows to span the slots, and only moving them sends a mail."""
     async with a_mailing_host(**VISITS) as host:
         show = Show(host.house, host.event)
         await show.order(seats=SECOND_VISIT)
@@ -158,8 +157,7 @@ async def test_a_row_grows_in_both_directions_without_moving_a_slot():
 
 
 @pytest.mark.parametrize("is_pinned", [False, True])
-async def test_a_stored_event_keeps_its_tickets_until_their_slot(is_pinned):
-    """Rules 12 let an event end before a slot. Ticket, link and door last until the slot anyway."""
+async def test_ticket_stays_usable_if_rules_12_put_its_slot_after_the_event_end(is_pinned):
     async with a_house(rules_version=12) as house:
         show = await a_show(house, EVENING, programme=[item("visit", "19:00", "std") | {"day": 2}])
         order = await show.order(seats=SECOND_VISIT)
@@ -191,8 +189,7 @@ async def test_a_move_neither_interrupts_the_sale_nor_revives_an_early_price():
         assert event["categories"][0]["closes_at"].startswith("2031-10-01")
 
 
-async def test_the_last_date_of_a_series_moves_with_the_link_for_all_dates():
-    """The series lists the new time, and its other dates stay."""
+async def test_moving_the_last_occurrence_extends_the_series_wide_helper_link():
     async with a_house() as house:
         first = await a_show(house, VISITS)
         body = {"event": first.id, "rule": "FREQ=WEEKLY;COUNT=2", "open": True}
@@ -207,7 +204,7 @@ async def test_the_last_date_of_a_series_moves_with_the_link_for_all_dates():
         assert (await first.call("GET", "/doors"))["links"][0]["expires_at"].startswith("2031-10-14T03:00")
 
 
-async def test_the_preview_has_the_refusals_of_the_change():
+async def test_preview_and_rescheduling_reject_the_same_requests():
     """Both name the field of a bad time, and both refuse two weeks after the end."""
     async with a_house() as house:
         show = await a_show(house, VISITS)
@@ -230,17 +227,17 @@ async def test_the_preview_has_the_refusals_of_the_change():
 @pytest.mark.parametrize(
     ("moment", "status"), [("2031-10-04T10:00", 200), ("2031-10-04T20:01", 200), (None, 409)]
 )
-async def test_only_a_persons_change_conflicts_with_a_rescheduling(moment, status, monkeypatch):
+async def test_rescheduling_conflicts_with_a_concurrent_edit_but_not_with_timers(moment, status, monkeypatch):
     """A reminder or the event's end may be decided while the request is under way."""
     async with a_house() as house:
         show, doors = await a_show(house), house.service.features.door_access
         order = await show.buy()
         await show.scan(order)
 
-        async def overtake(*_):
+        async def interfere(*_):
             await (go_to(moment) if moment else show.call("PATCH", title="Another film"))
 
-        monkeypatch.setattr(doors, "keep_links", overtake)
+        monkeypatch.setattr(doors, "keep_links", interfere)
         response = await house.organizer.post(
             f"{show.path}/reschedule", json=TOMORROW | {"revalidate_tickets": True}
         )

@@ -1,4 +1,7 @@
-"""Two laws of rescheduling, on seeded events with night shifts, days and changes of the clocks."""
+"""Property tests of rescheduling, on random events that span midnight, several days or a clock change.
+
+A rescheduled event must behave like one created at the new time, and every medium must show that time.
+"""
 
 import base64
 import io

@@ -1,4 +1,4 @@
-"""Reserved seats through the API."""
+"""API tests of booking and changing reserved seats, and of reading which seats are taken."""
 
 import asyncio
 from base64 import b64decode
@@ -21,8 +21,8 @@ async def test_a_slower_buyer_gets_the_nearest_seats_and_changes_them(house):
     """The order, the plan and the webhook's data show the new seat, and the ticket's code stays."""
     event = await house.open_event(**THEATRE)
     await house.register(event, party("Ada", "A/1", "A/2"))
-    made = (await house.register(event, party("Bo", "A/1", "A/2"))).json()
-    seat, path = made["registration"]["seats"][0], f"/v1/registrations/{made['link']}"
+    created = (await house.register(event, party("Bo", "A/1", "A/2"))).json()
+    seat, path = created["registration"]["seats"][0], f"/v1/registrations/{created['link']}"
     assert (seat["spot"], seat["wished_spot"]) == ("Stalls/A/3", "Stalls/A/1")
     assert (await house.public.post(f"{path}/spots", json=moves("C/8", first=3))).status_code == 200
     order = (await house.public.get(path)).json()["registration"]
@@ -37,8 +37,7 @@ async def test_a_slower_buyer_gets_the_nearest_seats_and_changes_them(house):
     assert "spot" not in cancelled["registration"]["seats"][0]
 
 
-async def test_an_unknown_wish_names_its_field(house):
-    """A typing mistake does not book another seat."""
+async def test_unknown_requested_seat_is_rejected_at_its_field(house):
     refused = await house.register(await house.open_event(**THEATRE), party("Ada", "A/1", "Z/1"))
     assert [error["field"] for error in refused.json()["errors"]] == ["/seats/1/spot"]
 
@@ -63,8 +62,7 @@ async def test_strangers_see_no_plan_of_a_draft_or_a_secret_venue(house):
     assert (await house.public.get(f"/v1/events/{secret}/spots")).json()["hall"] is None
 
 
-async def test_a_crowd_costs_one_query_a_second(house):
-    """Concurrent readers share the query."""
+async def test_concurrent_readers_share_one_availability_query_per_second(house):
 
     async def taken_spots(event):
         await asyncio.sleep(0)

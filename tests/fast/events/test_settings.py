@@ -1,4 +1,4 @@
-"""What follows from the declaration of a simple event setting. New settings are tested automatically."""
+"""Tests run for every simple event setting declared in `SETTINGS`, so new ones are covered automatically."""
 
 import msgspec
 import pytest
@@ -40,7 +40,7 @@ async def test_a_setting_passes_through_the_api_the_form_and_a_copy(name):
 
 @pytest.mark.parametrize("name", [name for name, setting in SETTINGS.items() if not setting.is_switch])
 async def test_a_number_outside_its_range_is_refused(name):
-    """By the API, and since version 11 by the rules too."""
+    """The API checks every range. The rules also check those of settings from version 11 on."""
     setting = SETTINGS[name]
     async with a_house() as house:
         for value in (setting.least - 1, setting.most + 1):
@@ -60,6 +60,6 @@ def test_a_setting_needs_its_rules_version(name):
 
 
 def test_newer_settings_do_not_change_the_fingerprint_of_a_request():
-    """Their default in `EventIn` is `UNSET`, so that a request can be retried across an update."""
-    sent = msgspec.to_builtins(msgspec.convert(EVENT, EventIn))
-    assert [name for name, setting in SETTINGS.items() if setting.since >= BASE_RULES and name in sent] == []
+    """Newer settings default to `UNSET` in `EventIn`, so that a request can be retried across an update."""
+    body = msgspec.to_builtins(msgspec.convert(EVENT, EventIn))
+    assert [name for name, setting in SETTINGS.items() if setting.since >= BASE_RULES and name in body] == []

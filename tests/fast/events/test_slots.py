@@ -1,4 +1,4 @@
-"""Time slots and day tickets in the API: booking, swapping, cancelling and the door."""
+"""API tests of time slots and day tickets: booking, swapping, cancelling and check-in."""
 
 from __future__ import annotations
 
@@ -35,8 +35,8 @@ def outcome(response):
     return "ok" if response.is_success else response.json()["type"].rpartition(":")[2]
 
 
-async def book(house, event, *choices, **more):
-    response = await house.register(event, visit(*choices, **more))
+async def book(house, event, *choices, **options):
+    response = await house.register(event, visit(*choices, **options))
     assert response.is_success, response.text
     return response.json()
 
@@ -54,14 +54,14 @@ async def slots_of(house, order):
     return [(seat.get("slot"), seat["status"]) for seat in (await current(house, order))["seats"]]
 
 
-async def scan(house, event, order, **more):
-    body = {"ticket": order["registration"]["seats"][0]["ticket"], "scan_id": strong_key(), **more}
+async def scan(house, event, order, **options):
+    body = {"ticket": order["registration"]["seats"][0]["ticket"], "scan_id": strong_key(), **options}
     async with house.client(await house.new_key("check-in")) as door:
         return outcome(await door.post(f"/v1/events/{event}/check-ins", json=body))
 
 
 async def test_only_offered_slots_without_overlaps_are_booked():
-    """Slots that only touch do not overlap. They are in webhooks and the export, but not among the pools."""
+    """Adjacent slots do not overlap. Slots appear in webhooks and exports, but not among the pools."""
     async with a_house() as house:
         event = await house.open_event(**MUSEUM)
         for choices, expected in {
@@ -82,8 +82,7 @@ async def test_only_offered_slots_without_overlaps_are_booked():
         assert "tour/2,2031-10-04T17:30" in export.text
 
 
-async def test_a_family_swaps_together_or_not_at_all():
-    """A swap that succeeds is one mail."""
+async def test_group_swaps_its_slot_atomically_with_one_mail():
     async with a_house() as house:
         event = await house.open_event(**MUSEUM)
         ada = await book(house, event, "Ada", "entry/1", tickets=2)
@@ -95,7 +94,7 @@ async def test_a_family_swaps_together_or_not_at_all():
 
 
 async def test_each_slot_has_its_waitlist_until_it_begins():
-    """Whoever still waits then leaves the waitlist with a mail, and keeps nobody from later slots."""
+    """People still waiting when the slot begins are removed, notified and free to book a later one."""
     async with a_house() as house:
         event = await house.open_event(**MUSEUM | {"waitlist": {"size": 5}})
         ada, bo, cy = [await book(house, event, name, "entry/3", "tour/1") for name in ("Ada", "Bo", "Cy")]
@@ -142,7 +141,6 @@ async def test_a_cancelled_slot_is_refunded_whatever_the_terms():
     [(["oral/1"], "organizer", 120), (["oral/1", "oral/2"], "organizer", 90), (["oral/1"], "holder", 90)],
 )
 async def test_a_ticket_whose_last_slot_was_cancelled_is_returned_without_a_fee(slots, cause, refund):
-    """The page promises the same amount."""
     async with a_house() as house:
         event = await house.open_event(**EXAM)
         ada = await book(house, event, "Ada", "", *slots)
@@ -164,8 +162,8 @@ async def test_a_ticket_whose_last_slot_was_cancelled_is_returned_without_a_fee(
 
 
 @pytest.mark.parametrize(("body", "warning"), [(MUSEUM, "earliest free time slot"), (EXAM, "no time slot")])
-async def test_an_import_says_that_it_reads_no_times(body, warning):
-    """People on a paper list were promised a time."""
+async def test_import_without_a_time_column_warns_about_slots(body, warning):
+    """The imported people may already have been promised a time."""
     async with a_house() as house:
         path = f"/v1/events/{await house.open_event(**body)}/imports?dry_run=true"
         rows = "name,email,categories\nAda,ada@example.org,std\n"
@@ -182,7 +180,7 @@ async def test_a_ticket_names_its_item_if_there_is_a_choice():
 
 
 async def test_an_online_payment_for_a_cancelled_slot_is_refunded_automatically():
-    """Also after a transfer, which keeps the slot. The only slot of a ticket is implied."""
+    """A transfer keeps the slot. If a ticket type has only one slot, it is chosen automatically."""
     programme = [item("entry", "19:00", "std", count=1, capacity=2)]
     async with a_shop(programme=programme) as (house, provider, event):
         _, link, *_ = await paid(house, provider, event, "Ada", 2)
@@ -197,14 +195,13 @@ async def test_an_online_payment_for_a_cancelled_slot_is_refunded_automatically(
         async def is_refunded():
             rows = (await house.organizer.get(f"{path}/registrations")).json()["items"]
             return [row["payment"].get("returned_minor") for row in rows] == [
-                each["refund_minor"] for each in bookings
+                booking["refund_minor"] for booking in bookings
             ]
 
         await eventually(is_refunded)
 
 
-async def test_the_list_of_an_item_admits_once_for_each_slot():
-    """The calendar has the same slots."""
+async def test_programme_item_admits_a_ticket_once_per_booked_slot():
     async with a_house() as house:
         event = await house.open_event(**MUSEUM)
         ada = await book(house, event, "Ada", "entry/2", "tour/2", "tour/3")
@@ -217,7 +214,7 @@ async def test_the_list_of_an_item_admits_once_for_each_slot():
 
 
 async def test_a_day_ticket_is_only_for_its_days():
-    """At the door, for slots, and in the sale. A cancelled day takes its slots along."""
+    """The days limit check-in, slot booking and sales. Cancelling a day also cancels its slots."""
     async with a_house() as house:
         programme = [item("tour", "19:00", day="day-1"), item("roof", "19:00", day="day-2")]
         event = await house.open_event(**FESTIVAL, programme=programme)
@@ -242,8 +239,7 @@ async def test_a_day_ticket_is_only_for_its_days():
     "row",
     [{"key": "entry"}, {"count": 49}, {"closed": [4]}, {"categories": ["std", "tour"]}, {"day": "day-1"}],
 )
-async def test_a_wrong_row_is_named(row):
-    """The error points at the field."""
+async def test_invalid_slot_definition_is_rejected_at_its_field(row):
     async with a_house() as house:
         programme = [MUSEUM["programme"][0], item(**{"key": "tour", "time": "19:00"} | row)]
         response = await house.organizer.post("/v1/events", json=EVENT | MUSEUM | {"programme": programme})
@@ -251,8 +247,7 @@ async def test_a_wrong_row_is_named(row):
 
 
 @pytest.mark.parametrize("seed", range(3))
-async def test_the_list_of_slots_is_built_once_for_each_change_and_never_outdated(seed):
-    """After any bookings, cancellations and changes, it equals a list that is built anew."""
+async def test_slot_list_is_cached_but_never_stale(seed):
     async with a_house() as house:
         random, orders = Random(seed), []
         events = [await house.open_event(**MUSEUM) for _ in range(2)]
@@ -268,7 +263,7 @@ async def test_the_list_of_slots_is_built_once_for_each_change_and_never_outdate
                 changed = await house.organizer.patch(f"/v1/events/{event}", json={"programme": programme})
                 assert changed.is_success, changed.text
             for event in events:
-                plain = msgspec.json.encode(slots_out(await house.service.base.ports.queries.event(event)))
-                assert (await house.public.get(f"/v1/events/{event}/slots")).content == plain
+                uncached = msgspec.json.encode(slots_out(await house.service.base.ports.queries.event(event)))
+                assert (await house.public.get(f"/v1/events/{event}/slots")).content == uncached
                 with patch("veltrix.schemas.slots.slots_out", side_effect=AssertionError):
-                    assert (await house.public.get(f"/v1/events/{event}/slots")).content == plain
+                    assert (await house.public.get(f"/v1/events/{event}/slots")).content == uncached

@@ -1,4 +1,4 @@
-"""E-mail addresses: reading, comparing, keeping and mailing them."""
+"""Tests of validating, cleaning and canonicalizing e-mail addresses."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from veltrix.formatting.email_addresses import (
 
 
 @pytest.mark.parametrize(
-    ("one", "other"),
+    ("first", "second"),
     [
         ("Ada@Example.ORG", "ada@example.org"),
         ("  ada@example.org ", "ada@example.org"),
@@ -38,13 +38,12 @@ from veltrix.formatting.email_addresses import (
         ("ada@my\u2011site.org", "ada@my-site.org"),
     ],
 )
-def test_one_address_has_one_canonical_form(one, other):
-    """Letter case, surrounding space, composition, width and the domain's spelling make no other person."""
-    assert canonical_email(one) == canonical_email(other) is not None
+def test_canonical_form_ignores_case_spaces_and_unicode_spelling(first, second):
+    assert canonical_email(first) == canonical_email(second) is not None
 
 
 @pytest.mark.parametrize(
-    ("one", "other"),
+    ("first", "second"),
     [
         ("ada@straße.de", "ada@strasse.de"),
         ("ada@παντος.gr", "ada@παντοσ.gr"),
@@ -52,11 +51,10 @@ def test_one_address_has_one_canonical_form(one, other):
         ("ada@xn--strae-oqa.de", "ada@strasse.de"),
     ],
 )
-def test_domains_that_differ_are_two_people(one, other):
-    """What IDNA 2008 registers apart stays apart: ß, final sigma, and joiners that a script needs."""
-    assert None is not canonical_email(one) != canonical_email(other) is not None
-    assert mailable_email(one) != mailable_email(other)
-    assert not same_email(one, other)
+def test_domains_that_idna_2008_distinguishes_stay_distinct(first, second):
+    assert None is not canonical_email(first) != canonical_email(second) is not None
+    assert mailable_email(first) != mailable_email(second)
+    assert not same_email(first, second)
 
 
 @pytest.mark.parametrize(
@@ -79,13 +77,13 @@ def test_domains_that_differ_are_two_people(one, other):
         "“ada@example.org”",
     ],
 )
-def test_what_came_along_is_dropped(typed):
-    """What is copied or typed around an address is neither kept nor mailed to, and makes no other person."""
-    assert {f(typed) for f in (accepted_email, cleaned_email, mailable_email)} == {"ada@example.org"}
+def test_pasted_decoration_is_stripped(typed):
+    assert {normalize(typed) for normalize in (accepted_email, cleaned_email, mailable_email)} == {
+        "ada@example.org"
+    }
 
 
-def test_an_address_is_kept_as_it_was_typed():
-    """Letter case and the domain's script stay for people to read; mail has the domain in ASCII."""
+def test_cleaning_keeps_case_and_script_while_mailing_uses_an_ascii_domain():
     assert cleaned_email(" Ada.B@Müller.example ") == "Ada.B@Müller.example"
     assert mailable_email("Ada.B@Müller.example") == "Ada.B@xn--mller-kva.example"
     assert mailable_email("zoë@example.org") == "zoë@example.org"
@@ -138,8 +136,7 @@ def test_an_address_is_kept_as_it_was_typed():
         ("ada@example.invalid", "email_private"),
     ],
 )
-def test_each_address_without_mail_has_its_reason(text, code):
-    """Whatever cannot be mailed to, or would mean something in a mail's head, is refused for what it is."""
+def test_invalid_address_is_rejected_with_a_specific_code(text, code):
     with pytest.raises(InvalidAddress) as caught:
         accepted_email(text)
     assert caught.value.code == code
@@ -157,13 +154,12 @@ def test_each_address_without_mail_has_its_reason(text, code):
         "a/b=c@x.org",
     ],
 )
-def test_addresses_with_mail_are_accepted(text):
-    """Endings of tests and documentation pass, and so do domains of symbols, which some registries sell."""
+def test_unusual_but_valid_addresses_are_accepted(text):
+    """These include reserved test domains, and emoji domains, which some registries sell."""
     assert accepted_email(text)
 
 
-def test_private_domains_pass_where_they_are_known():
-    """A domain that the internet does not have is refused unless the installation names it or its parent."""
+def test_private_domain_is_accepted_only_if_it_or_its_parent_is_configured():
     assert accepted_email("ada@hr.office.local", ("office.local",)) == "ada@hr.office.local"
     assert accepted_email("ada@office.local", ("local",)) == "ada@office.local"
     for text in ("ada@backoffice.local", "ada@local.internal"):
@@ -185,8 +181,7 @@ TYPED = st.one_of(
 @example("İ@example.org")
 @example("mailto:mailto:a@b.org")
 @example("a@\u1e9e\u0307.org")
-def test_canonical_is_a_fixed_point(text):
-    """No text makes any of this fail, and the canonical form of a canonical address is itself."""
+def test_canonicalization_is_idempotent_and_never_raises(text):
     canonical = canonical_email(text)
     assert (mailable_email(text) is None) <= (canonical is None)
     if canonical is not None:
@@ -200,35 +195,34 @@ def test_canonical_is_a_fixed_point(text):
 @example("straße", "strasse")
 @example("ς", "σ")
 @example("ⅷ", "viii")
-def test_no_two_domains_become_one(one, other):
-    """Two domains have one form only where IDNA 2008, after the mapping of UTS 46, gives them one name."""
+def test_domains_are_equal_exactly_if_the_idna_library_says_so(first, second):
     try:
-        names = [idna.encode(f"{each}.org", uts46=True).decode() for each in (one, other)]
+        names = [idna.encode(f"{label}.org", uts46=True).decode() for label in (first, second)]
     except idna.IDNAError:
         return  # the DNS has no such name
-    forms = [canonical_email(f"a@{each}.org") for each in (one, other)]
+    forms = [canonical_email(f"a@{label}.org") for label in (first, second)]
     if None not in forms:
         assert (forms[0] == forms[1]) == (names[0] == names[1])
 
 
 def test_domains_are_mapped_as_uts_46_does():
-    """Upper case, width and compatibility forms of all characters that Unicode 3.2 has are mapped alike."""
+    """The comparison covers the case, width and compatibility forms of Unicode 3.2."""
     compared = 0
     for char in map(chr, range(0x80, 0x110000)):
         kind = unicodedata.ucd_3_2_0.category(char)
         if kind in ("Cn", "Cs", "Co") or (kind == "Lo" and not unicodedata.decomposition(char)):
             continue  # unknown then, or without a case and other forms
         try:
-            wanted = idna.encode(f"a{char}a.org", uts46=True).decode()
+            expected = idna.encode(f"a{char}a.org", uts46=True).decode()
         except idna.IDNAError:
             continue
-        assert canonical_email(f"x@a{char}a.org") == f"x@{wanted}", hex(ord(char))
+        assert canonical_email(f"x@a{char}a.org") == f"x@{expected}", hex(ord(char))
         compared += 1
     assert compared > 3_000
 
 
-def test_new_characters_never_change_a_stored_form():
-    """What Unicode 3.2 lacks stays as typed, also where today's tables would fold, compose or reorder it."""
+def test_characters_newer_than_unicode_3_2_are_not_normalized():
+    """Stored hashes must not change when Python's Unicode tables do."""
     for local in ("\u2c62x", "\ua7aax", "a\U0001e08f\u0323"):
         assert canonical_email(f"{local}@example.org") == f"{local}@example.org"
 
@@ -245,6 +239,6 @@ def test_new_characters_never_change_a_stored_form():
         ("ada", ()),
     ],
 )
-def test_spellings_name_what_release_0_1_stored(text, stored):
+def test_stored_forms_include_those_of_release_0_1(text, stored):
     """The canonical form comes first, then those that the released version hashed for the same address."""
     assert stored_email_forms(text) == stored

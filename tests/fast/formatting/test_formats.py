@@ -1,4 +1,4 @@
-"""Times and prices as people write them."""
+"""Tests of localized formatting of amounts, time spans and time zones."""
 
 from __future__ import annotations
 
@@ -30,22 +30,20 @@ from veltrix.formatting.formatter import Formatter
         (-150, "EUR", "-€1.50", "-1,50 €"),
     ],
 )
-def test_prices(minor, currency, english, german):
-    """Minor units become the currency's own decimals, with the language's marks."""
+def test_amount_uses_the_currencys_decimals_and_the_languages_separators(minor, currency, english, german):
     assert amount(minor, currency, "en").replace("\u00a0", " ") == english
     assert amount(minor, currency, "de").replace("\u00a0", " ") == german
 
 
-def test_french_forms():
-    """French has a first day, hours from one to another, and spaces between thousands."""
-    at = instant_ms("2027-10-01T10:00", "Europe/Paris"), instant_ms("2027-10-01T18:00", "Europe/Paris")
-    said = [
-        format_time_span(*at, "Europe/Paris", "fr"),
-        format_instant(at[0], "Europe/Paris", "fr"),
+def test_french_dates_and_amounts_follow_french_conventions():
+    span_ms = instant_ms("2027-10-01T10:00", "Europe/Paris"), instant_ms("2027-10-01T18:00", "Europe/Paris")
+    formatted = [
+        format_time_span(*span_ms, "Europe/Paris", "fr"),
+        format_instant(span_ms[0], "Europe/Paris", "fr"),
         amount(123456789, "EUR", "fr"),
         Formatter("fr", 0).price(0, "EUR"),
     ]
-    assert [each.replace("\u00a0", " ") for each in said] == [
+    assert [text.replace("\u00a0", " ") for text in formatted] == [
         "vendredi 1er octobre 2027, de 10:00 à 18:00",
         "vendredi 1er octobre 2027 à 10:00 (UTC+02:00)",
         "1 234 567,89 €",
@@ -53,8 +51,7 @@ def test_french_forms():
     ]
 
 
-def test_a_sum_of_nothing_is_a_number():
-    """A total is an amount even where it is zero."""
+def test_zero_amount_is_formatted_as_a_number():
     assert amount(0, "EUR", "en") == "€0.00"
 
 
@@ -77,10 +74,9 @@ def test_a_sum_of_nothing_is_a_number():
         ),
     ],
 )
-def test_the_time_of_an_event(language, starts, ends, expected):
-    """One day is named once; an event over midnight names both."""
-    at = instant_ms(starts, "Europe/Berlin"), instant_ms(ends, "Europe/Berlin")
-    assert format_time_span(*at, "Europe/Berlin", language).replace("\u00a0", " ") == expected
+def test_time_span_names_the_end_date_only_if_it_differs(language, starts, ends, expected):
+    span_ms = instant_ms(starts, "Europe/Berlin"), instant_ms(ends, "Europe/Berlin")
+    assert format_time_span(*span_ms, "Europe/Berlin", language).replace("\u00a0", " ") == expected
 
 
 @pytest.mark.parametrize(
@@ -119,8 +115,7 @@ def test_the_time_of_an_event(language, starts, ends, expected):
         ),
     ],
 )  # fmt: skip
-def test_an_event_over_a_change_of_clocks(zone, starts, ends, english, german):
-    """Start and end have the offset that each of them has, so nobody has to guess which 02:30 is meant."""
+def test_time_span_across_a_clock_change_shows_both_offsets(zone, starts, ends, english, german):
     spec = event_spec(time_zone=zone, starts_local=starts, ends_local=ends)
     assert spec.ends_ms() > spec.starts_ms()
     when = spec.starts_ms(), spec.ends_ms(), zone
@@ -138,13 +133,12 @@ def test_an_event_over_a_change_of_clocks(zone, starts, ends, english, german):
         ("America/St_Johns", "Saturday, 27 March 2027, 22:30 (UTC-02:30)"),
     ],
 )
-def test_a_deadline_says_its_offset(zone, expected):
-    """An instant is told in the event's zone with the offset of that very instant (DST began just then)."""
+def test_instant_is_shown_with_the_offset_in_effect(zone, expected):
+    """The instant is in the first minute of European summer time."""
     assert format_instant(1_806_195_659_999, zone, "en").replace("\u00a0", " ") == expected
 
 
-def test_a_deadline_is_never_told_too_late():
-    """Seconds are cut off, not rounded up."""
+def test_seconds_are_truncated_so_that_a_deadline_is_never_shown_too_late():
     assert "01:00 (UTC)" in format_instant(1_806_195_659_999, "UTC", "en")
 
 
@@ -156,8 +150,7 @@ def test_a_deadline_is_never_told_too_late():
         ("2027-01-01T10:00", "UTC", "UTC"),
     ],
 )
-def test_the_zone_of_an_event(starts, zone, label):
-    """The zone is named as people know it, with its offset."""
+def test_zone_label_has_a_readable_name_and_the_offset(starts, zone, label):
     starts_ms = instant_ms(starts, zone)
     assert zone_label(starts_ms, starts_ms + 3_600_000, zone) == label
 
@@ -166,6 +159,5 @@ def test_the_zone_of_an_event(starts, zone, label):
     ("tags", "language"),
     [(("de-CH",), "de"), (("DE",), "de"), (("fi", "de"), "de"), (("fi",), "en"), (("", "x"), "en")],
 )
-def test_the_language_of_a_locale(tags, language):
-    """The first tag that there are texts for decides; English where none is."""
+def test_first_supported_language_is_chosen_with_english_as_fallback(tags, language):
     assert language_of(*tags) == language

@@ -1,4 +1,4 @@
-"""Dates, deadlines and money as people say them."""
+"""Tests of `Formatter`, which writes dates, deadlines and money in everyday language."""
 
 from datetime import date, datetime, timedelta
 
@@ -19,7 +19,7 @@ def plain(text):
 
 
 def test_money_has_cents_only_in_columns_or_if_there_are_any():
-    """Zero is a word only where it is a price."""
+    """Zero is written as "Free" only for a price."""
     fmt = formatter()
     assert [fmt.money(minor, "EUR") for minor in (14900, 1250, 0)] == ["€149", "€12.50", "€0"]
     assert fmt.money(-8900, "EUR", column=True) == "\N{MINUS SIGN}€89.00"
@@ -40,8 +40,7 @@ def test_money_has_cents_only_in_columns_or_if_there_are_any():
         ("fr", "2027-05-01T09:00", None, "samedi 1er mai à 09:00"),
     ],
 )
-def test_when_an_event_takes_place(language, starts, ends, expected):
-    """There is no offset, and a year only if the day is far away."""
+def test_event_time_has_no_offset_and_a_year_only_if_distant(language, starts, ends, expected):
     assert plain(formatter(language=language).when(starts, BERLIN, ends)) == expected
 
 
@@ -55,8 +54,7 @@ def test_when_an_event_takes_place(language, starts, ends, expected):
         ("2027-12-30T09:00", "2028-01-02T17:00", False, "30 December 2027 to 2 January 2028"),
     ],
 )
-def test_the_days_of_an_event(starts, ends, weekday, expected):
-    """Month and year are written once if both days share them."""
+def test_date_range_writes_a_shared_month_and_year_once(starts, ends, weekday, expected):
     assert plain(formatter().days(starts, ends, BERLIN, weekday=weekday)) == expected
 
 
@@ -64,8 +62,7 @@ def test_the_days_of_an_event(starts, ends, weekday, expected):
 @pytest.mark.parametrize(
     "now", ["2027-01-01T00:00+01:00", "2027-12-26T12:00+01:00", "2028-02-29T12:00+01:00"]
 )
-def test_no_two_days_read_the_same(language, now):
-    """Leaving out the year never makes a day ambiguous."""
+def test_omitting_the_year_never_makes_a_date_ambiguous(language, now):
     fmt = formatter(now, language)
     days = [date(2026, 1, 1) + timedelta(days=number) for number in range(1_200)]
     for short in (False, True):
@@ -105,8 +102,7 @@ def test_minutes_are_counted_across_the_start_of_summer_time():
         ("2026-01-03T10:12", "3 Jan 2026", "3 Jan 2026, 10:12"),
     ],
 )
-def test_past_moments(then, brief, with_time):
-    """The older a moment is, the less exactly it is written."""
+def test_older_moments_are_written_less_precisely(then, brief, with_time):
     assert plain(formatter().ago(then, BERLIN)) == brief
     assert plain(formatter().ago(then, BERLIN, with_time=True)) == with_time
 
@@ -122,5 +118,4 @@ def test_past_moments(then, brief, with_time):
     ],
 )
 def test_a_zone_is_named_by_its_city(language, zone, expected):
-    """The offset is the one of that day."""
     assert formatter(language=language).zone("2027-01-21T18:30", zone) == expected

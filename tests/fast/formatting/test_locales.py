@@ -1,4 +1,4 @@
-"""Dates, times and money follow the locale."""
+"""Tests that dates, times and money follow the locale, using Babel's data with our own style overrides."""
 
 from datetime import date, time
 
@@ -25,8 +25,8 @@ JANUARY_2027_MS = 1_800_000_000_000
 def test_each_locale_has_its_order_and_names(language, expected):
     """Polish has two forms of each month."""
     fmt = Formatter(language, JANUARY_2027_MS)
-    written = fmt.when("2027-02-25T19:00", "UTC"), fmt.month(date(2028, 2, 1)), fmt.money(1_234_500, "USD")
-    assert " | ".join(written).replace("\u00a0", " ") == expected
+    formatted = fmt.when("2027-02-25T19:00", "UTC"), fmt.month(date(2028, 2, 1)), fmt.money(1_234_500, "USD")
+    assert " | ".join(formatted).replace("\u00a0", " ") == expected
 
 
 @pytest.mark.parametrize(
@@ -41,15 +41,15 @@ def test_each_locale_has_its_order_and_names(language, expected):
     ],
 )  # fmt: skip
 def test_an_update_of_babel_does_not_change_issued_invoices(language, expected):
-    """Nor the variables of organizers' templates. If this fails, add the old value to the house style."""
+    """Template variables must not change either. If this fails, add the old value to our style overrides."""
     months = [format_day(date(2027, month, 2), language).split()[1] for month in range(1, 13)]
     amounts = [amount(-123_450, currency, language) for currency in ("EUR", "CHF")]
-    written = " ".join([*months, *weekday_names(language), *amounts, format_percent(750, language)])
-    assert written == expected.replace("_", "\u00a0")
+    formatted = " ".join([*months, *weekday_names(language), *amounts, format_percent(750, language)])
+    assert formatted == expected.replace("_", "\u00a0")
 
 
 def test_a_region_applies_to_its_official_languages():
-    """British, German and French organizers keep the house style."""
+    """British English, and regions where the language is not official, keep the default style."""
     assert [regional("en", region) for region in ("", "US", "GB", "DE", "AQ")] == [
         "en",
         "en-US",

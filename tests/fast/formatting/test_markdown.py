@@ -1,4 +1,4 @@
-"""The part of Markdown that descriptions use."""
+"""Tests of rendering event descriptions, written in a subset of Markdown, as HTML and as plain text."""
 
 from __future__ import annotations
 
@@ -14,8 +14,7 @@ from veltrix.formatting.markdown import markdown_to_html, markdown_to_text
 LINK = 'target="_blank" rel="noopener nofollow"'
 
 
-def test_everything_that_can_be_formatted():
-    """As a page and as plain text."""
+def test_basic_formatting_renders_as_html_and_as_plain_text():
     text = "# Talks\nTwo **good** days,\n*all* welcome.\n\n- One\n- Two\n\n1. Come\n2. See\n\n[Map](https://example.org/map)"
     assert markdown_to_html(text).split("\n") == [
         "<h3>Talks</h3>",
@@ -58,15 +57,14 @@ def test_everything_that_can_be_formatted():
         "Ends with [ or ** or ](",
     ],
 )
-def test_other_text_stays_as_it_was_typed(text):
-    """No mark that somebody did not mean, and no HTML."""
+def test_text_that_only_resembles_markup_stays_literal(text):
     assert markdown_to_html(text).unescape() == f"<p>{text}</p>"
     assert markdown_to_html(text).count("<") == 2
     assert markdown_to_text(text) == text
 
 
 @pytest.mark.parametrize(
-    ("text", "address", "shown", "rest"),
+    ("text", "address", "label", "rest"),
     [
         (
             "https://example.org/a?b=1&c=2.",
@@ -79,24 +77,21 @@ def test_other_text_stays_as_it_was_typed(text):
         ("https://example.org/a_(b)", "https://example.org/a_(b)", "https://example.org/a_(b)", ""),
     ],
 )
-def test_addresses_become_links(text, address, shown, rest):
-    """Without the punctuation of the sentence."""
-    assert markdown_to_html(text) == f'<p><a href="{address}" {LINK}>{shown}</a>{rest}</p>'
+def test_urls_and_emails_are_linked_without_trailing_punctuation(text, address, label, rest):
+    assert markdown_to_html(text) == f'<p><a href="{address}" {LINK}>{label}</a>{rest}</p>'
 
 
-def test_links_are_safe():
-    """Nobody leaves an attribute, and a link leads where it says."""
-    made = markdown_to_html('[a"b](https://x.y/"onclick=1) **[c](https://x.y)** https://x.y/"><img src=x>')
-    assert "<img" not in made
-    assert 'href="https://x.y/"onclick' not in made
-    assert f'<b><a href="https://x.y" {LINK}>c</a></b>' in made
+def test_link_cannot_inject_attributes_or_tags():
+    html = markdown_to_html('[a"b](https://x.y/"onclick=1) **[c](https://x.y)** https://x.y/"><img src=x>')
+    assert "<img" not in html
+    assert 'href="https://x.y/"onclick' not in html
+    assert f'<b><a href="https://x.y" {LINK}>c</a></b>' in html
 
 
 @pytest.mark.parametrize(
     "part", ["[", "[a](", "**a ", "*a ", "a@", "a.", "https://", "www.", "*", "](", "- ", "[a](https://", " "]
 )
-def test_hostile_text_takes_no_longer(part):
-    """The longest description of any kind takes about as long as plain text, which is some milliseconds."""
+def test_pathological_input_of_maximum_length_renders_quickly(part):
     text = (part * 10_000)[:10_000]
     begin = time.process_time()
     markdown_to_html(text)
@@ -112,7 +107,6 @@ def compact(text):
 @pytest.mark.parametrize("gap", ["\t", "\u00a0" * 6 + " "])
 @pytest.mark.parametrize("end", ["\r\n", "\r\n\r\n", "\n\u00a0\n", "\u2028"])
 def test_pasted_bullets_make_one_list(bullet, gap, end):
-    """Whichever font the bullet has, and whatever is between the items."""
     text = f"{bullet}{gap}Shoes{end}{bullet}{gap}Water"
     assert compact(text) == "<ul><li>Shoes</li><li>Water</li></ul>"
     assert markdown_to_text(text) == "- Shoes\n- Water"
@@ -165,19 +159,17 @@ def test_pasted_bullets_make_one_list(bullet, gap, end):
         ("[A][1]\n\n[1]: https://x.y", '<p><a href="https://x.y">A</a></p>'),
     ],
 )
-def test_text_comes_out_as_meant(text, html):
-    """Lists of word processors, and Markdown."""
+def test_markdown_and_word_processor_lists_render_as_expected(text, html):
     assert compact(text) == html
 
 
 def test_plain_text_keeps_the_structure():
-    """Levels, numbers and addresses remain, and marks go."""
     text = "3.\t**A**\na)\t<https://x.y>\n4.\t[B](mailto:b@x.y)\n\n> C\n\nD|E\n-|-\n1|2"
     assert markdown_to_text(text) == "3. A\n   a) https://x.y\n4. B (b@x.y)\n\n> C\n\nD | E\n1 | 2"
 
 
 def test_any_text_becomes_well_formed_html_with_all_its_words():
-    """Only our tags and attributes appear, and links lead to websites and mailboxes."""
+    """Only allowed tags and attributes appear, and links use only https or mailto."""
     pieces = [*'*_`~[]()<>\\|#&"! \t\n\n•', "**", "\n- ", "\n1. ", "\n  ", "\n> ", "\n-|-\n", "<img src=x>"]
     pieces += ["](https://x.y) ", "](javascript:x)", " a@x.y ", "<https://x.y>", *[" word "] * 6]
     tags = {"div", "p", "br", "b", "i", "s", "a", "code", "pre", "h3", "hr", "ul", "ol", "li", "blockquote"}
@@ -196,11 +188,10 @@ def test_any_text_becomes_well_formed_html_with_all_its_words():
     "text", ["*Bring*\n\n* shoes", "5 €*\n\n* shoes\n* hat", "A. Bring shoes\nB. Come early"]
 )
 def test_lists_that_resemble_footnotes_or_names_stay_lists(text):
-    """A footnote is alone and has a star that refers to it."""
+    """A starred line is a footnote only if it stands alone and an earlier star refers to it."""
     assert "<li>" in markdown_to_html(text)
 
 
-def test_references_to_a_long_address_do_not_multiply_a_text():
-    """Those beyond the limit stay text."""
+def test_repeated_link_references_cannot_inflate_the_output():
     text = "[a][]" * 1_900 + "\n\n[a]: https://x.y/" + "z" * 490
     assert len(markdown_to_html(text)) < 10 * len(text)

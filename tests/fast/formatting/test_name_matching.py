@@ -1,4 +1,7 @@
-"""Names as people write them. The door's script passes the same examples (`test_door_page.py`)."""
+"""Tests of matching, searching and sorting people's names.
+
+`test_door_page.py` runs the same examples against the check-in page's JavaScript.
+"""
 
 from __future__ import annotations
 
@@ -15,26 +18,22 @@ from veltrix.formatting.name_matching import (
 
 
 @pytest.mark.parametrize("names", EXAMPLES["same"], ids=lambda names: names[0])
-def test_spellings_of_a_name_are_the_same(names):
-    """However a phone, a computer or a list writes it."""
+def test_spellings_of_one_name_have_the_same_key(names):
     assert len({name_key(name) for name in names}) == 1, list(map(name_key, names))
 
 
-def test_other_names_are_different():
-    """Also in scripts without case and accents."""
-    first = [names[0] for names in EXAMPLES["same"]]
-    for one, two in (*EXAMPLES["different"], *combinations(first, 2)):
-        assert name_key(one) != name_key(two)
+def test_different_names_have_different_keys():
+    distinct_names = [names[0] for names in EXAMPLES["same"]]
+    for name, other_name in (*EXAMPLES["different"], *combinations(distinct_names, 2)):
+        assert name_key(name) != name_key(other_name)
 
 
 @pytest.mark.parametrize(("name", "text"), EXAMPLES["found"] + EXAMPLES["not found"])
-def test_a_search_finds_a_name_by_its_parts(name, text):
-    """In any order, and in another spelling."""
+def test_search_matches_name_parts_in_any_order_and_spelling(name, text):
     assert matches_search(name, text) == ([name, text] in EXAMPLES["found"])
 
 
-def test_names_are_sorted_by_the_last_one():
-    """However they are written."""
+def test_names_sort_by_last_name():
     names = ["Zoë Adler", "Ludwig van Beethoven", "Anne von der Heydebrand und der Lasa", "Hans Jäger Jr."]
     assert sorted([*names, "Wolf, Sarah", "ada lovelace", "王小明"], key=last_name_sort_key) == [
         *names,

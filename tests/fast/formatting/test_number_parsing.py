@@ -1,4 +1,4 @@
-"""Numbers and amounts as people type them."""
+"""Tests of parsing amounts, percentages and counts from user input."""
 
 import random
 
@@ -50,8 +50,7 @@ from veltrix.texts import LANGUAGES
     ],
 )
 @pytest.mark.parametrize("language", LANGUAGES)
-def test_an_amount_is_read_in_every_way_of_writing_it(text, minor, language):
-    """Where only one amount can be meant, the language does not matter."""
+def test_unambiguous_amount_parses_the_same_in_every_language(text, minor, language):
     assert parse_amount(text, "EUR", language) == minor
 
 
@@ -72,8 +71,7 @@ def test_an_amount_is_read_in_every_way_of_writing_it(text, minor, language):
         ("$25", "en", "CAD", 2500),
     ],
 )
-def test_the_language_and_the_currency_decide_about_thousands(text, language, currency, minor):
-    """A sign before three digits means thousands if the language writes them so."""
+def test_language_and_currency_resolve_a_separator_before_three_digits(text, language, currency, minor):
     assert parse_amount(text, currency, language) == minor
 
 
@@ -96,27 +94,24 @@ def test_the_language_and_the_currency_decide_about_thousands(text, language, cu
         ("9" * 1_000_000, "en", "no_number"),
     ],
 )
-def test_what_is_unclear_is_never_guessed(text, language, code):
-    """The answer says what is wrong."""
-    found = parse_amount(text, "EUR", language)
-    assert isinstance(found, ParseFailure)
-    assert found.code == code
+def test_ambiguous_or_invalid_amount_fails_with_a_specific_code(text, language, code):
+    result = parse_amount(text, "EUR", language)
+    assert isinstance(result, ParseFailure)
+    assert result.code == code
 
 
-def test_a_question_says_how_to_type_each_amount():
-    """Either answer is then read as promised."""
-    asked = parse_amount("1.250", "EUR", "en")
-    assert asked.params["large_amount"] == "€1,250.00"
-    assert asked.params["small_amount"] == "€1.25"
-    assert [parse_amount(asked.params[name], "EUR", "en") for name in ("large", "small")] == [125000, 125]
+def test_ambiguity_error_suggests_an_unambiguous_spelling_of_each_reading():
+    failure = parse_amount("1.250", "EUR", "en")
+    assert failure.params["large_amount"] == "€1,250.00"
+    assert failure.params["small_amount"] == "€1.25"
+    assert [parse_amount(failure.params[name], "EUR", "en") for name in ("large", "small")] == [125000, 125]
 
 
-def test_what_we_print_can_be_typed():
-    """In every currency and language, with and without its sign."""
-    draw = random.Random(7)
+def test_formatted_amounts_and_percentages_parse_back():
+    rng = random.Random(7)
     for currency in MINOR_DIGITS:
         for language in LANGUAGES:
-            for minor in (0, 1, 1250, 125000, 1250000, draw.randrange(10**12)):
+            for minor in (0, 1, 1250, 125000, 1250000, rng.randrange(10**12)):
                 for text in (
                     amount(minor, currency, language),
                     format_amount_input(minor, currency, language),
@@ -129,8 +124,7 @@ def test_what_we_print_can_be_typed():
         )
 
 
-def test_percentages_and_counts():
-    """7.5 percent are 7.5 percent, and a count has no fractions."""
+def test_percentages_allow_fractions_and_counts_do_not():
     assert [parse_percent(text, "en") for text in ("7.5", "7,5 %", "10 %", "7.500", "100")] == [
         *(750, 750, 1000, 750, 10000)
     ]
@@ -145,7 +139,7 @@ def test_percentages_and_counts():
 
 
 @pytest.mark.parametrize(
-    ("texts", "digits", "point"),
+    ("texts", "digits", "separator"),
     [
         (["1.000", "25,00"], 2, ","),
         (["1,000", "25.00"], 2, "."),
@@ -157,6 +151,5 @@ def test_percentages_and_counts():
         (["25,00", "25.00"], 2, None),
     ],
 )
-def test_all_amounts_of_a_file_decide_about_its_decimal_sign(texts, digits, point):
-    """One amount that can only be read in one way settles the others."""
-    assert detect_decimal_separator(texts, digits) == point
+def test_decimal_separator_of_a_file_is_inferred_from_its_unambiguous_amounts(texts, digits, separator):
+    assert detect_decimal_separator(texts, digits) == separator

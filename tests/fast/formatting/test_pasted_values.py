@@ -1,4 +1,4 @@
-"""What is copied along with a value never changes what is read."""
+"""Tests that parsers ignore the labels, quotes and other decoration pasted along with a value."""
 
 from random import Random
 
@@ -40,8 +40,7 @@ VAT_LABELS = (
 
 
 @pytest.mark.parametrize("seed", range(5))
-def test_decoration_never_changes_what_is_read(seed):
-    """For every kind of value."""
+def test_decoration_never_changes_the_parsed_value(seed):
     random = Random(seed)
     for iban in IBANS * 10:
         text = decorated(
@@ -73,27 +72,24 @@ def test_decoration_never_changes_what_is_read(seed):
 
 @pytest.mark.parametrize(("text", "currency", "language", "minor"), AMOUNTS)
 def test_amounts_are_read_or_refused(text, currency, language, minor):
-    """The page's script is tested with the same table."""
-    read = parse_amount(text, currency, language)
-    assert (read if isinstance(read, int) else None) == minor
+    """The browser-side parser is tested with the same table."""
+    result = parse_amount(text, currency, language)
+    assert (result if isinstance(result, int) else None) == minor
 
 
 @pytest.mark.parametrize(
     "text", [f"IBAN{IBAN}", f"{IBAN} BIC BYLADEM1001", f"Ada, {IBAN} (DKB)", f"\u202a{IBAN}"]
 )
-def test_a_refund_account_is_taken_as_the_bank_shows_it(text):
-    """Other words may stand around the IBAN."""
+def test_iban_is_extracted_from_surrounding_text(text):
     assert account_of("Ada", text).iban == IBAN
 
 
 @pytest.mark.parametrize("text", [IBAN[:-1], f"{IBAN}7", f"{IBAN} 7", f"{IBAN} or {IBANS[1]}", "IBAN", ""])
-def test_an_iban_is_never_guessed(text):
-    """A missing or extra digit is an error, and so are two accounts."""
+def test_iban_of_the_wrong_length_or_two_ibans_are_rejected(text):
     assert parse_iban(text) is None
 
 
-def test_bics():
-    """A label is never taken for a part of one."""
+def test_bic_is_extracted_without_mistaking_its_label_for_part_of_it():
     texts = (
         "coba de ff xxx",
         "B.I.C. COBADEFFXXX",
@@ -104,20 +100,21 @@ def test_bics():
     assert [parse_bic(text) for text in ("BIC COBAD", "SWIFT COBADE", "COBADEFFX", " ")] == [None] * 3 + [""]
 
 
-def test_a_tax_number_keeps_its_separators():
-    """Only the label goes."""
+def test_tax_number_loses_its_label_but_keeps_its_separators():
     labels = ("", "Steuernummer: ", "St.-Nr. ", "Tax no. ")
     assert {parse_tax_number(f"{label}22/815/08154") for label in labels} == {"22/815/08154"}
 
 
 async def test_access_codes_match_however_they_are_pasted():
-    """A code that is written exactly so wins, even if it looks like a label and another code."""
+    """An exact match wins, even if it looks like a label followed by another code."""
     percents = {"EARLY-BIRD": 10, "Code Red": 20, "Red": 30}
     async with a_house() as house:
         event = await house.open_event(
             categories=[{"key": "conf", "title": "Evening", "price": {"amount_minor": 1000}}],
             payment={"at_door": True},
-            access_codes=[{"code": code, "discount": {"percent": off}} for code, off in percents.items()],
+            access_codes=[
+                {"code": code, "discount": {"percent": percent}} for code, percent in percents.items()
+            ],
         )
         typed = {
             "Code: „early–bird“.": 900,
@@ -128,8 +125,8 @@ async def test_access_codes_match_however_they_are_pasted():
         }
         for number, (text, minor) in enumerate(typed.items()):
             body = person(f"Ada{number}") | {"access_code": text, "seats": [{"category": "conf"}]}
-            made = (await house.register(event, body)).json()
-            assert made["registration"]["seats"][0]["price"]["amount_minor"] == minor, text
+            created = (await house.register(event, body)).json()
+            assert created["registration"]["seats"][0]["price"]["amount_minor"] == minor, text
 
 
 async def test_pasted_codes_find_their_registration():
@@ -141,8 +138,8 @@ async def test_pasted_codes_find_their_registration():
                 "transfer": {"account_holder": "Club", "iban": f"IBAN: {IBAN}", "bic": "BIC: BYLADEM1001"}
             },
         )
-        made = [(await house.register(event, person(name))).json() for name in ("Ada", "Bob")]
-        registration = await house.externals.ports.queries.registration(made[0]["registration"]["id"])
+        orders = [(await house.register(event, person(name))).json() for name in ("Ada", "Bob")]
+        registration = await house.externals.ports.queries.registration(orders[0]["registration"]["id"])
         ticket = house.signer.ticket(event, registration.seats[0].number, 1)
         for code in (payment_reference(registration), ticket, ticket[:12]):
             text = decorated(Random(len(code)), code, ("Verwendungszweck: ", "Ref. ", "Code: "))

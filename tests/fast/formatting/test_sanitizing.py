@@ -1,4 +1,4 @@
-"""Text that people send: what they cannot see and did not mean goes, what has a meaning stays."""
+"""Tests that sanitizing user input removes stray invisible characters and keeps meaningful ones."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ BREAKS = re.compile("[\t\n\r\x0b\x0c\x85\u2028\u2029]")
 
 
 @pytest.mark.parametrize(
-    ("sent", "kept"),
+    ("text", "expected"),
     [
         ("\ufeffAda\u200b Love\u00adlace\u2060", "Ada Lovelace"),
         ("\u202a+49 170 1234567\u202c", "+49 170 1234567"),
@@ -50,9 +50,8 @@ BREAKS = re.compile("[\t\n\r\x0b\x0c\x85\u2028\u2029]")
         (" \u200b \u3164", ""),
     ],
 )
-def test_what_came_along_with_a_copy_is_removed(sent, kept):
-    """Nobody sees these and nobody meant them; none of them becomes a space, and line ends do."""
-    assert sanitize_line(sent) == kept
+def test_stray_invisible_characters_are_removed_and_line_breaks_become_spaces(text, expected):
+    assert sanitize_line(text) == expected
 
 
 @pytest.mark.parametrize(
@@ -82,15 +81,13 @@ def test_what_came_along_with_a_copy_is_removed(sent, kept):
         "Ada  Lovelace",
     ],
 )
-def test_what_has_a_meaning_stays(text):
-    """Joiners of emoji and scripts, variants of signs, marks beside right-to-left text: all stay."""
+def test_meaningful_joiners_variation_selectors_and_direction_marks_are_kept(text):
     assert sanitize_line(text) == sanitize_multiline(text) == text
 
 
 @given(TEXTS, st.booleans())
 @example("1\u00ad\ufe0e1", True)
-def test_cleaning_once_is_enough(text, hyphens):
-    """What is clean stays as it is, as one line and as several, and one line is one."""
+def test_sanitizing_is_idempotent(text, hyphens):
     for clean in (sanitize_line, sanitize_multiline):
         once = clean(text, hyphens=hyphens)
         assert clean(once, hyphens=hyphens) == once
@@ -100,8 +97,7 @@ def test_cleaning_once_is_enough(text, hyphens):
 
 @given(TEXTS)
 @example("\x01")
-def test_cleaning_takes_nothing_that_shows_and_adds_nothing(text):
-    """What can be seen stays in its order, and what is left was there (but for the kind of space)."""
+def test_sanitizing_keeps_visible_characters_in_order_and_adds_none(text):
     for cleaned, before in (
         (sanitize_line(text), BREAKS.sub(" ", text)),
         (sanitize_multiline(text), LINE_ENDS.sub("\n", text)),
@@ -113,8 +109,7 @@ def test_cleaning_takes_nothing_that_shows_and_adds_nothing(text):
 
 
 @given(st.text(max_size=40))
-def test_any_text_can_be_cleaned(text):
-    """No text raises anything, and words are never parted: there are at most as many as before."""
+def test_sanitizing_never_raises_or_splits_words(text):
     assert len(sanitize_line(text).split()) <= len(text.split())
     assert sanitize_line(sanitize_line(text)) == sanitize_line(text)
     composed(text)
@@ -122,26 +117,22 @@ def test_any_text_can_be_cleaned(text):
     assert code_spellings(text)
 
 
-def test_lines_of_a_text_end_alike():
-    """Whatever ends a line becomes a line feed; tabs and indents stay."""
+def test_line_endings_are_normalized_and_indentation_is_kept():
     assert sanitize_multiline("a\r\nb\rc\x0bd\u2028e\n\n\tf ") == "a\nb\nc\nd\ne\n\n\tf "
 
 
-def test_soft_hyphens_stay_where_they_are_wanted():
-    """An organizer's word may be parted on narrow screens, and only inside of a word."""
+def test_soft_hyphens_are_kept_on_request_but_only_inside_words():
     assert sanitize_line("\u00adDampf\u00adschiff\u00ad \u00ad!", hyphens=True) == "Dampf\u00adschiff !"
 
 
 @pytest.mark.parametrize(
     "text", ["", " \n", "\u200b", "\u200d\ufe0f", "\u2800", "\u00ad\u3164", "\u2067\u2069"]
 )
-def test_what_shows_nothing(text):
-    """Text of invisible characters alone is blank."""
+def test_text_of_only_invisible_characters_is_blank(text):
     assert not has_visible_text(text)
 
 
-def test_broken_text():
-    """NUL and half of a surrogate pair are in no text; a whole pair is one character."""
+def test_nul_and_lone_surrogates_are_encoding_errors():
     assert [has_encoding_error(text) for text in ("a\0", "\ud83d", "😀", "\x01")] == [
         True,
         True,
@@ -157,13 +148,12 @@ def test_broken_text():
         "SUM\u00adMER-\n2031", "\u202aSummer-2031\u202c", "summer\u22122031",
     ],
 )  # fmt: skip
-def test_a_copied_code_is_recognized(copied):
-    """Letter case, the hyphens of word processors, and spaces that came along do not count."""
+def test_code_matches_regardless_of_case_dash_style_and_spaces(copied):
     assert code_spellings("SUMMER-2031")[0] in code_spellings(copied)
 
 
 def test_folding_does_not_depend_on_the_unicode_tables():
-    """Letters that came with Unicode 16 have lower case in Python 3.14 alone; older ones fold everywhere."""
+    """Unicode 16 letters have a lower case only from Python 3.14 on, so they must not be folded."""
     assert fold_case("\U00010d50") == "\U00010d50"
     assert [fold_case(text) for text in ("STRASSE", "Straße", "E\u0301T\u00c9")] == [
         "strasse",
@@ -173,15 +163,13 @@ def test_folding_does_not_depend_on_the_unicode_tables():
 
 
 @given(st.lists(TEXTS, max_size=3))
-def test_texts_in_clean_json_would_not_change(texts):
-    """So a request that passes this quick check needs no cleaning."""
+def test_json_that_passes_the_quick_check_needs_no_sanitizing(texts):
     if is_clean_json(msgspec.json.encode(texts)):
         assert [sanitize_line(text) for text in texts] == texts
 
 
 @pytest.mark.parametrize("text", ["Ada Lovelace", "Zoë Śliwińska", "Ада Иванова", "山田 太郎", "김 민준"])
-def test_names_as_people_type_them_are_clean(text):
-    """Most requests pass the quick check."""
+def test_ordinary_names_pass_the_quick_check(text):
     assert is_clean_json(msgspec.json.encode({"name": text, "seats": [{"category": "regular"}]}))
 
 
@@ -189,7 +177,6 @@ def test_names_as_people_type_them_are_clean(text):
     ("code", "typed"),
     [("münchen", "MUENCHEN"), ("muenchen", "München"), ("mom's", "Mom’s"), ("mom’s", "MOM'S")],
 )
-def test_a_code_may_be_typed_on_another_keyboard(code, typed):
-    """With umlauts in two letters, and quotes as phones write them."""
+def test_code_matches_with_transliterated_umlauts_or_curly_quotes(code, typed):
     (usual, *_) = code_spellings(typed)
     assert code in {usual, *code_variants(usual)}

@@ -1,4 +1,4 @@
-"""Typed dates and times are resolved in one place."""
+"""Tests of resolving dates and times from user input in the event's time zone."""
 
 from datetime import date, time
 
@@ -35,5 +35,5 @@ def test_a_period_counts_elapsed_minutes(day, begins, until, expected):
     ],
 )
 def test_a_typed_deadline_gets_the_offset_of_its_day(text, expected):
-    """A date lasts until its end, and unreadable text is passed on."""
+    """A bare date means the end of that day. Unparsable text is returned unchanged."""
     assert typed_instant(text, ZONE, end_of_day=True) == expected

@@ -1,4 +1,4 @@
-"""Time zones as people write them."""
+"""Tests of resolving user input to an IANA time zone name."""
 
 from zoneinfo import available_timezones
 
@@ -21,11 +21,9 @@ from veltrix.formatting.time_zones import resolve_time_zone
         ("", ""),
     ],
 )
-def test_a_zone_is_found_however_it_is_written(text, name):
-    """Without regard to capitals and underscores; by its city where that is clear."""
+def test_zone_resolves_regardless_of_case_and_spaces_or_by_its_city(text, name):
     assert resolve_time_zone(text) == name
 
 
-def test_every_zone_keeps_its_name():
-    """Those that the system knows are what they are."""
+def test_every_known_zone_resolves_to_itself():
     assert {name for name in available_timezones() if resolve_time_zone(name) != name} == set()

@@ -41,8 +41,7 @@ def test_the_arabic_decimal_separator_begins_the_decimals():
 
 
 @pytest.mark.parametrize("text", ["", "many", "12 kg", "1-2", "1,2,3"])
-def test_other_text_is_no_number(text):
-    """No part of the text is taken for the number."""
+def test_text_that_is_not_exactly_one_number_is_rejected(text):
     assert parse_decimal(text, "en") is None
 
 
@@ -80,8 +79,7 @@ def test_the_language_decides_the_order_of_day_and_month():
     assert [parse_date(text, "de") for text in ("3.10.31", "33231", "30.2.2031")] == [None] * 3
 
 
-def test_a_time_is_read_in_its_usual_spellings():
-    """A time that no clock shows is refused."""
+def test_common_time_formats_are_parsed_and_impossible_times_rejected():
     spellings = ("19:30", "19.30 Uhr", "19h30", "1930", "7:30 p.m.", "١٩:٣٠", "19時30分", "19:30:00")
     assert set(map(parse_clock, spellings)) == {time(19, 30)}
     assert set(map(parse_clock, ("0", "24:00", "12 am"))) == {time(0)}

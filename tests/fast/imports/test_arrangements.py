@@ -1,4 +1,6 @@
-"""What becomes of imported people later: when time passes, and when they take another date."""
+"""Tests of imported registrations with a payment arrangement (`paid_elsewhere` or `pay_later`) when holds
+expire, events are cancelled or people rebook.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +20,7 @@ from veltrix.domain.registration import Arranged, Arrangement
 
 
 async def imported(transport, kind, query):
-    """A player whose organizer has imported one person."""
+    """Set up an event or series, import one person and return the scenario's `Player`."""
     player = Player(transport, Setup(kind, "100 % refund", 120, 14), 1)
     await player.set_up()
     row = {
@@ -41,8 +43,7 @@ async def imported(transport, kind, query):
         ("&arrangement=paid_elsewhere", "confirmed"),
     ],
 )
-def test_an_import_without_mail_causes_none_later(query, status):
-    """No reminder to pay, and no mail about a hold that nobody knew of."""
+def test_silent_import_sends_no_payment_reminder_or_expiry_mail(query, status):
 
     async def scenario(transport):
         player = await imported(transport, "event", f"mail=false{query}")
@@ -55,8 +56,7 @@ def test_an_import_without_mail_causes_none_later(query, status):
 
 
 @pytest.mark.parametrize(("arrangement", "due_minor"), [("paid_elsewhere", 0), ("pay_later", PRICES["std"])])
-def test_an_arrangement_goes_along_to_another_date(arrangement, due_minor):
-    """The new date is confirmed, and costs what the old one did."""
+def test_arrangement_is_kept_when_rebooking(arrangement, due_minor):
 
     async def scenario(transport):
         player = await imported(transport, "series", f"arrangement={arrangement}")
@@ -70,8 +70,8 @@ def test_an_arrangement_goes_along_to_another_date(arrangement, due_minor):
     assert run_in_process(1, scenario) == ("date 2", "confirmed", arrangement, due_minor)
 
 
-def test_what_was_paid_elsewhere_gets_no_invoice():
-    """It would say that the ticket cost nothing."""
+def test_invoice_is_refused_for_a_ticket_paid_elsewhere():
+    """The invoice would state a price of zero."""
 
     async def scenario(transport):
         player = await imported(transport, "event", "arrangement=paid_elsewhere")
@@ -82,8 +82,7 @@ def test_what_was_paid_elsewhere_gets_no_invoice():
 
 
 @pytest.mark.parametrize("kind", ["event", "series"])
-def test_the_organizer_refunds_what_was_paid_elsewhere(kind):
-    """Mail and page say so when the event is cancelled."""
+def test_cancelled_event_refers_people_who_paid_elsewhere_to_the_organizer(kind):
 
     async def scenario(transport):
         player = await imported(transport, kind, "arrangement=paid_elsewhere")
@@ -92,14 +91,13 @@ def test_the_organizer_refunds_what_was_paid_elsewhere(kind):
         await player.observe()
         (person,) = player.world.people
         await player.request(person, "GET", f"/r/{person.links[-1]}?lang=en")
-        texts = [(bool(seen.address), " ".join(seen.text.split())) for seen in player.sightings]
+        texts = [(bool(sighting.address), " ".join(sighting.text.split())) for sighting in player.sightings]
         return {is_mail for is_mail, text in texts if "the organizer refunds them directly" in text}
 
     assert run_in_process(1, scenario) == {True, False}
 
 
 def test_the_mail_about_a_cancelled_order_says_who_refunds():
-    """It promises no refund."""
 
     async def scenario(transport):
         player = await imported(transport, "event", "arrangement=paid_elsewhere")
@@ -107,16 +105,17 @@ def test_the_mail_about_a_cancelled_order_says_who_refunds():
         (entry,) = player.snapshot.registrations
         await player.require("POST", f"/v1/registrations/{entry.id}/cancel", {})
         await player.observe()
-        return " ".join(word for seen in player.sightings if seen.address for word in seen.text.split())
+        return " ".join(
+            word for sighting in player.sightings if sighting.address for word in sighting.text.split()
+        )
 
     assert "any refund comes directly from the organizer" in run_in_process(1, scenario)
 
 
-def test_an_organizers_own_mail_does_not_call_it_free():
-    """Such a text has the price of each ticket."""
-    about = registration(CONFIRMED)
-    seat = replace(about.seats[0], price_minor=0, arranged=Arranged(Arrangement.PAID_ELSEWHERE, 2500))
-    text = mail_text(NoticeKind.CONFIRMED, replace(about, seats=(seat,)), event(), 1, "{{ seats }}")
+def test_custom_template_shows_a_ticket_paid_elsewhere_as_paid_not_free():
+    order = registration(CONFIRMED)
+    seat = replace(order.seats[0], price_minor=0, arranged=Arranged(Arrangement.PAID_ELSEWHERE, 2500))
+    text = mail_text(NoticeKind.CONFIRMED, replace(order, seats=(seat,)), event(), 1, "{{ seats }}")
     assert "already paid" in text and "free" not in text
 
 
@@ -131,7 +130,7 @@ def test_an_organizers_own_mail_does_not_call_it_free():
     ],
 )
 async def test_an_unambiguous_amount_is_recorded_as_paid_elsewhere(headings, rows, recorded_minor):
-    """Otherwise the price here counts: an amount may be that of one ticket, or of the whole order."""
+    """If the amount could be per ticket or per order, the event's own price is recorded instead."""
     async with a_house() as house:
         await house.adopted()
         ticket = {"key": "std", "price": {"amount_minor": 4000, "currency": "EUR"}}

@@ -1,4 +1,4 @@
-"""Columns are recognized by their headings and their values, and what stays unused is mentioned."""
+"""Tests that an import recognizes columns by their headings and values, and warns about unused ones."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def run(task, rows, **options):
 
 
 def parsed_rows(rows):
-    """With the columns as suggested."""
+    """Parse the rows with the automatically suggested column mapping."""
     overview = msgspec.json.decode(run(inspect_import_file, rows)[0], type=FileOverview)
     columns = {column.column: column.field for column in overview.columns if column.field}
     lines = run(read_import_file, rows, columns=columns, seats_max=10)[1:]
@@ -34,13 +34,14 @@ def parsed_rows(rows):
 
 
 def imported(rows):
-    """The name, address and number of tickets of each registration."""
+    """Return the name, e-mail address and ticket count of each importable row."""
     parsed = parsed_rows(rows)
     bodies = [json.loads(bytes(row.body)) for row in parsed if not row.left_out and not row.faults]
     return [(body["contact"]["name"], body["contact"]["email"], len(body["seats"])) for body in bodies]
 
 
 def table(text):
+    """Split a compact table, in which `|` separates rows and `;` separates cells."""
     return [line.split(";") for line in text.split("|")]
 
 
@@ -76,7 +77,6 @@ OTHER_CELLS = [("ja", "nein"), ("Yes", ""), ("2", "1"), ("Ermäßigt", "Normal")
 
 @pytest.mark.parametrize("seed", range(3))
 def test_unrelated_columns_never_change_who_is_imported(seed):
-    """Wherever they are, and whatever they contain."""
     random = Random(seed)
     for _ in range(100):
         rows = table(random.choice(LISTS))
@@ -98,8 +98,8 @@ PAYMENTS = [*MARKS, "bar 12.11.", "cash", "chèque le 12/11", "Überweisung am 3
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_who_cancelled_and_who_paid_is_read_in_any_wording(seed):
-    """Below a title, beside deadlines, and in any of several columns of cancellations."""
+def test_cancellation_and_payment_columns_are_recognized_in_any_wording(seed):
+    """The lists include a title row, lookalike deadline columns and two cancellation columns."""
     random = Random(seed)
     for _ in range(60):
         first, second = random.sample(CANCELLED.split(";"), 2)
@@ -130,13 +130,13 @@ def test_who_cancelled_and_who_paid_is_read_in_any_wording(seed):
 )
 def test_the_column_of_tickets_is_recognized_by_its_values(column, tickets):
     """Under a heading about tickets, the organizer is asked about unknown names."""
-    rows = [row + more for row, more in zip(table(LISTS[0]), table(column), strict=True)]
+    rows = [row + extra_cells for row, extra_cells in zip(table(LISTS[0]), table(column), strict=True)]
     assert [json.loads(bytes(row.body))["seats"][0]["category"] for row in parsed_rows(rows)] == tickets
 
 
 @pytest.mark.parametrize("chosen", [{}, {"D": "paid"}])
 def test_an_unpaid_order_is_never_free(chosen):
-    """Whether or not the organizer chooses the column that says so."""
+    """This holds whether or not the organizer maps the column with the payment status."""
     rows = table(
         "Attendee #;Name;Email;Order Type;Total Paid|"
         "1;Ina Berg;ina@example.org;Pay at the Door - Payment Not Received;0.00|"
@@ -177,21 +177,19 @@ def test_an_unpaid_order_is_never_free(chosen):
         ("Bist du dabei?|Leider nicht|Ja, gerne", (0, 1)),
     ],
 )
-def test_counts_and_answers_are_recognized_by_their_values(columns, tickets):
-    """Under headings that are about people or about attending."""
-    rows = [row + more for row, more in zip(table(LISTS[0]), table(columns), strict=True)]
+def test_head_counts_and_rsvp_answers_determine_the_number_of_tickets(columns, tickets):
+    rows = [row + extra_cells for row, extra_cells in zip(table(LISTS[0]), table(columns), strict=True)]
     expected = [(*person, count) for person, count in zip((INA, TOM), tickets, strict=True) if count]
     assert imported(rows) == expected
 
 
-def test_somebody_without_a_name_is_imported():
-    """Under the buyer's name, or else the address."""
+def test_missing_name_falls_back_to_the_buyer_or_the_email_address():
     rows = table("Name;Email;Buyer|;ina@example.org;Ina Berg|;tom@example.org;")
     assert imported(rows) == [(*INA, 1), (TOM[1], TOM[1], 1)]
 
 
-def test_pretix_positions_need_no_column_of_positions():
-    """A variation is no name."""
+def test_pretix_positions_export_is_read_without_its_position_column():
+    """The column "Variante" must not be mistaken for the name."""
     rows = table(
         "Bestellnummer;Status;E-Mail;Produkt;Variante;Name Teilnehmer*in|"
         "A;ausstehend;ina@example.org;Ticket;Ermäßigt;Ina Berg|"

@@ -1,4 +1,4 @@
-"""Our own exports are imported again: nobody is doubled, and nothing is lost."""
+"""Tests that Veltrix's own exports can be re-imported without duplicates or data loss."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ GIVEN = {"days": ["sat", "sun"], "born": "1990-12-24", "zip": "01067", "rules": 
 
 
 async def filled(house):
-    """An event with a family, somebody alone and somebody who cancelled."""
+    """Create an event with a family, a single attendee and a cancelled registration."""
     event = await house.open_event(**EVENT)
     family = person("Ada", answers=GIVEN) | {
         "seats": [
@@ -50,8 +50,7 @@ async def filled(house):
     return event
 
 
-async def test_an_export_for_people_can_be_imported():
-    """Into another event, by ticket: orders stay together, with guests who have no address."""
+async def test_readable_export_by_ticket_imports_with_orders_kept_together():
     async with a_house() as house:
         event = await filled(house)
         path = f"/v1/events/{event}/export?format=readable&by=seat&status=confirmed"
@@ -65,39 +64,41 @@ async def test_an_export_for_people_can_be_imported():
 
 
 async def content(house, event):
-    """What was registered, without ids and times."""
-    found = (await house.organizer.get(f"/v1/events/{event}/registrations?status=confirmed")).json()["items"]
+    """Return the data of the confirmed registrations, without ids and times."""
+    orders = (await house.organizer.get(f"/v1/events/{event}/registrations?status=confirmed")).json()["items"]
     return [
         (
-            each["contact"]["name"], each["answers"], each["metadata"],
-            [(seat["category"], seat.get("attendee"), seat.get("answers")) for seat in each["seats"]],
+            order["contact"]["name"], order["answers"], order["metadata"],
+            [(seat["category"], seat.get("attendee"), seat.get("answers")) for seat in order["seats"]],
         )
-        for each in found
+        for order in orders
     ]  # fmt: skip
 
 
-@pytest.mark.parametrize("form", ["csv", "excel", "xlsx"])
+@pytest.mark.parametrize("file_format", ["csv", "excel", "xlsx"])
 @pytest.mark.parametrize("by", ["registration", "seat"])
-async def test_an_export_can_be_imported(form, by):
-    """Into its own event nobody comes twice, also after a change; into another one everybody comes once."""
+async def test_reimport_adds_nobody_to_the_same_event_and_everybody_to_another(file_format, by):
     async with a_house() as house:
         event = await filled(house)
-        path = f"/v1/events/{event}/export?format={form}&by={by}"
-        exported, kind = (await house.organizer.get(path)).content, XLSX if form == "xlsx" else "text/csv"
+        path = f"/v1/events/{event}/export?format={file_format}&by={by}"
+        exported, media_type = (
+            (await house.organizer.get(path)).content,
+            XLSX if file_format == "xlsx" else "text/csv",
+        )
         before = await content(house, event)
-        rows, last = await send(house, event, exported, kind)
-        assert last.get("summary", last).get("accepted") == 0, (rows, last)
+        rows, last_line = await send(house, event, exported, media_type)
+        assert last_line.get("summary", last_line).get("accepted") == 0, (rows, last_line)
         assert await content(house, event) == before
         other = await house.open_event(**EVENT, slug="next")
-        rows, last = await send(house, other, exported, kind)
+        rows, last_line = await send(house, other, exported, media_type)
         assert [row["result"] for row in rows] == ["accepted", "accepted", "refused"], rows
         after = await content(house, other)
         if by == "seat":
             assert after == before
         else:
-            assert [each[:3] for each in after] == [each[:3] for each in before]
-            assert [[seat[0] for seat in each[3]] for each in after] == [
-                [seat[0] for seat in each[3]] for each in before
+            assert [order[:3] for order in after] == [order[:3] for order in before]
+            assert [[seat[0] for seat in order[3]] for order in after] == [
+                [seat[0] for seat in order[3]] for order in before
             ]
 
 

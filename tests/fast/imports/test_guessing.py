@@ -1,4 +1,4 @@
-"""No guess about a status or a payment is silent, and the organizer can overrule each."""
+"""Tests that an import reports each guess about a status or payment, and lets the organizer override it."""
 
 import io
 import zipfile
@@ -47,7 +47,7 @@ async def test_each_row_says_what_was_guessed_or_ignored(content, guess, due):
 
 
 async def test_the_organizer_maps_statuses():
-    """An unknown one without a choice is left out."""
+    """Rows with an unknown status that the organizer does not map are skipped."""
     async with a_console() as (house, _, browser):
         await house.adopted()
         event, member = await house.open_event(**SHOP), await browser()
@@ -63,7 +63,7 @@ async def test_the_organizer_maps_statuses():
         assert rows[2]["person"]["arrangement"] == "paid_elsewhere"
 
 
-async def test_a_zipped_form_export_with_a_change_of_mind():
+async def test_zipped_form_export_warns_about_contradicting_answers():
     """Google Forms zips its CSV file, and has a row for each time that somebody answers."""
     packed = io.BytesIO()
     with zipfile.ZipFile(packed, "w", zipfile.ZIP_DEFLATED) as archive:

@@ -1,4 +1,4 @@
-"""Lists of people as Excel, LibreOffice, Google Sheets, Windows and macOS save them."""
+"""Tests of importing attendee lists as Excel, LibreOffice, Google Sheets, Windows and macOS save them."""
 
 from __future__ import annotations
 
@@ -56,22 +56,20 @@ FILES = {
 
 @pytest.mark.parametrize("name", FILES)
 async def test_the_same_list_is_read_from_every_kind_of_file(name):
-    """Encoding, separator, line ends, labels and surroundings change nothing about who is registered."""
-    content, kind = FILES[name]
+    content, media_type = FILES[name]
     async with a_house() as house:
         event = await house.open_event(**ROOM, form={"questions": QUESTIONS})
-        rows, last = await send(house, event, content, kind)
-        assert last.get("summary", last)["accepted"] == 2, (rows, last)
+        rows, last_line = await send(house, event, content, media_type)
+        assert last_line.get("summary", last_line)["accepted"] == 2, (rows, last_line)
         assert await people(house, event) == EXPECTED
 
 
-async def test_a_list_is_known_again_in_every_kind_of_file():
-    """Whoever was registered from one file is not registered from another one that holds the same people."""
+async def test_duplicates_are_detected_across_file_formats():
     async with a_house() as house:
         event = await house.open_event(**ROOM, form={"questions": QUESTIONS})
         await send(house, event, *FILES["google sheets"])
-        for content, kind in FILES.values():
-            rows, _ = await send(house, event, content, kind)
+        for content, media_type in FILES.values():
+            rows, _ = await send(house, event, content, media_type)
             assert sheets.column(rows, "refusal") == ["already_registered"] * 2
         assert len(await people(house, event)) == 2
 
@@ -88,16 +86,15 @@ async def test_a_list_is_known_again_in_every_kind_of_file():
         ("cp850", ["Jürgen Müller", "Zoé"]),
     ],
 )
-async def test_code_pages_are_told_by_the_names_in_them(charset, names):
-    """Names survive the code pages that Windows and macOS use in Europe; the answer names the encoding."""
+async def test_code_page_is_detected_from_the_names_and_reported(charset, names):
     async with a_house() as house:
         event = await house.open_event(**ROOM)
         table = [
             ["Name", "Email", "Ticket"],
             *([name, f"p{n}@example.org", "std"] for n, name in enumerate(names)),
         ]
-        _, last = await send(house, event, delimited(table, ";").encode(charset))
-        assert last["file"]["charset"] == charset
+        _, last_line = await send(house, event, delimited(table, ";").encode(charset))
+        assert last_line["file"]["charset"] == charset
         assert [name for name, _, _ in await people(house, event)] == names
 
 
@@ -109,12 +106,11 @@ async def test_code_pages_are_told_by_the_names_in_them(charset, names):
         "Nom complet,Courriel,Billet", "Participant·e,Adresse e-mail,Catégorie",
     ],
 )  # fmt: skip
-async def test_headings_are_known_by_their_usual_names(heading):
-    """Excel, Google Forms, Eventbrite, Mailchimp and people name the same three columns."""
+async def test_common_column_headings_are_recognized(heading):
     async with a_house() as house:
         event = await house.open_event(**ROOM)
-        _, last = await send(house, event, f"{heading}\nAda Lovelace,ada@example.org,std\n".encode())
-        assert last["summary"]["accepted"] == 1
+        _, last_line = await send(house, event, f"{heading}\nAda Lovelace,ada@example.org,std\n".encode())
+        assert last_line["summary"]["accepted"] == 1
 
 
 @pytest.mark.parametrize(
@@ -126,8 +122,8 @@ async def test_headings_are_known_by_their_usual_names(heading):
         ("First Name,Surname,Name", "Augusta,King,Ada Lovelace"),
     ],
 )  # fmt: skip
-async def test_first_and_last_names_become_one(heading, row):
-    """Two columns make a name; a German `Name` beside `Vorname` is the last name, as a French `Nom`."""
+async def test_first_and_last_name_columns_are_joined(heading, row):
+    """Beside a first-name column, German `Name` and French `Nom` mean the last name."""
     async with a_house() as house:
         event = await house.open_event(**ROOM)
         await send(house, event, f"{heading},Email,Ticket\n{row},ada@example.org,std\n".encode())
@@ -146,19 +142,19 @@ async def test_cells_become_the_text_that_people_see():
         assert answers == {"a": "12", "b": "01067", "c": "2027-05-01", "d": "1701234567", "e": "2.5"}
 
 
-async def test_unknown_columns_are_ignored_and_named_unless_our_own_names_are_used():
-    """A remark in a spreadsheet is no obstacle; a misspelt column of ours is one until it may be ignored."""
+async def test_unknown_columns_are_ignored_unless_the_file_uses_api_column_names():
+    """Among API column names, an unknown one is probably a typo. `unknown_columns` overrides both cases."""
     async with a_house() as house:
         event = await house.open_event(**ROOM)
         row = "Ada,ada@example.org,std,x\n"
-        _, last = await send(house, event, f"Name,Email,Ticket,Remark\n{row}".encode())
-        assert last["file"]["ignored_columns"] == ["Remark"]
-        own = f"name,email,categories,answer.size\n{row}".encode()
-        _, problem = await send(house, event, own)
+        _, last_line = await send(house, event, f"Name,Email,Ticket,Remark\n{row}".encode())
+        assert last_line["file"]["ignored_columns"] == ["Remark"]
+        api_style = f"name,email,categories,answer.size\n{row}".encode()
+        _, problem = await send(house, event, api_style)
         assert problem["errors"][0]["field"] == "/answer.size"
         assert "unknown_columns=ignore" in problem["errors"][0]["remedy"]
-        _, last = await send(house, event, own, query="?unknown_columns=ignore")
-        assert last["file"]["ignored_columns"] == ["answer.size"]
+        _, last_line = await send(house, event, api_style, query="?unknown_columns=ignore")
+        assert last_line["file"]["ignored_columns"] == ["answer.size"]
         _, problem = await send(
             house, event, f"Name,Email,Ticket,Remark\n{row}".encode(), query="?unknown_columns=refuse"
         )
@@ -166,7 +162,6 @@ async def test_unknown_columns_are_ignored_and_named_unless_our_own_names_are_us
 
 
 async def test_faults_name_row_column_and_remedy():
-    """Whoever reads the report finds the cell in the spreadsheet."""
     async with a_house() as house:
         event = await house.open_event(**ROOM)
         table = [
@@ -193,7 +188,6 @@ async def test_faults_name_row_column_and_remedy():
     ],
 )
 async def test_files_that_cannot_be_read_are_refused_with_a_remedy(content, remedy):
-    """No broken file is an error of the server, and each refusal says what to do."""
     async with a_house() as house:
         _, problem = await send(house, await house.open_event(), content)
         assert problem["status"] == 422

@@ -1,4 +1,4 @@
-"""Repeated imports of the same people, and dry runs."""
+"""Tests of duplicate detection across repeated imports, and of dry runs."""
 
 from __future__ import annotations
 
@@ -13,19 +13,17 @@ from tests.support.imports.sheets import column
 NDJSON = "application/x-ndjson"
 
 
-async def test_a_list_that_grew_registers_only_who_is_new():
-    """Without any key, the second import of a list says of known rows that they are registered already."""
+async def test_reimporting_an_extended_list_registers_only_new_people():
     async with a_house() as house:
         event = await house.open_event(**ROOM)
         await send(house, event, LIST)
-        rows, last = await send(house, event, b"Name,Email,Ticket\nEve,e@example.org,std\n" + LIST[18:])
+        rows, last_line = await send(house, event, b"Name,Email,Ticket\nEve,e@example.org,std\n" + LIST[18:])
         assert column(rows, "refusal") == [None, "already_registered", "already_registered"]
-        assert last["summary"]["accepted"] == 1
+        assert last_line["summary"]["accepted"] == 1
         assert len(await people(house, event)) == 3
 
 
-async def test_json_rows_are_known_again_too():
-    """The format does not matter: what was imported as JSON is known when it comes again."""
+async def test_duplicates_are_detected_in_json_imports():
     async with a_house() as house:
         event = await house.open_event(**ROOM)
         content = ndjson(person("Ada"), person("Byron"))
@@ -34,28 +32,25 @@ async def test_json_rows_are_known_again_too():
         assert column(rows, "refusal") == ["already_registered"] * 2
 
 
-async def test_two_lists_at_the_same_moment_register_nobody_twice():
-    """A double click sends a list twice at once: the second one waits for the first and finds its people."""
+async def test_concurrent_imports_of_one_list_register_nobody_twice():
     async with a_house() as house:
         event = await house.open_event(**ROOM)
         await asyncio.gather(*(send(house, event, LIST) for _ in range(2)))
         assert len(await people(house, event)) == 2
 
 
-async def test_who_shares_an_address_or_is_listed_twice_is_registered():
-    """Two names at one address are two people, and two equal rows are two registrations."""
+async def test_shared_address_or_repeated_row_within_a_list_is_not_a_duplicate():
     async with a_house() as house:
         event = await house.open_event(**ROOM)
         rows = b"Ada,family@example.org,std\nByron,family@example.org,std\nAda,family@example.org,std\n"
         for accepted in (3, 0):
-            _, last = await send(house, event, b"Name,Email,Ticket\n" + rows)
-            assert last["summary"]["accepted"] == accepted
-        _, last = await send(house, event, b"Name,Email,Ticket\nAda,family@example.org,vip\n")
-        assert last["summary"]["accepted"] == 1  # another ticket
+            _, last_line = await send(house, event, b"Name,Email,Ticket\n" + rows)
+            assert last_line["summary"]["accepted"] == accepted
+        _, last_line = await send(house, event, b"Name,Email,Ticket\nAda,family@example.org,vip\n")
+        assert last_line["summary"]["accepted"] == 1  # another ticket
 
 
-async def test_changes_since_the_import_do_not_hide_a_registration():
-    """A list names people as they were: a corrected name or another category makes nobody new."""
+async def test_duplicate_is_detected_after_its_name_or_ticket_type_changed():
     async with a_house() as house:
         event = await house.open_event(**ROOM)
         rows, _ = await send(house, event, LIST)
@@ -68,8 +63,7 @@ async def test_changes_since_the_import_do_not_hide_a_registration():
         assert column(rows, "refusal") == ["already_registered"] * 2
 
 
-async def test_who_cancelled_is_registered_again_only_on_request():
-    """A list that comes again does not undo what people chose, unless its sender says so."""
+async def test_cancelled_person_is_reimported_only_on_request():
     async with a_house() as house:
         event = await house.open_event(**ROOM)
         (first, _), _ = await send(house, event, LIST)
@@ -78,30 +72,29 @@ async def test_who_cancelled_is_registered_again_only_on_request():
         assert column(rows, "status") == ["cancelled", "confirmed"]
         assert "again=cancelled" in rows[0]["errors"][0]["remedy"]
         for accepted in (1, 0):
-            _, last = await send(house, event, LIST, query="?again=cancelled")
-            assert last["summary"]["accepted"] == accepted
+            _, last_line = await send(house, event, LIST, query="?again=cancelled")
+            assert last_line["summary"]["accepted"] == accepted
 
 
-async def test_a_dry_run_says_what_would_happen_and_does_nothing():
-    """It knows capacity, waitlist, duplicates and faults; the import after it agrees."""
+async def test_dry_run_predicts_the_import_and_registers_nobody():
     async with a_house() as house:
         event = await house.open_event(pools=[{"key": "main", "capacity": 2}], waitlist={"size": 1})
         await send(house, event, b"Name,Email,Ticket\nAda,a@example.org,std\n")
         content = LIST + b"Eve,e@example.org,std\nKid,kid,std\nZoe,z@example.org,vip\n"
-        tried, last = await send(house, event, content, query="?dry_run=true")
-        assert last["dry_run"] is True
-        assert column(tried, "result") == ["refused", "accepted", "accepted", "invalid", "refused"]
-        assert column(tried, "status") == ["confirmed", "confirmed", "waitlisted", None, None]
-        assert tried[4]["refusal"] == "waitlist_full"
+        predicted, last_line = await send(house, event, content, query="?dry_run=true")
+        assert last_line["dry_run"] is True
+        assert column(predicted, "result") == ["refused", "accepted", "accepted", "invalid", "refused"]
+        assert column(predicted, "status") == ["confirmed", "confirmed", "waitlisted", None, None]
+        assert predicted[4]["refusal"] == "waitlist_full"
         assert len(await people(house, event)) == 1
-        done, _ = await send(house, event, content)
+        actual, _ = await send(house, event, content)
         for name in ("row", "result", "status", "refusal"):
-            assert column(done, name) == column(tried, name)
+            assert column(actual, name) == column(predicted, name)
 
 
 @pytest.mark.parametrize("query", ["dry_run=maybe", "dryrun=true", "unknown_columns=drop", "again=all"])
 async def test_options_that_are_not_known_are_refused(query):
-    """A misspelt dry run registers nobody."""
+    """A misspelt `dry_run` must not result in a real import."""
     async with a_house() as house:
         event = await house.open_event()
         _, problem = await send(house, event, LIST, query=f"?{query}")

@@ -1,4 +1,4 @@
-"""Bulk imports."""
+"""Tests of the API route that imports registrations from CSV or NDJSON and reports on each row."""
 
 from __future__ import annotations
 
@@ -14,22 +14,21 @@ NDJSON = {"content-type": "application/x-ndjson"}
 CSV = {"content-type": "text/csv; charset=utf-8"}
 
 
-async def imported(house, event, content, headers=NDJSON, **more):
-    """The report of an import: the rows, and the summary."""
-    answer = await house.organizer.post(
-        f"/v1/events/{event}/imports", content=content, headers=headers | more
+async def imported(house, event, content, headers=NDJSON, **extra_headers):
+    """Post an import, and return the report's rows and its final summary line."""
+    response = await house.organizer.post(
+        f"/v1/events/{event}/imports", content=content, headers=headers | extra_headers
     )
-    assert answer.status_code == 200, answer.text
-    assert answer.headers["content-type"] == "application/x-ndjson"
-    *rows, last = lines(answer.text)
-    return rows, last
+    assert response.status_code == 200, response.text
+    assert response.headers["content-type"] == "application/x-ndjson"
+    *rows, last_line = lines(response.text)
+    return rows, last_line
 
 
-async def test_every_row_is_reported():
-    """Rows compete for the same seats as everybody, in their order; the report says what became of each."""
+async def test_rows_take_seats_in_order_and_each_outcome_is_reported():
     async with a_house() as house:
         event = await house.open_event(**BIG)
-        rows, last = await imported(
+        rows, last_line = await imported(
             house,
             event,
             ndjson(
@@ -42,7 +41,7 @@ async def test_every_row_is_reported():
                 person("E"),
             ),
         )
-        assert [row["row"] for row in rows] == [1, 2, 3, 4, 6, 7]  # as whoever looks for a row counts them
+        assert [row["row"] for row in rows] == [1, 2, 3, 4, 6, 7]  # the blank line 5 is counted
         assert [row["result"] for row in rows] == [
             "accepted", "invalid", "accepted", "invalid", "accepted", "refused",
         ]  # fmt: skip
@@ -50,24 +49,23 @@ async def test_every_row_is_reported():
         assert rows[3]["errors"][0]["field"] == "/contact/email"
         assert rows[5]["refusal"] == "waitlist_full"
         assert rows[5]["explanation"]
-        assert last["summary"] == {
+        assert last_line["summary"] == {
             "rows": 6, "accepted": 3, "refused": 1, "undecided": 0, "invalid": 2, "failed": 0,
         }  # fmt: skip
         (row,) = (await house.organizer.get(f"/v1/events/{event}/registrations?limit=1")).json()["items"]
         assert row["source"] == "import"
 
 
-async def test_an_import_may_be_sent_again():
-    """Under the same key, rows that were imported are not imported twice."""
+async def test_import_is_replayed_under_the_same_idempotency_key():
     async with a_house() as house:
         event = await house.open_event(**BIG)
         content = ndjson(person("A"), person("B"))
-        first, last = await imported(house, event, content)
-        again, _ = await imported(house, event, content, **{"idempotency-key": last["idempotency_key"]})
+        first, last_line = await imported(house, event, content)
+        again, _ = await imported(house, event, content, **{"idempotency-key": last_line["idempotency_key"]})
         assert [row["registration"] for row in first] == [row["registration"] for row in again]
         assert [row["replayed"] for row in again] == [True, True]
         other, _ = await imported(
-            house, event, ndjson(person("Z")), **{"idempotency-key": last["idempotency_key"]}
+            house, event, ndjson(person("Z")), **{"idempotency-key": last_line["idempotency_key"]}
         )
         assert other[0]["problem"].endswith("key_reused")
 
@@ -94,8 +92,7 @@ async def test_csv_is_imported_by_its_columns():
         assert row["metadata"] == {"table": "7"}
 
 
-async def test_an_unknown_ticket_is_answered_with_the_names_of_tickets():
-    """As people know them, and without add-ons, which nobody has alone."""
+async def test_unknown_ticket_type_error_lists_ticket_titles_without_addons():
     async with a_house() as house:
         event = await house.open_event(
             categories=[{"key": "std", "title": "Regular"}, {"key": "eat", "title": "Dinner", "addon_to": []}]
@@ -104,21 +101,19 @@ async def test_an_unknown_ticket_is_answered_with_the_names_of_tickets():
         assert rows[0]["errors"][0]["remedy"] == "use one of: Regular"
 
 
-@pytest.mark.parametrize("between", [";", "\t"])
-async def test_csv_is_read_as_spreadsheets_write_it(between):
-    """Half the world's spreadsheets part cells by semicolons; a comma inside of a cell is no end of it."""
+@pytest.mark.parametrize("separator", [";", "\t"])
+async def test_csv_may_be_separated_by_semicolons_or_tabs(separator):
     async with a_house() as house:
         event = await house.open_event(**BIG)
         content = "name,email,categories,,\r\nAda Lovelace; Byron,ada@example.org,std,,\r\n"
-        swapped = content.translate(str.maketrans({",": between, ";": ","}))
+        swapped = content.translate(str.maketrans({",": separator, ";": ","}))
         rows, _ = await imported(house, event, swapped.encode(), CSV)
         assert [row["result"] for row in rows] == ["accepted"]
         (row,) = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         assert row["contact"]["name"] == "Ada Lovelace, Byron"
 
 
-async def test_csv_answers_what_is_asked_of_each_seat():
-    """An answer to a question that is asked of each seat counts for every seat of its row."""
+async def test_csv_answer_to_a_per_ticket_question_applies_to_all_tickets_of_the_row():
     async with a_house() as house:
         questions = [
             {"key": "size", "label": "?", "scope": "seat", "required": True},
@@ -133,27 +128,25 @@ async def test_csv_answers_what_is_asked_of_each_seat():
         assert row["answers"] == {"truth": "true"}
 
 
-async def test_csv_says_yes_and_no_in_the_spreadsheets_language():
-    """What a German spreadsheet makes of TRUE is a yes too; to a question for a text it stays a word."""
+async def test_localized_yes_and_no_become_booleans_only_for_boolean_questions():
     async with a_house() as house:
         questions = [{"key": "ok", "label": "?", "kind": "boolean"}, {"key": "word", "label": "?"}]
         event = await house.open_event(**BIG, form={"questions": questions})
         content = "name,email,categories,answers.ok,answers.word\n" + "".join(
-            f"P{number},p{number}@example.org,std,{said},{said}\n"
-            for number, said in enumerate(("WAHR", "yes", "Nein", "perhaps"))
+            f"P{number},p{number}@example.org,std,{word},{word}\n"
+            for number, word in enumerate(("WAHR", "yes", "Nein", "perhaps"))
         )
         rows, _ = await imported(house, event, content.encode(), CSV)
         assert [row["result"] for row in rows] == ["accepted"] * 3 + ["invalid"]
-        found = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
-        assert [row["answers"] for row in found] == [
+        orders = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
+        assert [row["answers"] for row in orders] == [
             {"ok": True, "word": "WAHR"},
             {"ok": True, "word": "yes"},
             {"ok": False, "word": "Nein"},
         ]
 
 
-async def test_cells_without_a_column_are_not_dropped():
-    """A row that is longer than the first line was cut in the wrong place: better none than half of it."""
+async def test_row_with_more_cells_than_the_header_is_invalid():
     async with a_house() as house:
         event = await house.open_event(**BIG)
         content = b"name,email,categories\nAda,ada@example.org,std,std\nEve,eve@example.org,std,,\n"
@@ -170,13 +163,12 @@ async def test_cells_without_a_column_are_not_dropped():
         (b"name,email,categories,categories\n", "remove one of them"),
     ],
 )
-async def test_a_file_that_cannot_be_read_says_what_to_do(content, remedy):
-    """Whoever saved a file from a spreadsheet is told what to do there, not that it is no JSON."""
+async def test_unreadable_file_is_rejected_with_a_remedy(content, remedy):
     async with a_house() as house:
         event = await house.open_event()
-        answer = await house.organizer.post(f"/v1/events/{event}/imports", content=content, headers=CSV)
-        assert answer.status_code == 422
-        assert remedy in answer.json()["errors"][0]["remedy"]
+        response = await house.organizer.post(f"/v1/events/{event}/imports", content=content, headers=CSV)
+        assert response.status_code == 422
+        assert remedy in response.json()["errors"][0]["remedy"]
 
 
 @pytest.mark.parametrize(
@@ -192,54 +184,50 @@ async def test_a_file_that_cannot_be_read_says_what_to_do(content, remedy):
         (b'name,email,categories\r\n"' + b"x" * 900, CSV, "invalid_body"),
     ],
 )
-async def test_what_is_no_import_is_refused_whole(content, headers, code):
-    """What cannot be read at all, or has too much, is a problem and imports nothing."""
+async def test_unreadable_or_oversized_import_is_rejected_as_a_whole(content, headers, code):
     async with a_house(quick(import_max_bytes=1_000, import_max_rows=10)) as house:
         event = await house.open_event()
-        answer = await house.organizer.post(f"/v1/events/{event}/imports", content=content, headers=headers)
-        assert answer.json()["type"].endswith(code)
+        response = await house.organizer.post(f"/v1/events/{event}/imports", content=content, headers=headers)
+        assert response.json()["type"].endswith(code)
         again = await house.organizer.post(f"/v1/events/{event}/imports", content=b"", headers=NDJSON)
         assert lines(again.text)[-1]["summary"]["rows"] == 0
 
 
-async def test_imports_have_a_bound_of_their_own():
-    """No more rows are undecided at once than the bound says, and all are imported in the end."""
+async def test_rows_in_flight_stay_within_the_configured_limit():
     async with a_house(quick(import_in_flight=3)) as house:
         event = await house.open_event(pools=[{"key": "main", "capacity": 100}])
-        most = 0
-        ask = house.service.base.submitter.gateway.append_and_wait
+        peak = 0
+        append_and_wait = house.service.base.submitter.gateway.append_and_wait
 
         async def counted(*arguments):
-            nonlocal most
-            most = max(most, house.service.base.submitter.gateway.held + 1)
-            return await ask(*arguments)
+            nonlocal peak
+            peak = max(peak, house.service.base.submitter.gateway.held + 1)
+            return await append_and_wait(*arguments)
 
         house.service.base.submitter.gateway.append_and_wait = counted
-        rows, last = await imported(house, event, ndjson(*(person(f"P{n}") for n in range(40))))
-        assert most <= 3
-        assert last["summary"]["accepted"] == 40
+        rows, last_line = await imported(house, event, ndjson(*(person(f"P{n}") for n in range(40))))
+        assert peak <= 3
+        assert last_line["summary"]["accepted"] == 40
         arrivals = [int(row["arrival"].split(".")[1]) for row in rows]
         assert arrivals == sorted(arrivals)
 
 
-async def test_rows_in_line_are_reported_as_such():
-    """A row that is not decided in time is undecided, with the place where its decision will be."""
+async def test_row_not_decided_in_time_is_reported_with_a_url_to_poll():
     async with a_house() as house:
         event = await house.open_event()
         await house.pause()
         house.service.reconfigure(quick(wait_default_s=0.01))
-        rows, last = await imported(house, event, ndjson(person("A")))
-        assert (rows[0]["result"], last["summary"]["undecided"]) == ("undecided", 1)
+        rows, last_line = await imported(house, event, ndjson(person("A")))
+        assert (rows[0]["result"], last_line["summary"]["undecided"]) == ("undecided", 1)
         house.service.reconfigure(quick())
         await house.decide()
         assert (await house.public.get(rows[0]["location"])).status_code == 200
 
 
-async def test_one_organizer_leaves_room_for_another_s_imports():
-    """However many lists one of them sends at once."""
+async def test_one_organizer_cannot_occupy_all_import_slots():
     async with a_house(quick(imports_at_once=3, wait_default_s=30.0)) as house:
         other = house.client(await house.new_key("write", organizer="other"))
-        mine, theirs = (
+        own_event, other_event = (
             await house.open_event(**BIG),
             (await other.post("/v1/events", json=EVENT)).json()["id"],
         )
@@ -259,9 +247,9 @@ async def test_one_organizer_leaves_room_for_another_s_imports():
             return request
 
         await house.pause()
-        under_way = [await send(house.organizer, mine, name) for name in "AB"]
-        refused = await send(house.organizer, mine, "C")
+        running = [await send(house.organizer, own_event, name) for name in "AB"]
+        refused = await send(house.organizer, own_event, "C")
         assert (await refused).status_code == 503
-        under_way.append(await send(other, theirs, "D"))
+        running.append(await send(other, other_event, "D"))
         await house.decide()
-        assert [answer.status_code for answer in await asyncio.gather(*under_way)] == [200, 200, 200]
+        assert [response.status_code for response in await asyncio.gather(*running)] == [200, 200, 200]

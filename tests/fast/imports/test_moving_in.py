@@ -1,4 +1,6 @@
-"""Exports of other products and lists of clubs: who is registered, with what, and who owes something."""
+"""Tests of importing other ticketing products' exports and clubs' spreadsheets: who is registered, with
+which tickets, and who still has to pay.
+"""
 
 # ruff: noqa: E501 - the header rows of exports are long
 
@@ -155,14 +157,14 @@ def summary(registration):
 
 
 @pytest.mark.parametrize("name", LISTS)
-async def test_a_list_is_taken_as_it_is_meant(name):
-    """The preview has the people as they will be, and a reason for each other row. A repeat adds nobody."""
+async def test_list_is_previewed_and_imported_as_expected(name):
+    """Each skipped row has an explanation, and a second import adds nobody."""
     expected = LISTS[name][1]
     async with a_house() as house:
         await house.adopted()
         event = await house.open_event(**SHOP)
-        seen, job = await preview(house, event, file_of(name))
-        assert seen["product"] == ("" if name.endswith("club") else name.split()[0])
+        upload, job = await preview(house, event, file_of(name))
+        assert upload["product"] == ("" if name.endswith("club") else name.split()[0])
         rows = await report_of(house, job)
         accepted = [(row["name"], row["email"]) for row in rows if row["result"] == "accepted"]
         assert accepted == [person[:2] for person in expected]
@@ -178,8 +180,7 @@ async def test_a_list_is_taken_as_it_is_meant(name):
             assert bool(registration.get("payment", {}).get("due_minor")) != is_settled
 
 
-async def test_numbers_of_attendees_are_no_names():
-    """Also without a known layout, and in one request."""
+async def test_attendee_number_column_is_not_mistaken_for_a_name():
     async with a_house() as house:
         event = await house.open_event(**SHOP)
         content = b"Guest #,Ticket #,First Name,Last Name,Email,Ticket\n7,8,Ina,Berg,ina@example.org,VIP\n"
@@ -197,15 +198,15 @@ async def test_the_positions_of_a_workbook_are_read():
     async with a_house() as house:
         await house.adopted()
         event = await house.open_event(**SHOP)
-        _, last = await send(house, event, xlsx(orders, positions, fees), XLSX)
-        assert last["file"]["product"] == "pretix"
+        _, last_line = await send(house, event, xlsx(orders, positions, fees), XLSX)
+        assert last_line["file"]["product"] == "pretix"
         registrations = await registered(house, event)
         assert list(map(summary, registrations)) == LISTS["pretix positions"][1]
         assert registrations[0]["metadata"] == {"order_elsewhere": "AB3CD", "paid_elsewhere": "25.00 + 9.00"}
 
 
 async def test_the_organizer_maps_unknown_tickets():
-    """A product's name is never read as several tickets. An order is known again with other tickets."""
+    """A product name is never split into several tickets. Another mapping does not duplicate the order."""
     content = (
         b"Order #,Attendee #,Name,Email,Ticket Type\n1,1,Ina Berg,ina@example.org,VIP Regular\n"
         b"1,2,Ina Berg,ina@example.org,Donation\n"
@@ -213,8 +214,8 @@ async def test_the_organizer_maps_unknown_tickets():
     async with a_house() as house:
         await house.adopted()
         event = await house.open_event(**SHOP)
-        seen, job = await preview(house, event, content)
-        assert seen["columns"][4]["unknown_tickets"] == ["VIP Regular", "Donation"]
+        upload, job = await preview(house, event, content)
+        assert upload["columns"][4]["unknown_tickets"] == ["VIP Regular", "Donation"]
         assert job["counts"] == {"refused": 1}
         _, problem = await preview(house, event, content, tickets={"Donation": "hat"})
         assert [error["field"] for error in problem["errors"]] == ["/tickets"]
@@ -225,8 +226,8 @@ async def test_the_organizer_maps_unknown_tickets():
 
 
 @pytest.mark.parametrize(("arrangement", "due_minor"), [(FREE, 0), (PAID, 0), ("pay_later", 2500)])
-async def test_an_arrangement_holds_nobody(arrangement, due_minor):
-    """Neither at once nor from the waitlist. A change to a dearer ticket costs the difference."""
+async def test_payment_arrangement_confirms_without_a_hold(arrangement, due_minor):
+    """This includes a promotion from the waitlist. A later upgrade costs the price difference."""
     content = b"Name,Email,Ticket\nIna Berg,ina@example.org,std\nEva Lind,eva@example.org,std\n"
     async with a_house() as house:
         await house.adopted()
@@ -245,20 +246,20 @@ async def test_an_arrangement_holds_nobody(arrangement, due_minor):
         assert (await registered(house, event))[1]["payment"]["due_minor"] == due_minor + 3500
 
 
-async def test_old_rules_refuse_what_is_paid_elsewhere():
-    """Those rows say why, and the others are imported. No job gets params that 0.7.0 cannot read."""
+async def test_rules_10_refuse_only_the_rows_paid_elsewhere():
+    """No job may be stored with parameters that release 0.7.0 cannot read."""
     async with a_house(rules_version=10) as house:
         await house.adopted()
         event = await house.open_event(**SHOP)
-        seen, problem = await preview(house, event, file_of("Indico"), arrangement="pay_later")
-        assert (seen["arrangements"], problem["errors"][0]["field"]) == ([], "/arrangement")
+        upload, problem = await preview(house, event, file_of("Indico"), arrangement="pay_later")
+        assert (upload["arrangements"], problem["errors"][0]["field"]) == ([], "/arrangement")
         _, report = await carried_out(house, (await preview(house, event, file_of("Indico")))[1])
         assert "upgrade" in report[0]["explanation"]
         assert list(map(summary, await registered(house, event))) == [OWING]
 
 
 async def test_an_erasure_takes_the_names_out_of_a_preview(monkeypatch):
-    """They are stored in parts, like the list."""
+    """The small chunk size spreads the names over several stored chunks."""
     monkeypatch.setattr(limits, "JOB_CHUNK", 2)
     async with a_house() as house:
         await house.adopted()
@@ -271,8 +272,7 @@ async def test_an_erasure_takes_the_names_out_of_a_preview(monkeypatch):
 
 
 @pytest.mark.parametrize("seed", range(4))
-async def test_each_attending_row_is_one_ticket_however_often_it_comes(seed):
-    """Orders of any size in any order of rows, with cancelled and unpaid ones among them."""
+async def test_each_attending_row_yields_one_ticket_even_if_imported_twice(seed):
     random = Random(seed)
     rows = [
         [f"A{order}", status, f"b{order % 3}@example.org", random.choice(["Regular", "VIP"]), name]

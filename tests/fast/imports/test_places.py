@@ -1,4 +1,4 @@
-"""An import keeps seats, time slots and the tickets of add-ons, or warns that it could not."""
+"""Tests that an import keeps reserved seats, time slots and add-ons, or warns where it cannot."""
 
 import pytest
 
@@ -31,15 +31,15 @@ def event_on(day="2031-10-04", **changes):
 
 
 async def tickets_of(house, event):
-    """The tickets of each order, with their places and add-ons."""
+    """Return each order's tickets as (ticket type, seat or slot, add-ons)."""
 
-    def described(ticket, seats):
-        addons = [described(seat, ()) for seat in seats if seat.get("addon_to") == ticket["number"]]
+    def describe(ticket, seats):
+        addons = [describe(seat, ()) for seat in seats if seat.get("addon_to") == ticket["number"]]
         return ticket["category"], ticket.get("spot") or ticket.get("slot"), addons
 
     orders = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
     return [
-        [described(seat, order["seats"]) for seat in order["seats"] if "addon_to" not in seat]
+        [describe(seat, order["seats"]) for seat in order["seats"] if "addon_to" not in seat]
         for order in orders
     ]
 
@@ -82,7 +82,7 @@ async def test_an_export_imported_into_a_copy_gives_the_same_tickets(file_format
 
 
 async def test_a_readable_export_of_a_plain_event_keeps_the_number_of_tickets():
-    """Its cell counts equal tickets."""
+    """The export writes equal tickets as one cell with a count."""
     async with a_house() as house:
         event, copy = await house.open_event(), await house.open_event(slug="copy")
         await house.register(event, person("Ada") | {"seats": [{"category": "std"}] * 2})
@@ -114,8 +114,7 @@ async def test_an_ordinary_list_names_seats_and_times(headings, cells, places):
 
 
 @pytest.mark.parametrize("query", ["", "?dry_run=true"])
-async def test_a_place_that_cannot_be_kept_is_reported(query):
-    """The preview agrees with the import about sold, repeated, ambiguous and unknown places."""
+async def test_unavailable_seat_or_slot_is_reported_in_preview_and_import(query):
     cells = ["std,B1,", "std,B9,", "std,B9,", "std,A1,", "tour,,8:00", *["tour,,12:00"] * 4]
     lines = [f"Guest {number},{number}@example.org,{row}" for number, row in enumerate(cells)]
     async with a_house() as house:
@@ -128,7 +127,7 @@ async def test_a_place_that_cannot_be_kept_is_reported(query):
     assert [row["result"] for row in rows] == ["accepted"] * 8 + ["refused"]
 
 
-async def test_rows_without_a_known_seat_leave_the_seats_that_later_rows_name():
+async def test_automatic_seating_avoids_seats_that_later_rows_request():
     """The later rows name the best seats. The preview agrees, and the rows keep their order."""
     seats = ("", "Z99", "A2", "A3", "A4")
     text = "name,email,seat\n" + "".join(f"G{seat},g{seat}@example.org,{seat}\n" for seat in seats)

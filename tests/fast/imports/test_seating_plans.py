@@ -1,4 +1,4 @@
-"""Seating plans from spreadsheets and from pretix."""
+"""Tests of converting spreadsheets and pretix layouts into seating plans."""
 
 from __future__ import annotations
 
@@ -60,8 +60,7 @@ async def convert(content, columns="", **settings):
     ],
     ids=["pretix", "pretix_api", "list", "drawing"],
 )
-async def test_a_file_becomes_a_hall(content, expected):
-    """With its order of seats, aisles and price areas."""
+async def test_conversion_keeps_seat_order_aisles_and_price_areas(content, expected):
     response = await convert(content)
     assert response.status_code == 200, response.text
     assert parse_hall(response.json()["hall"]).sections == parse_hall(expected).sections
@@ -84,8 +83,7 @@ async def test_a_file_becomes_a_hall(content, expected):
         ("Name,Town\nBo,Kiel\n", "no rows"),
     ],
 )
-async def test_a_wrong_file_is_explained(content, expected):
-    """A mistake in a plan names its row."""
+async def test_invalid_file_is_rejected_with_an_explanation(content, expected):
     response = await convert(content)
     assert response.status_code == 422
     assert expected in response.text.lower()
@@ -123,8 +121,7 @@ async def test_a_seat_list_is_read_in_its_usual_forms(content, expected):
     assert parse_hall(response.json()["hall"]).sections == parse_hall(expected).sections
 
 
-async def test_everything_unused_in_a_workbook_is_listed():
-    """That includes a title, a total, a column and a sheet."""
+async def test_unused_cells_columns_and_sheets_are_reported():
     content = io.BytesIO()
     with xlsxwriter.Workbook(content, {"in_memory": True}) as book:
         book.add_worksheet("Prices").write(0, 0, 20)
@@ -138,7 +135,7 @@ async def test_everything_unused_in_a_workbook_is_listed():
 
 
 async def test_chosen_columns_replace_the_headings():
-    """A list needs no headings then. An unknown field is refused."""
+    """With explicit columns a list needs no headings. An unknown field is refused."""
     assert (await convert("7,A,12\n8,B,12", ",row,count")).json()["hall"] == "A-B: 1-12\n"
     assert (await convert("A,12", "row,chairs")).status_code == 400
 
@@ -150,7 +147,10 @@ def test_neighbours_follow_from_positions(order, turn):
 
     def seats(arc):
         points = [cmath.rect(40, turn + arc * number / count) for number in order]
-        return [FileSeat(str(number), x=at.real, y=at.imag) for number, at in zip(order, points, strict=True)]
+        return [
+            FileSeat(str(number), x=point.real, y=point.imag)
+            for number, point in zip(order, points, strict=True)
+        ]
 
     ring = [int(seat.text) for seat in around_table(seats(cmath.tau))]
     assert ring == [(order[0] + step) % count for step in range(count)]
@@ -160,11 +160,11 @@ def test_neighbours_follow_from_positions(order, turn):
 
 @pytest.mark.parametrize(("settings", "name"), [({}, "#1"), ({"rules_version": 12}, "1")])
 async def test_a_round_table_of_pretix_keeps_its_neighbours(settings, name):
-    """The table is an ordinary row while the rules know no tables."""
+    """Rules 12 have no tables, so there the table becomes an ordinary row."""
     points = [cmath.rect(40, number * cmath.pi / 4) for number in range(8)]
     seats = [
-        {"seat_number": number, "position": {"x": at.real, "y": at.imag}}
-        for number, at in enumerate(points, 1)
+        {"seat_number": number, "position": {"x": point.real, "y": point.imag}}
+        for number, point in enumerate(points, 1)
     ]
     response = await convert(
         json.dumps({"zones": [{"rows": [{"row_number": 1, "seats": seats}]}]}), **settings

@@ -1,4 +1,4 @@
-"""Addresses are read as people paste them."""
+"""Tests of parsing names and e-mail addresses from text that organizers paste to invite people."""
 
 from random import Random
 
@@ -71,13 +71,12 @@ BARE = [("", "ada@example.org"), ("", "bob@example.org")]
     ],
 )
 def test_names_and_addresses_are_found(text, people):
-    """What is no address is kept, so that the preview can name it."""
+    """Text that is not an address is kept, so that the preview can report it."""
     assert [(person.name, cleaned_email(person.address)) for person in read_people(text)] == people
 
 
 @pytest.mark.parametrize("piece", ["<", '"', "a ", "@", ", ", "a.", "<a@b ", "\t"])
-def test_a_long_line_of_anything_is_read(piece):
-    """Without an error, and without names longer than a registration's."""
+def test_very_long_line_parses_and_names_stay_within_200_characters(piece):
     assert all(len(person.name) <= 200 for person in read_people(piece * 20_000 + " ada@example.org"))
 
 
@@ -98,7 +97,7 @@ def invited(text):
     ],
 )
 def test_a_part_of_a_mistyped_address_is_never_invited(form, typo):
-    """It may be a stranger's. The whole is reported."""
+    """The valid-looking part may be a stranger's address, so the whole text is reported instead."""
     assert invited(form.format(typo)) == []
     assert any(typo in person.address for person in read_people(form.format(typo)))
 
@@ -117,12 +116,11 @@ def test_a_contact_with_two_addresses_is_invited_once(text):
     assert people == [("ada@example.org", None), ("king@example.com", "further")]
 
 
-def test_no_address_vanishes():
-    """Whatever stands around it."""
+def test_every_address_is_found_in_random_surrounding_text():
     random = Random(1)
     pieces = [*'\n\n\t,;|"<>() ', "Ada", "king", "To:", "\nName,Email\n", "\nE-Mail\tOrt\n", *[" {} "] * 4]
     for _ in range(1_000):
         form = "".join(random.choices(pieces, k=14))
         addresses = [f"p{number}@example.org" for number in range(form.count("{}"))]
-        found = " ".join(person.address for person in read_people(form.format(*addresses)))
-        assert all(address in found for address in addresses), form
+        parsed = " ".join(person.address for person in read_people(form.format(*addresses)))
+        assert all(address in parsed for address in addresses), form

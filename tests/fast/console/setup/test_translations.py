@@ -1,4 +1,4 @@
-"""Organizers translate their own texts."""
+"""Tests of the console page on which organizers translate an event's texts."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ async def translate(member, event, translations, meanwhile=None):
 
 
 async def test_translations_reach_visitors_and_can_be_removed():
-    """A translated venue is no move: nobody gets a mail or the offer of a refund."""
+    """Translating the venue does not relocate the event, so it triggers no mail and no refund offer."""
     async with a_console() as (house, _, browser):
         event, member = await house.open_event(**DINNER), await browser()
         assert (await house.register(event, person())).is_success
@@ -55,8 +55,7 @@ async def test_translations_reach_visitors_and_can_be_removed():
         assert not (await house.organizer.get(f"/v1/events/{event}")).json()["full_refund_until"]
 
 
-async def test_a_series_is_translated_at_once():
-    """Every date gets the texts."""
+async def test_translating_a_series_translates_its_occurrences():
     async with a_console() as (house, _, browser):
         first = await house.open_event(**DINNER, starts_at="2031-03-18T19:00", ends_at="2031-03-18T21:00")
         series = await a_series(house, event=first)
@@ -65,8 +64,7 @@ async def test_a_series_is_translated_at_once():
         assert "Rathaus" in await shown(house, f"/e/{(await dates(house, series))[-1]['event']}?lang=de")
 
 
-async def test_a_replaced_original_is_shown_before_anything_is_saved():
-    """The other translations stay in the form."""
+async def test_concurrently_changed_original_prevents_saving_and_keeps_other_input():
     async with a_console() as (house, _, browser):
         event = await house.open_event(**DINNER)
         change = house.organizer.patch(f"/v1/events/{event}", json={"title": "Lunch"})
@@ -77,8 +75,7 @@ async def test_a_replaced_original_is_shown_before_anything_is_saved():
 
 
 @pytest.mark.parametrize("original", GERMAN)
-async def test_a_translation_that_is_too_long_is_marked(original):
-    """The fault is shown at its field."""
+async def test_overlong_translation_is_marked_at_its_field(original):
     async with a_console() as (house, _, browser):
         page = await translate(await browser(), await house.open_event(**DINNER), {original: "x" * 20_001})
         assert page.count('aria-invalid="true"') == 1

@@ -28,12 +28,12 @@ async def read(house, path):
 
 async def order_day_ticket(house, event, fields):
     page = await house.public.get(f"/e/{event}?step=details&n.second=1")
-    sent = form_of(page.text) | {"name": "Bo", "email": "bo@example.org"} | fields
-    return (await house.public.post(f"/e/{event}", data=sent, follow_redirects=True)).url.path
+    form = form_of(page.text) | {"name": "Bo", "email": "bo@example.org"} | fields
+    return (await house.public.post(f"/e/{event}", data=form, follow_redirects=True)).url.path
 
 
 async def test_a_ticket_for_a_cancelled_day_shows_no_other_day():
-    """The door would refuse it there. It stays active, because only check-in lists limit its days."""
+    """The ticket stays active, because only check-in lists limit its days."""
     lists = [{"key": key, "title": "Gate", "categories": ["std"]} for key in ("day-1", "day-3")]
     festival = FESTIVAL | {"categories": [{"key": "std"}, {"key": "second"}], "check_in_lists": lists}
     async with a_console() as (house, _, browser):
@@ -50,8 +50,7 @@ async def test_a_ticket_for_a_cancelled_day_shows_no_other_day():
         assert "Book the course" not in await read(house, f"/e/{event}")
 
 
-async def test_an_offer_shows_the_day_and_the_slots_of_its_ticket():
-    """The recipient knows when to come before accepting."""
+async def test_transfer_offer_shows_the_day_and_slots_of_its_ticket():
     async with a_console() as (house, _, browser):
         ada, event = await browser(), await house.open_event(**FESTIVAL)
         workshop = {"titles": "Knots, Tent", "day": "day-2", "until": "20:00", "capacity": "5"}
@@ -64,8 +63,7 @@ async def test_an_offer_shows_the_day_and_the_slots_of_its_ticket():
         assert "Saturday" not in page
 
 
-async def test_a_refusal_on_the_wrong_day_names_the_right_one():
-    """So that the guest learns when to come."""
+async def test_check_in_on_the_wrong_day_names_the_valid_day():
     async with a_console() as (house, _, browser):
         ada, event = await browser(), await house.open_event(**FESTIVAL)
         order = (await house.register(event, person("Bo", category="second"))).json()["registration"]
@@ -74,8 +72,7 @@ async def test_a_refusal_on_the_wrong_day_names_the_right_one():
         assert "valid only on: Sun 5 Oct" in " ".join(page.split())
 
 
-async def test_the_overview_names_workshops():
-    """Those of one price share a line."""
+async def test_overview_lists_workshops_grouped_by_price():
     async with a_console() as (house, _, browser):
         ada, event = await browser(), await house.open_event(**FESTIVAL)
         for titles, price in ("Knots\nRadar", "20"), ("Sails", "30"):
@@ -87,8 +84,7 @@ async def test_the_overview_names_workshops():
         assert "Time slot (" not in page
 
 
-async def test_each_printed_ticket_names_its_own_days():
-    """An order has a ticket for all days and one for Sunday, as PDF and at the box office."""
+async def test_pdf_and_box_office_print_each_ticket_with_its_own_days():
     async with a_console() as (house, _, _):
         await house.adopted()
         event = await house.open_event(

@@ -1,4 +1,4 @@
-"""A quantity discount, from the console to the checkout and a return."""
+"""Tests of a quantity discount, from its setup in the console through checkout to cancellation."""
 
 from tests.support.house import person
 from tests.support.outages import in_simulated_time

@@ -25,14 +25,16 @@ ROWS = {"rows": "A-C", "seats": "6", "aisles": "3"}
 
 
 class Theatre:
+    """Driver for the seating plan pages of one event in the console."""
+
     def __init__(self, house, member, event):
         self.house, self.member, self.id = house, member, event
         self.base = f"/console/events/{event}"
 
     async def submit(self, page, fields, target=""):
         form = form_of(await self.member.open(f"{self.base}/{page}"))
-        answer = await self.member.send(form | fields, f"{self.base}/{target or page.partition('?')[0]}")
-        return " ".join(unescape(answer).split())
+        response = await self.member.send(form | fields, f"{self.base}/{target or page.partition('?')[0]}")
+        return " ".join(unescape(response).split())
 
     async def area(self, selection, title, area=""):
         fields = {"selection": selection, "area": area, "title": title, "price": "24"}
@@ -45,7 +47,7 @@ class Theatre:
         return (await self.house.organizer.get(f"/v1/events/{self.id}")).json()
 
     async def on_sale(self):
-        """How many of each ticket type can be sold."""
+        """Return the sellable quantity of each ticket type."""
         event = await self.event()
         capacities = {pool["key"]: pool["capacity"] for pool in event["pools"]}
         return {ticket["key"]: min(map(capacities.get, ticket["pools"])) for ticket in event["categories"]}
@@ -68,7 +70,7 @@ async def a_theatre(*, draft=False):
     ("numbering", "expected"),
     [("left", "123_45"), ("right", "543_21"), ("odd_left", "531_24"), ("odd_right", "421_35")],
 )
-def test_rows_are_numbered(numbering, expected):
+def test_seat_numbers_follow_the_chosen_numbering_scheme(numbering, expected):
     """Aisles are counted from the left, whatever the numbers are."""
     text = with_rows(None, {"rows": "G-H, J", "seats": "5", "aisles": "3", "numbering": numbering})
     rows = parse_hall(text).sections[0].rows
@@ -78,7 +80,7 @@ def test_rows_are_numbered(numbering, expected):
 
 @pytest.mark.parametrize("draft", [True, False])
 async def test_the_plan_decides_how_many_tickets_are_sold(draft):
-    """Also for ticket types that were added on the page Tickets, unless they have their own limit."""
+    """Ticket types added on the Tickets page follow the plan too, unless they have their own limit."""
     async with a_theatre(draft=draft) as theatre:
         await theatre.area("A", "Front")
         await theatre.area("C: 1-2", "Wheelchair", "wheelchair")
@@ -107,8 +109,7 @@ async def test_the_last_price_area_takes_over_the_first_ticket_type(draft):
         assert await theatre.on_sale() == {"std": 12, "front-2": 6}
 
 
-async def test_mistakes_name_the_row_and_lose_nothing():
-    """Neither what was typed, nor a sold seat, nor somebody else's change."""
+async def test_rejected_plan_edits_name_the_row_keep_the_input_and_change_nothing():
     async with a_theatre() as theatre:
         await theatre.house.register(
             theatre.id, person("Bo") | {"seats": [{"category": "std", "spot": "/B/2"}]}
@@ -132,24 +133,22 @@ async def test_mistakes_name_the_row_and_lose_nothing():
         assert await theatre.event() == before
 
 
-async def test_a_plan_is_copied_to_all_dates_of_a_series():
-    """And so is a new price area."""
+async def test_copied_plan_and_new_price_area_apply_to_all_occurrences():
     async with a_theatre() as theatre:
         house = theatre.house
         series = await a_series(house)
-        run = Theatre(house, theatre.member, series)
-        assert theatre.id in await run.member.open(f"{run.base}/seating/import")
-        await run.submit(f"seating/text?copy={theatre.id}", {})
+        series_theatre = Theatre(house, theatre.member, series)
+        assert theatre.id in await series_theatre.member.open(f"{series_theatre.base}/seating/import")
+        await series_theatre.submit(f"seating/text?copy={theatre.id}", {})
         await settled(house, series)
-        await run.area("A", "Front")
+        await series_theatre.area("A", "Front")
         await settled(house, series)
-        sold = [await Theatre(house, None, date["event"]).on_sale() for date in await dates(house, series)]
-        assert len(sold) > 1
-        assert all(counts == {"std": 12, "vip": 12, "front-2": 6} for counts in sold)
+        on_sale = [await Theatre(house, None, date["event"]).on_sale() for date in await dates(house, series)]
+        assert len(on_sale) > 1
+        assert all(counts == {"std": 12, "vip": 12, "front-2": 6} for counts in on_sale)
 
 
-async def test_staff_seat_a_guest(monkeypatch):
-    """Lists and exports show the current seat."""
+async def test_seat_assigned_by_staff_appears_in_lists_and_exports(monkeypatch):
     monkeypatch.setattr(limits, "SPOTS_FRESH_S", 0)
     async with a_theatre() as theatre:
         house, guest = theatre.house, {"name": "Bo", "email": "bo@example.org"}
@@ -175,14 +174,14 @@ async def test_staff_seat_a_guest(monkeypatch):
     [("Nave", "3", {"nave": 5}), ("Choir", "3", {"gallery": 15}), ("Nave", "3 bis 4", {"nave": 10})],
 )
 def test_new_rows_continue_their_section(section, rows, added):
-    """They cost the same as the row in front. In a new section, a single number is a count."""
+    """New rows inherit the price area of the row in front. In a new section, a single number is a count."""
     before = parse_hall("= Nave\n[nave]\n1-2: 1-5\n= Gallery\n[gallery]\n1: 1-5")
     after = parse_hall(with_rows(before, {"section": section, "rows": rows, "seats": "5"}))
     assert Counter(after.capacities) - Counter(before.capacities) == added
 
 
-async def test_areas_keep_their_spelling_and_wheelchairs_stand_at_an_aisle():
-    """Mistakes in a form name no line of the plan's text."""
+async def test_area_titles_keep_their_spelling_and_wheelchair_spaces_adjoin_an_aisle():
+    """Errors in the rows form must not cite line numbers of the plan's text format."""
     async with a_theatre() as theatre:
         assert "<b>Empore Süd</b>" in await theatre.area("C", "Empore Süd")
         await theatre.area("A: 1-2 5-6; B: 2-3", "Wheelchair", "wheelchair")
@@ -193,15 +192,14 @@ async def test_areas_keep_their_spelling_and_wheelchairs_stand_at_an_aisle():
         assert 'id="section-error"' in await theatre.submit("seating/rows", ROWS | {"section": "x" * 200})
 
 
-async def test_staff_clear_a_row():
-    """They find its guests, and move them on the map of another section."""
+async def test_staff_can_find_and_move_the_guests_of_a_row_and_then_remove_it():
     async with a_theatre() as theatre:
         await theatre.submit("seating/rows", ROWS | {"section": "Gallery"})
         house, guest = theatre.house, person("Bo") | {"seats": [{"category": "std", "spot": "/B/2"}]}
         order = f"people/{(await house.register(theatre.id, guest)).json()['registration']['id']}"
         for text, count in (("b/", 1), ("B/2", 1), ("B/3", 0), ("2/", 0), ("Gallery/B/", 0)):
-            found = await house.organizer.get(f"/v1/events/{theatre.id}/registrations?q={text}")
-            assert len(found.json()["items"]) == count, text
+            response = await house.organizer.get(f"/v1/events/{theatre.id}/registrations?q={text}")
+            assert len(response.json()["items"]) == count, text
         dialog = f"{order}?open=spots"
         page = await theatre.submit(dialog, {"redraw": "spots", "hall_part": "Gallery A\N{EN DASH}C"})
         assert ('"Gallery/A/1"' in page, '"/A/1"' in page) == (True, False)
@@ -209,8 +207,7 @@ async def test_staff_clear_a_row():
         assert "Seating plan · 30" in await theatre.edit("remove", "B")
 
 
-async def test_a_companion_seat_is_sold_with_its_space(monkeypatch):
-    """The plan shows both as taken, and neither can be removed."""
+async def test_companion_seat_is_sold_with_its_wheelchair_space_and_cannot_be_removed(monkeypatch):
     monkeypatch.setattr(limits, "SPOTS_FRESH_S", 0)
     async with a_theatre() as theatre:
         await theatre.area("A: 1-2", "Wheelchair", "wheelchair")

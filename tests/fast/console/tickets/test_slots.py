@@ -28,25 +28,27 @@ async def submit(member, path, fields):
 
 async def order(house, event, query, name, fields):
     page = await house.public.get(f"/e/{event}?step=details&{query}")
-    sent = form_of(page.text) | {"name": name, "email": f"{name}@example.org"} | fields
-    return await house.public.post(f"/e/{event}", data=sent, follow_redirects=True)
+    form = form_of(page.text) | {"name": name, "email": f"{name}@example.org"} | fields
+    return await house.public.post(f"/e/{event}", data=form, follow_redirects=True)
 
 
-async def swap(house, placed, query, fields):
-    path = f"{placed.url.path}/slots"
-    sent = form_of((await house.public.get(f"{path}?{query}")).text) | fields
-    return await house.public.post(path, data=sent, follow_redirects=True)
+async def swap(house, order_response, query, fields):
+    path = f"{order_response.url.path}/slots"
+    form = form_of((await house.public.get(f"{path}?{query}")).text) | fields
+    return await house.public.post(path, data=form, follow_redirects=True)
 
 
-async def test_a_parents_evening():
-    """Overlaps and taken slots are explained before anything is booked, and the host sees who comes."""
+async def test_appointments_can_be_booked_swapped_moved_and_cancelled():
+    """The scenario is a parents' evening with two teachers, whose slots must not overlap in an order."""
     async with a_console() as (house, _, browser):
         ada, event = await browser(), await house.open_event(**EVENING)
         base = f"/console/events/{event}/slots"
         page = await submit(ada, f"{base}/new", TALKS)
         assert "Room 12" in page and "0 of 18" in page
-        placed = await order(house, event, "n.std=1", "Bo", {"s0.t.maths": "maths/1", "s0.t.art": "art/2"})
-        assert "19:00 to 19:10 · Room 12" in words(placed.text)
+        order_response = await order(
+            house, event, "n.std=1", "Bo", {"s0.t.maths": "maths/1", "s0.t.art": "art/2"}
+        )
+        assert "19:00 to 19:10 · Room 12" in words(order_response.text)
         for fields, expected in (
             ({}, "Please choose a time"),
             ({"s0.t.maths": "maths/1"}, "has no place left"),
@@ -54,25 +56,26 @@ async def test_a_parents_evening():
         ):
             assert expected in (await order(house, event, "n.std=1", "Cy", fields)).text
         assert "19:20 to 19:30 · Room 12" in words(
-            (await swap(house, placed, "seat=2", {"slot": "maths/3"})).text
+            (await swap(house, order_response, "seat=2", {"slot": "maths/3"})).text
         )
         moved = await submit(ada, f"{base}/rows/art/edit", {"time": "19:10", "until": "22:10"})
         assert ">Bo<" in moved
         assert "Overlaps with Maths" in moved
-        assert "Overlaps with Maths" in (await house.public.get(placed.url.path)).text
+        assert "Overlaps with Maths" in (await house.public.get(order_response.url.path)).text
         assert "1 booking is cancelled" in await ada.open(f"{base}/rows/art/cancel")
         assert "Cancelled" in await ada.send({})
 
         async def order_shows_the_cancellation():
             return (
-                "19:20 to 19:30 · cancelled" in words((await house.public.get(placed.url.path)).text).lower()
+                "19:20 to 19:30 · cancelled"
+                in words((await house.public.get(order_response.url.path)).text).lower()
             )
 
         await eventually(order_shows_the_cancellation)
 
 
-async def test_the_people_of_a_cancelled_host_can_still_be_written_to():
-    """A host who still has other slots is left with only the people who are coming."""
+async def test_people_booked_with_a_cancelled_host_can_still_be_messaged():
+    """If only some of a host's slots are cancelled, the host's list has only the remaining bookings."""
     async with a_console() as (house, _, browser):
         ada, event = await browser(), await house.open_event(**EVENING)
         base = f"/console/events/{event}"
@@ -101,8 +104,8 @@ async def test_a_typed_ticket_code_is_compared_with_its_entry_time(time, heading
     """The ticket's tour does not count at the entrance."""
     async with a_console() as (house, _, browser):
         event = await house.open_event(**MUSEUM)
-        placed = (await house.register(event, visit("Bo", "entry/2", "tour/3"))).json()
-        page = await house.public.get(f"/r/{placed['link']}")
+        order_response = (await house.register(event, visit("Bo", "entry/2", "tour/3"))).json()
+        page = await house.public.get(f"/r/{order_response['link']}")
         code = re.findall(r"\bT1[A-Z0-9]{23}\b", page.text)[0]
         wall_clock.freeze(f"2031-10-04T{time}")
         ada, path = await browser(), f"/console/events/{event}/door"
@@ -111,16 +114,14 @@ async def test_a_typed_ticket_code_is_compared_with_its_entry_time(time, heading
         assert "Entry (19:30 to 20:00)" in result
 
 
-async def test_a_further_ticket_type_needs_an_appointment_too():
-    """A reduced fee is not sold without a time."""
+async def test_added_ticket_type_also_requires_an_appointment():
     async with a_console() as (house, _, browser):
         ada, event = await browser(), await house.open_event(**EXAM)
         await submit(ada, f"/console/events/{event}/tickets?add=t", {"t1.title": "Reduced", "t1.price": "60"})
         assert "Please choose a time" in (await order(house, event, "n.reduced=1", "Bo", {})).text
 
 
-async def test_a_family_chooses_and_changes_its_entry_time():
-    """A time without enough places is refused in both steps."""
+async def test_entry_time_without_enough_places_is_refused_at_checkout_and_on_swap():
     async with a_console() as (house, _, _):
         event = await house.open_event(**MUSEUM)
         await house.register(event, visit("Ada", "entry/1", tickets=2))
@@ -128,15 +129,14 @@ async def test_a_family_chooses_and_changes_its_entry_time():
             "not enough places"
             in (await house.public.get(f"/e/{event}?step=details&n.std=2&slot=entry/1")).text
         )
-        placed = await order(house, event, "n.std=2&slot=entry/2", "Bo", {})
-        assert (await swap(house, placed, "seat=3", {"slot": "entry/1"})).status_code == 409
-        await swap(house, placed, "seat=3", {"slot": "entry/3"})
+        order_response = await order(house, event, "n.std=2&slot=entry/2", "Bo", {})
+        assert (await swap(house, order_response, "seat=3", {"slot": "entry/1"})).status_code == 409
+        await swap(house, order_response, "seat=3", {"slot": "entry/3"})
         slots = (await house.public.get(f"/v1/events/{event}/slots")).json()["items"]
         assert [slot["taken"] for slot in slots[:3]] == [2, 0, 2]
 
 
-async def test_extras_of_a_group_are_a_choice_and_can_be_swapped():
-    """Nobody is told to buy more tickets."""
+async def test_add_ons_of_one_group_are_alternatives_and_can_be_swapped():
     async with a_console() as (house, _, _):
         extras = [{"key": key, "addon_to": [], "group": "noon"} for key in ("knots", "radar")]
         event = await house.open_event(**EVENING | {"categories": [{"key": "std"}, *extras]})
@@ -144,12 +144,11 @@ async def test_extras_of_a_group_are_a_choice_and_can_be_swapped():
             "are alternatives"
             in (await house.public.get(f"/e/{event}?step=details&n.std=1&n.knots=1&n.radar=1")).text
         )
-        placed = await order(house, event, "n.std=1&n.knots=1", "Bo", {})
-        assert "std · radar" in (await swap(house, placed, "seat=2", {"category": "radar"})).text
+        order_response = await order(house, event, "n.std=1&n.knots=1", "Bo", {})
+        assert "std · radar" in (await swap(house, order_response, "seat=2", {"category": "radar"})).text
 
 
 async def test_day_tickets_share_the_seats_of_each_day():
-    """Days and their limit are chosen on the page Tickets."""
     async with a_console() as (house, _, browser):
         days = [{"starts_at": f"2031-10-0{day}T19:00", "ends_at": f"2031-10-0{day}T22:00"} for day in (4, 5)]
         body = EVENING | {"slug": "fest", "title": "Fest", "ends_at": "2031-10-05T22:00", "days": days}
@@ -169,8 +168,8 @@ async def test_day_tickets_share_the_seats_of_each_day():
         assert [pool["capacity"] for pool in saved["pools"]] == [160, 160, 80, 80]
 
 
-async def test_a_museum_sells_entry_times_on_all_its_dates():
-    """Also after it has opened for the day. Rebooking and booking several dates ask for the time."""
+async def test_entry_times_are_sold_on_all_occurrences_of_a_series():
+    """Rebooking and multi-date booking ask for a time, and sales continue after the day has begun."""
     async with a_console() as (house, _, browser):
         first = await house.open_event(**EVENING)
         ada, series = (

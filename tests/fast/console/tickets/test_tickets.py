@@ -1,4 +1,8 @@
-"""The page with an event's tickets, extras, codes and limits."""
+"""Tests of the console page for an event's ticket types, add-ons, access codes and limits.
+
+Form fields are prefixed with their row: `t0` is the first ticket type, `t0.s0` its first price step, `x0` an
+add-on, `c0` an access code, `b0` a code batch and `p0` a capacity pool.
+"""
 
 from __future__ import annotations
 
@@ -67,12 +71,11 @@ RAISED = ("version", "changed_at")
 
 
 async def read(house: Any, event: str) -> Any:
-    """The event as its organizer sees it."""
     return (await house.organizer.get(f"/v1/events/{event}")).json()
 
 
 async def sent(house: Any, browser: Any, event: str, **changes: str) -> str:
-    """What the page answers to its form with these changes. Dots in names are written as two underscores."""
+    """Submit the form with these changes and return the page. `__` in a name stands for a dot."""
     path = f"/console/events/{event}/tickets"
     await browser.open(path)
     fields = {name.replace("__", "."): text for name, text in changes.items()}
@@ -81,33 +84,36 @@ async def sent(house: Any, browser: Any, event: str, **changes: str) -> str:
 
 
 def typed(page: str) -> dict[str, str]:
-    """The text fields of a page, as a browser sends them."""
+    """Return the names and values of a page's text and date inputs."""
     inputs = (dict(re.findall(r'([\w-]+)="([^"]*)"', tag)) for tag in re.findall(r"<input [^>]*>", page))
     return {tag["name"]: tag["value"] for tag in inputs if tag.get("type") in ("text", "date")}
 
 
 async def test_saving_an_unchanged_page_changes_nothing():
-    """Whatever the form does not show stays as it is."""
     async with a_console() as (house, _, browser):
         event = await house.open_event(**CONFERENCE)
         before, ada = await read(house, event), await browser()
         await sent(house, ada, event)
         assert ada.page.url.query == b"done=saved", ada.page.text
         after = await read(house, event)
-        assert {n: each for n, each in after.items() if n not in RAISED} == {
-            n: each for n, each in before.items() if n not in RAISED
+        assert {name: value for name, value in after.items() if name not in RAISED} == {
+            name: value for name, value in before.items() if name not in RAISED
         }
 
 
 async def a_draft(house: Any, **changes: Any) -> str:
-    """A draft with one ticket, as the page for new events makes it."""
-    one = {"pools": [{"key": "all", "capacity": 400}], "categories": [{"key": "seat", "title": "Seat"}]}
-    made = await house.organizer.post("/v1/events", json=EVENT | one | {"slug": "draft"} | changes)
-    return str(made.json()["id"])
+    """Create a draft with one ticket type, as the page for new events does."""
+    single_ticket_type = {
+        "pools": [{"key": "all", "capacity": 400}],
+        "categories": [{"key": "seat", "title": "Seat"}],
+    }
+    response = await house.organizer.post(
+        "/v1/events", json=EVENT | single_ticket_type | {"slug": "draft"} | changes
+    )
+    return str(response.json()["id"])
 
 
-async def test_a_conference_is_built_on_the_page():
-    """A cheaper price at first, speakers with codes, and workshops of which people choose one."""
+async def test_form_creates_early_bird_price_speaker_codes_and_alternative_workshops():
     async with a_console() as (house, _, browser):
         event, ada = await a_draft(house), await browser()
         await sent(
@@ -118,8 +124,8 @@ async def test_a_conference_is_built_on_the_page():
             x1__title="Workshop Go", x1__price="20", x1__seats="30", x1__group="morning",
         )  # fmt: skip
         assert ada.page.url.query == b"done=saved", ada.page.text
-        made = await read(house, event)
-        early, regular, speaker, rust, go = made["categories"]
+        saved = await read(house, event)
+        early, regular, speaker, rust, go = saved["categories"]
         assert [early["title"]["values"], early["price"]["amount_minor"]] == [{"en": "Early bird"}, 14900]
         assert (early["closes_at"], early["tax_percent"]) == ("2027-03-01T23:00:00.000Z", 19)
         assert (regular["key"], regular["after"], regular["price"]["amount_minor"]) == (
@@ -134,17 +140,17 @@ async def test_a_conference_is_built_on_the_page():
             [],
             [rust["key"]],
         )
-        pools = {each["key"]: each["capacity"] for each in made["pools"]}
+        pools = {pool["key"]: pool["capacity"] for pool in saved["pools"]}
         assert [pools[key] for key in early["pools"]] == [400, 100]
-        assert made["payment"]["at_door"]
-        (batch,) = made["code_batches"]
+        assert saved["payment"]["at_door"]
+        (batch,) = saved["code_batches"]
         assert (batch["count"], batch["locks"]) == (20, False)
 
 
 @pytest.mark.parametrize("payment", [None, {"at_door": True}])
 @pytest.mark.parametrize("place", [{"venue": "Hall"}, {"venue": None, "join_url": "https://example.org/j"}])
 async def test_the_first_price_of_an_open_event_leads_to_payment_and_vat(place, payment):
-    """An online event is paid online. Whoever skips the VAT finds it on the overview."""
+    """Online events default to online payment. The overview reminds organizers who skip the VAT step."""
     async with a_console() as (house, _, browser):
         await house.adopted()
         assert (await house.organizer.put("/v1/invoice-details", json=SELLER)).is_success
@@ -153,8 +159,8 @@ async def test_the_first_price_of_an_open_event_leads_to_payment_and_vat(place, 
         base = f"/console/events/{event}"
         await sent(house, ada, event, t0__price="20")
         assert ada.page.url.path == f"{base}/settings/methods"
-        ways, is_online = (await read(house, event))["payment"], "join_url" in place
-        assert (ways["at_door"], ways["online"] is not None) == (not is_online, is_online)
+        methods, is_online = (await read(house, event))["payment"], "join_url" in place
+        assert (methods["at_door"], methods["online"] is not None) == (not is_online, is_online)
         await ada.send(form_of(ada.page.text))
         assert ada.page.url.path == f"{base}/vat"
         assert "need a VAT rate" in await ada.open(base)
@@ -164,8 +170,7 @@ async def test_the_first_price_of_an_open_event_leads_to_payment_and_vat(place, 
         assert ada.page.url.path == f"{base}/tickets"
 
 
-async def test_an_online_draft_gets_its_first_price():
-    """Its checklist asks the rest."""
+async def test_first_price_of_an_online_draft_enables_online_payment():
     async with a_console() as (house, _, browser):
         await house.adopted()
         event = await a_draft(house, venue=None, join_url="https://example.org/j")
@@ -189,25 +194,23 @@ MISTAKES = (
 )
 
 
-async def test_mistakes_stand_at_their_fields_and_nothing_is_lost():
-    """Also those in lists; the row with the mistake is open."""
+async def test_invalid_input_is_marked_at_its_field_and_other_input_is_kept():
     async with a_console() as (house, _, browser):
         event, ada = await house.open_event(**CONFERENCE), await browser()
-        for name, text, fault in MISTAKES:
+        for name, text, error in MISTAKES:
             page = await sent(house, ada, event, t0__summary="Two days", **{name.replace(".", "__"): text})
-            if not fault:
+            if not error:
                 assert ada.page.url.query == b"done=saved", name
                 continue
             assert ada.page.status_code == 422, name
             assert re.findall(r'<input id="([\w.]+)"[^>]*aria-invalid="true"', page) == [name]
-            assert fault in page, name
+            assert error in page, name
             assert typed(page)[name] == text
             assert ('value="Two days"' in page) is name.startswith("t0.")
             assert page.count('id="editor"') == ("." in name and name[0] != "p")
 
 
-async def test_amounts_are_read_as_people_write_them():
-    """A thousand with a dot in German, a code of 7.5 percent, and francs for a draft."""
+async def test_amounts_and_percentages_are_parsed_in_the_users_locale():
     async with a_console() as (house, _, browser):
         event, ada = await a_draft(house), await browser()
         path = f"/console/events/{event}/tickets?lang=de"
@@ -220,14 +223,13 @@ async def test_amounts_are_read_as_people_write_them():
             "c0.value": "7,5 %",
         }
         await ada.send(fields, path)
-        made = await read(house, event)
-        assert made["categories"][0]["price"] == {"amount_minor": 125000, "currency": "CHF"}
-        assert made["access_codes"][0]["discount"]["percent"] == 7.5
+        saved = await read(house, event)
+        assert saved["categories"][0]["price"] == {"amount_minor": 125000, "currency": "CHF"}
+        assert saved["access_codes"][0]["discount"]["percent"] == 7.5
         assert "Alles: 7,5\u00a0% Rabatt" in await ada.open(path)
 
 
-async def test_options_appear_when_asked_for_and_save_nothing():
-    """What was typed stays, also without scripts. An earlier price can be removed again."""
+async def test_revealing_optional_fields_keeps_input_and_saves_nothing():
     async with a_console() as (house, _, browser):
         event, ada = await a_draft(house), await browser()
         path = f"/console/events/{event}/tickets"
@@ -242,7 +244,8 @@ async def test_options_appear_when_asked_for_and_save_nothing():
         assert (await read(house, event))["version"] == 1
         page = await ada.send(typed(page) | {"t1.least": "10"})
         prices = [
-            (c["price"]["amount_minor"], c["minimum_minor"]) for c in (await read(house, event))["categories"]
+            (category["price"]["amount_minor"], category["minimum_minor"])
+            for category in (await read(house, event))["categories"]
         ]
         assert prices == [(0, None), (1500, None), (2000, 1000)]
         assert "€15 for the first 50" in page
@@ -250,8 +253,7 @@ async def test_options_appear_when_asked_for_and_save_nothing():
 
 
 @pytest.mark.parametrize(("letter", "field"), [("t", "t1.title"), ("c", "c0.code"), ("b", "b0.count")])
-async def test_an_empty_new_row_is_not_called_saved(letter, field):
-    """It says what is missing."""
+async def test_empty_new_row_marks_its_required_field(letter, field):
     async with a_console() as (house, _, browser):
         event, ada = await a_draft(house), await browser()
         page = await ada.send(typed(await ada.open(f"/console/events/{event}/tickets?add={letter}")))
@@ -259,7 +261,7 @@ async def test_an_empty_new_row_is_not_called_saved(letter, field):
 
 
 async def test_the_menu_of_a_row_moves_and_deletes_it():
-    """Deleting asks first. A ticket that a code needs stays, and the page says why."""
+    """Deleting needs confirmation, and is refused for a ticket type that a code depends on."""
     async with a_console() as (house, _, browser):
         event, ada = await a_draft(house, **CONFERENCE), await browser()
 
@@ -281,7 +283,6 @@ async def test_the_menu_of_a_row_moves_and_deletes_it():
 
 
 async def test_a_code_is_shown_with_a_link_that_applies_it():
-    """Also after it was changed. The link shows the hidden ticket."""
     async with a_console() as (house, _, browser):
         event, ada = await house.open_event(**CONFERENCE), await browser()
         path = f"/console/events/{event}/tickets"
@@ -297,15 +298,14 @@ async def test_a_code_is_shown_with_a_link_that_applies_it():
 
 
 async def test_an_old_code_is_shown_by_its_label():
-    """Its text is not stored."""
+    """Rules version 10 does not store the text of a code."""
     async with a_console(rules_version=10) as (house, _, browser):
         event, ada = await house.open_event(**CONFERENCE), await browser()
         page = await ada.open(f"/console/events/{event}/tickets")
         assert ">Friends<" in page and "?code=" not in page
 
 
-async def test_codes_of_a_series_change_on_all_dates():
-    """A code that is added to the series works on its later dates."""
+async def test_code_added_to_a_series_applies_to_its_occurrences():
     async with a_console() as (house, _, browser):
         series, ada = await a_series(house), await browser()
         assert 'name="c0.code"' in await ada.open(f"/console/events/{series}/tickets?add=c")
@@ -317,8 +317,7 @@ async def test_codes_of_a_series_change_on_all_dates():
         assert [[code["code"] for code in of_date] for of_date in codes] == [["FRIENDS"]] * 3
 
 
-async def test_vat_is_asked_once():
-    """It applies to all tickets, to new ones, and to a free one that gets a price. An own rate stays."""
+async def test_event_vat_rate_applies_to_all_ticket_types_without_their_own_rate():
     async with a_console() as (house, _, browser):
         event, ada = await a_draft(house, **CONFERENCE), await browser()
 
@@ -340,8 +339,7 @@ async def test_vat_is_asked_once():
         assert await rates() == [0] * 5
 
 
-async def test_two_people_never_undo_each_others_changes():
-    """What only one of them changed stays; where both did, the second sees what the first wrote."""
+async def test_concurrent_edits_are_merged_unless_they_conflict():
     async with a_console() as (house, _, browser):
         event, ada, bo = await house.open_event(**CONFERENCE), await browser(), await browser()
         path = f"/console/events/{event}/tickets"
@@ -350,8 +348,8 @@ async def test_two_people_never_undo_each_others_changes():
         await ada.send({"t0.price": "210", "t0.summary": "Both days"}, path)
         await bo.send({"t1.title": "Speakers"}, path)
         assert bo.page.url.query == b"done=merged"
-        made = {each["key"]: each for each in (await read(house, event))["categories"]}
-        assert (made["regular"]["price"]["amount_minor"], made["speaker"]["title"]["values"]["en"]) == (
+        saved = {category["key"]: category for category in (await read(house, event))["categories"]}
+        assert (saved["regular"]["price"]["amount_minor"], saved["speaker"]["title"]["values"]["en"]) == (
             21000,
             "Speakers",
         )
@@ -364,8 +362,7 @@ async def test_two_people_never_undo_each_others_changes():
         assert "220" in page
 
 
-async def test_tickets_that_people_have_stay():
-    """They can be taken off sale. What nobody bought disappears, and what others need is named."""
+async def test_sold_ticket_type_can_be_taken_off_sale_but_not_deleted():
     async with a_console() as (house, _, browser):
         event, ada = await house.open_event(**CONFERENCE), await browser()
         await house.register(event, person(category="regular"))
@@ -388,15 +385,14 @@ async def test_tickets_that_people_have_stay():
         page = await sent(house, ada, draft, t1__gone="1")
         assert "is still needed by “speakers”" in page
         await sent(house, ada, draft, t1__gone="1", b0__gone="1")
-        made = await read(house, draft)
-        assert ([each["key"] for each in made["categories"]], made["code_batches"]) == (
+        saved = await read(house, draft)
+        assert ([category["key"] for category in saved["categories"]], saved["code_batches"]) == (
             ["early", "regular", "rust"],
             [],
         )
 
 
-async def test_a_ticket_says_who_can_buy_it():
-    """A code of the API locked the event. The page opens one ticket, and leaves the other to the code."""
+async def test_one_ticket_type_of_a_code_locked_event_can_be_made_public():
     async with a_console() as (house, _, browser):
         event, ada = await house.open_event(access_codes=[{"code": "members"}]), await browser()
         assert (await house.register(event, person())).json()["refusal"] == "access_code_required"
@@ -410,20 +406,24 @@ async def test_a_ticket_says_who_can_buy_it():
         ).status_code == 201
 
 
-async def test_new_prices_count_wherever_their_ticket_does():
-    """The check-in list and the workshop are for it, and it takes one of the same seats."""
+async def test_new_price_step_inherits_pools_check_in_lists_and_add_ons():
     async with a_console() as (house, _, browser):
         event, ada = await house.open_event(**CONFERENCE), await browser()
         await sent(house, ada, event, t0__s1__until="2031-04-01", t0__s1__price="179")
-        made = await read(house, event)
-        (new,) = (each for each in made["categories"] if each["price"]["amount_minor"] == 17900)
-        assert (new["after"], new["pools"], new["title"]["values"]) == ("early", ["hall"], {"en": "Regular"})
-        assert new["key"] in made["check_in_lists"][0]["categories"]
-        assert new["key"] in next(each["addon_to"] for each in made["categories"] if each["key"] == "rust")
+        saved = await read(house, event)
+        (step,) = (category for category in saved["categories"] if category["price"]["amount_minor"] == 17900)
+        assert (step["after"], step["pools"], step["title"]["values"]) == (
+            "early",
+            ["hall"],
+            {"en": "Regular"},
+        )
+        assert step["key"] in saved["check_in_lists"][0]["categories"]
+        assert step["key"] in next(
+            category["addon_to"] for category in saved["categories"] if category["key"] == "rust"
+        )
 
 
-async def test_the_codes_of_a_batch_can_be_had_again():
-    """On a page to print, and as a table with the address that each opens."""
+async def test_batch_codes_are_available_as_a_printable_page_and_as_csv():
     async with a_console() as (house, _, browser):
         event, ada = await house.open_event(**CONFERENCE), await browser()
         batch = (await house.organizer.get(f"/v1/events/{event}/code-batches/speakers")).json()
@@ -440,8 +440,7 @@ async def test_the_codes_of_a_batch_can_be_had_again():
         assert "Unlocks: Speaker" in page
 
 
-async def test_viewers_read_the_page():
-    """Its fields cannot be changed, and there is nothing to press."""
+async def test_page_is_read_only_for_viewers():
     async with a_console() as (house, _, browser):
         event, vic = await house.open_event(**CONFERENCE), await browser(Role.VIEWER)
         page = await vic.open(f"/console/events/{event}/tickets?edit=t-regular")
@@ -449,8 +448,7 @@ async def test_viewers_read_the_page():
         assert not re.search(r'<button(?![^>]*type="button")', page.partition("<main")[2])
 
 
-async def test_a_limit_counts_for_all_prices_of_a_ticket():
-    """Also if it comes later, while the event is a draft. Without any ticket, there is nothing to save."""
+async def test_limit_covers_all_price_steps_and_deleting_all_ticket_types_is_refused():
     async with a_console() as (house, _, browser):
         event, ada = await a_draft(house, **CONFERENCE), await browser()
         await sent(house, ada, event, t0__seats="180")
@@ -458,7 +456,7 @@ async def test_a_limit_counts_for_all_prices_of_a_ticket():
         assert set(regular["pools"]) < set(early["pools"])
         assert "of 180 sold" in await ada.open(f"/console/events/{event}/tickets")
         await sent(house, ada, event, t0__s0__sold="", t0__s0__until="2031-01-31")
-        assert [each["key"] for each in (await read(house, event))["pools"]] == ["hall", "rust", "regular-2"]
+        assert [pool["key"] for pool in (await read(house, event))["pools"]] == ["hall", "rust", "regular-2"]
         page = await sent(
             house, ada, event, t0__gone="1", t1__gone="1", x0__gone="1", b0__gone="1", c0__gone="1"
         )
@@ -467,18 +465,16 @@ async def test_a_limit_counts_for_all_prices_of_a_ticket():
 
 
 @pytest.mark.parametrize("row", ["t1", "x0"])
-async def test_a_ticket_without_a_limit_follows_the_seats(row):
-    """Also one that was added before there were more seats."""
+async def test_unlimited_ticket_type_grows_with_the_event_capacity(row):
     async with a_console() as (house, _, browser):
         event = await a_draft(house, pools=[{"key": "main", "capacity": 6}])
         ada = await browser()
         await sent(house, ada, event, **{f"{row}__title": "Child"})
         await sent(house, ada, event, p0__seats="20")
-        assert [each["capacity"] for each in (await read(house, event))["pools"]] == [20, 20]
+        assert [pool["capacity"] for pool in (await read(house, event))["pools"]] == [20, 20]
 
 
-async def test_people_who_wait_do_not_count_as_sold():
-    """The seats can become more while the waitlist is longer than that."""
+async def test_waitlisted_people_do_not_count_as_sold():
     async with a_console() as (house, _, browser):
         event, ada = await house.open_event(), await browser()
         for name in ("Ann", "Bo", "Cy", "Di", "Ed"):
@@ -489,8 +485,8 @@ async def test_people_who_wait_do_not_count_as_sold():
         assert (await read(house, event))["pools"][0]["capacity"] == 4
 
 
-async def test_a_part_of_the_price_has_another_tax():
-    """Such as the food at a dinner. An earlier price has less of it, and a mistake stands at its field."""
+async def test_part_of_a_price_can_have_its_own_tax_rate():
+    """The part, here the food at a dinner, is scaled down for a cheaper price step."""
     async with a_console() as (house, _, browser):
         event, ada = await a_draft(house), await browser()
         dinner = {
@@ -504,13 +500,15 @@ async def test_a_part_of_the_price_has_another_tax():
         assert ada.page.url.query != b"done=saved"
         assert re.search(r'id="t0.part_price"[^>]*aria-invalid', text)
         text = await sent(house, ada, event, **dinner, t0__worth="99999999999")
-        assert "This amount is too small or too large." in text, "and not in cents"
+        assert "This amount is too small or too large." in text, "the limits must not be stated in cents"
         early = {"t0__s0__until": "2027-03-01", "t0__s0__price": "15"}
         await sent(house, ada, event, **dinner, **early, t0__part_price="30", t0__worth="40")
         assert ada.page.url.query == b"done=saved", ada.page.text
         first, last = (await read(house, event))["categories"]
         parts = [
-            [each["amount_minor"], each["tax_percent"]] for one in (first, last) for each in one["tax_parts"]
+            [part["amount_minor"], part["tax_percent"]]
+            for category in (first, last)
+            for part in category["tax_parts"]
         ]
         assert parts == [[1000, 7], [3000, 7]]
         assert last["worth_minor"] == 4000
@@ -523,8 +521,7 @@ async def test_a_part_of_the_price_has_another_tax():
         assert (await read(house, event))["categories"][-1]["tax_parts"] == []
 
 
-async def test_viewers_read_no_codes():
-    """A code can be worth a ticket."""
+async def test_access_codes_are_hidden_from_viewers():
     async with a_console() as (house, _, browser):
         event, vic = await house.open_event(access_codes=[{"code": "SESAME"}]), await browser(Role.VIEWER)
         (code,) = (await house.organizer.get(f"/v1/events/{event}")).json()["access_codes"]

@@ -36,7 +36,6 @@ async def submit(member, event, page, fields):
     ],
 )
 async def test_the_console_refuses_a_pair_and_names_the_alternative(body, page, fields):
-    """Either feature may come second."""
     async with a_console() as (house, _, browser):
         member, event = await browser(), await house.open_event(**body)
         before = (await house.organizer.get(f"/v1/events/{event}")).json()

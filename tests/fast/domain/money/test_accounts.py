@@ -1,4 +1,7 @@
-"""Laws of accounts and the journal along random walks, also with pinned rules and across an update."""
+"""Checks the invariants of accounts and the journal under random sequences of commands.
+
+Some sequences start under rules version 10 and upgrade halfway.
+"""
 
 from collections import Counter
 from random import Random
@@ -25,7 +28,7 @@ TICKETS, ADDONS = ("std", "student"), ("rust", "dinner")
 
 
 class Walk:
-    """Two occurrences at which people do random things with money. `cash` is what the organizer has got."""
+    """Random payments, changes and refunds at two occurrences. `cash` is the organizer's net income."""
 
     def __init__(self, seed, rules):
         self.random, self.partition, self.journal = Random(seed), under_rules(rules), JournalSums()
@@ -64,7 +67,7 @@ class Walk:
                 if fact.registration.id not in self.ids:
                     self.ids.append(fact.registration.id)
                 for entry in (entry for entry in fact.entries if entry.payment not in self.old_payments):
-                    assert self.payers.setdefault(entry.payment, entry.payer) == entry.payer, "a payer stays"
+                    assert self.payers.setdefault(entry.payment, entry.payer) == entry.payer, "payer changed"
 
     def step(self):
         self.partition.later(self.random.choice([0, 1, 20_000]))
@@ -93,18 +96,18 @@ class Walk:
             self.cash += amount_minor
 
     def change(self, registration):
-        random, identity = self.random, registration.id
+        random, registration_id = self.random, registration.id
         seat, person = random.choice(registration.seats).number, f"person-{self.partition.asked}"
-        transfer = ask.Transfer(identity, person, sealed("cmd_1"), random.choice([seat, None]))
+        transfer = ask.Transfer(registration_id, person, sealed("cmd_1"), random.choice([seat, None]))
         command = random.choice(
             [
-                ask.Cancel(identity, random.choice([seat, seat, None])),
-                ask.Move(identity, seat, random.choice(TICKETS)),
-                ask.ChooseAddOn(identity, seat, random.choice(ADDONS)),
-                ask.ReturnMoney(identity, **random.choice([{}, {"keep": True}, {"percent": 15}])),
-                ask.ExpireHold(identity, registration.hold_number),
+                ask.Cancel(registration_id, random.choice([seat, seat, None])),
+                ask.Move(registration_id, seat, random.choice(TICKETS)),
+                ask.ChooseAddOn(registration_id, seat, random.choice(ADDONS)),
+                ask.ReturnMoney(registration_id, **random.choice([{}, {"keep": True}, {"percent": 15}])),
+                ask.ExpireHold(registration_id, registration.hold_number),
                 transfer,
-                ask.CancelEvent() if random.random() < 0.05 else ask.SettleAccount(identity),
+                ask.CancelEvent() if random.random() < 0.05 else ask.SettleAccount(registration_id),
             ]
         )
         before = self.totals()
@@ -114,10 +117,10 @@ class Walk:
         )
 
     def totals(self):
-        """Fees, and undecided, owed and sending money, by payer."""
+        """Return the total price and fees, and each payer's undecided and owed amounts."""
         totals = Counter()
-        for identity in self.ids:
-            registration = self.partition.registration(identity)
+        for registration_id in self.ids:
+            registration = self.partition.registration(registration_id)
             sums = self.sums(registration)
             totals["total"] += sums.total_minor
             totals["fee"] += sums.fee_minor
@@ -128,9 +131,13 @@ class Walk:
 
     def refund(self, registration):
         amount_minor = self.random.choice([self.sums(registration).refundable_minor, 1_000]) or 500
-        who = registration.id, registration.person, amount_minor, MoneySource.BY_HAND
+        common_args = registration.id, registration.person, amount_minor, MoneySource.BY_HAND
         command = self.random.choice(
-            [ask.ReversePayment(*who), ask.RecordRefund(*who), ask.RecordRefund(*who, accept_less=True)]
+            [
+                ask.ReversePayment(*common_args),
+                ask.RecordRefund(*common_args),
+                ask.RecordRefund(*common_args, accept_less=True),
+            ]
         )
         if self.send(registration, command):
             self.cash -= amount_minor
@@ -141,14 +148,16 @@ class Walk:
         if not lines:
             return
         payment, amount_minor = lines[0].payment.id, lines[0].automatic_minor
-        who = registration.id, registration.person, f"refund-{self.partition.asked}"
+        common_args = registration.id, registration.person, f"refund-{self.partition.asked}"
         money = amount_minor, MoneySource.PROVIDER, payment
-        assert self.send(registration, ask.BeginRefund(*who, *money, (payment,))), "what is owed can be sent"
+        assert self.send(registration, ask.BeginRefund(*common_args, *money, (payment,))), (
+            "what is owed can be sent"
+        )
         if self.random.random() < 0.5:
             self.change(self.partition.registration(registration.id))
         outcome = self.random.choice([["sent"], ["sent"], ["failed"], ["sent", "failed"]])
         for status in outcome:
-            assert self.send(registration, ask.EndRefund(*who, RefundStatus(status), *money))
+            assert self.send(registration, ask.EndRefund(*common_args, RefundStatus(status), *money))
         self.cash -= amount_minor if outcome == ["sent"] else 0
 
     def rebook(self, old):
@@ -157,7 +166,7 @@ class Walk:
         addons = [seat for seat in old.active_seats() if seat.addon]
         if not tickets or old.status not in ("held", "confirmed"):
             return
-        before, index = self.totals(), {ticket.number: at for at, ticket in enumerate(tickets)}
+        before, index = self.totals(), {ticket.number: position for position, ticket in enumerate(tickets)}
         categories = tuple(ticket.category for ticket in tickets)
         chosen = tuple(ask.ChosenAddOn(index[seat.addon.ticket], seat.category) for seat in addons)
         register = ask.Register(old.person, old.box, categories, 1, addons=chosen, order=order_of(old))
@@ -180,14 +189,17 @@ class Walk:
             assert self.totals() == before, "a rebooking changes no sum"
 
     def check(self):
-        registrations = [self.partition.registration(identity) for identity in self.ids]
-        accounts = [account_of(self.partition.event(each.event).spec, each) for each in registrations]
+        registrations = [self.partition.registration(registration_id) for registration_id in self.ids]
+        accounts = [
+            account_of(self.partition.event(registration.event).spec, registration)
+            for registration in registrations
+        ]
         assert sum(account.funds_minor(*Pot) for account in accounts) == self.cash
         assert not any(self.journal.transit.values()), "nothing stays in transit"
 
 
 def walk(seed, pinned_steps, steps=150):
-    """Take these steps, the first ones under rules 10."""
+    """Run a random walk whose first `pinned_steps` steps use rules version 10."""
     state = Walk(seed, 10)
     for number in range(steps):
         if number == pinned_steps:
@@ -204,7 +216,7 @@ def test_money_is_neither_lost_nor_counted_twice(seed, pinned_steps):
 
 
 @pytest.mark.parametrize("seed", range(6))
-def test_a_test_payment_leaves_the_journal_wherever_its_money_goes(seed):
+def test_payment_marked_as_test_is_removed_from_all_journal_accounts(seed):
     """Online payments are marked at random times, before or after transfers, rebookings and refunds."""
     state, marked = Walk(seed, NEWEST_RULES), set()
     for _ in range(150):
@@ -219,9 +231,11 @@ def test_a_test_payment_leaves_the_journal_wherever_its_money_goes(seed):
         assert online.isdisjoint(marked)
         if online and state.random.random() < 0.2:
             marked.add(payment := min(online))
-            for identity in state.ids:
+            for registration_id in state.ids:
                 state.send(
-                    state.partition.registration(identity), ask.SettleAccount(identity, payment), Actor.SYSTEM
+                    state.partition.registration(registration_id),
+                    ask.SettleAccount(registration_id, payment),
+                    Actor.SYSTEM,
                 )
         state.check()
     assert marked

@@ -1,4 +1,4 @@
-"""An order's money after days were cancelled does not depend on when the refund job reaches it."""
+"""Tests that an order's amounts after a day is cancelled do not depend on when the refund job runs."""
 
 from dataclasses import replace
 
@@ -52,8 +52,11 @@ STEPS = st.one_of(
 
 
 def play(tickets, steps, job_after):
-    """An order's prices and sums after these steps, before which it is paid in full unless a day was just
-    cancelled. Pending jobs run after those numbered in `job_after`, and at the end; each comes only once."""
+    """Run the steps on a new order and return its prices and sums.
+
+    The order is paid in full before each step, unless a day was just cancelled. Pending refund jobs run after
+    the steps whose indexes are in `job_after`, and after the last step.
+    """
     partition, pending = under_rules(), []
     event = partition.create(SPEC)
     order = partition.registration(partition.registered(event, *tickets))
@@ -81,10 +84,10 @@ def play(tickets, steps, job_after):
         while pending and (number in job_after or number == len(steps) - 1):
             partition.ask(RefundDay(order.id, pending.pop(0)), event, actor=Actor.SYSTEM)
     prices, sums = [], []
-    for after in partition.state.events[event].registrations.values():
-        check_account(partition.event(event), after)
-        prices += [(seat.category, seat.price_minor) for seat in after.active_seats()]
-        money = statement(partition, after)
+    for registration in partition.state.events[event].registrations.values():
+        check_account(partition.event(event), registration)
+        prices += [(seat.category, seat.price_minor) for seat in registration.active_seats()]
+        money = statement(partition, registration)
         sums.append((money.total_minor, money.due_minor, money.owed_minor, money.undecided_minor))
     return prices, sums
 
@@ -100,13 +103,12 @@ DAY_4, TO_FULL = ("cancel_day", "day-4"), ("move", 0, "full", Actor.ORGANIZER)
 @example(["std"], [DAY_4, ("workshop", 0)], set())
 @example(["full", "std"], [DAY_4, ("move", 1, "full", Actor.REGISTRANT)], set())
 @example(["full", "full"], [DAY_4, ("cancel", 0, Actor.ORGANIZER)], set())
-def test_the_jobs_timing_changes_no_sum(tickets, steps, job_after):
-    """No price, no fee, and nothing that is due, owed or left to the organizer's decision."""
+def test_timing_of_the_refund_job_changes_no_amount(tickets, steps, job_after):
     steps = [DAY_4, *steps] if DAY_4 not in steps else steps
     assert play(tickets, steps, job_after) == play(tickets, steps, range(len(steps)))
 
 
-def test_a_command_before_the_job_follows_the_refunds():
+def test_command_before_the_job_applies_pending_day_refunds_first():
     """Each day has its own fact, even if the command is refused, and the job finds nothing left to do."""
     partition = under_rules()
     event = partition.create(SPEC)
@@ -124,8 +126,7 @@ def test_a_command_before_the_job_follows_the_refunds():
     assert not partition.ask(RefundDay(other, "day-4"), event, actor=Actor.SYSTEM).facts
 
 
-def test_a_new_ticket_type_costs_less_the_refunded_day_once():
-    """Whether the old one was for that day or not. The next day's share is as large."""
+def test_changing_the_ticket_type_deducts_a_refunded_day_exactly_once():
     for old in PRICES:
         assert play([old], [DAY_4, TO_FULL], {0})[0] == [("full", 8_000)]
         assert play([old], [DAY_4, TO_FULL, ("cancel_day", "day-2")], {0})[0] == [("full", 6_000)]
@@ -134,8 +135,8 @@ def test_a_new_ticket_type_costs_less_the_refunded_day_once():
 @given(first=TICKETS, second=TICKETS, adds=st.booleans())
 @example(first="free", second="full", adds=False)
 @example(first="free", second="full", adds=True)
-def test_a_changed_ticket_does_not_change_who_announces_a_cancelled_day(first, second, adds):
-    """The fan-out may read the order only after that change."""
+def test_later_ticket_change_does_not_affect_the_cancelled_day_fan_out(first, second, adds):
+    """The fan-out, which notifies all attendees, may read the order only after the change."""
     partition = under_rules()
     event = partition.create(SPEC)
     order = partition.registration(partition.registered(event, first))
@@ -166,7 +167,7 @@ def test_an_application_costs_the_same_if_it_was_declined_meanwhile(ticket, days
 
 
 def test_a_declined_application_for_a_cancelled_day_is_not_approved():
-    """Its holder would be asked to pay for a day that does not take place."""
+    """The applicant would otherwise be charged for a day that does not take place."""
     partition = under_rules()
     tickets = (*SPEC.categories, replace(category("second", price_minor=3_000), valid_days=("day-2",)))
     event = partition.create(replace(SPEC, needs_approval=True, categories=tickets))

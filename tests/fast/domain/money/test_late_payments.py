@@ -1,4 +1,4 @@
-"""Money that arrives after a hold has expired, a ticket was transferred, or the event was cancelled."""
+"""Tests of payments that arrive after a hold expired, a ticket was transferred or the event was cancelled."""
 
 import pytest
 from msgspec import UNSET
@@ -56,7 +56,7 @@ class Purchase:
         )  # fmt: skip
 
     def transfer(self, seat=None):
-        """Returns the id of Bo's registration."""
+        """Transfer one ticket or the whole registration to Bo, and return the id of Bo's registration."""
         return self.submit(ask.Transfer(self.id, "bo", BOX, seat)).facts[seat is not None].registration.id
 
     def expire(self, *registration_ids):
@@ -71,7 +71,7 @@ class Purchase:
         self.submit(ask.SettleAccount(self.id))
 
     def rebook(self):
-        """Returns the id of the registration for the other occurrence."""
+        """Rebook to the other occurrence, and return the id of the new registration."""
         old = self.get()
         command = ask.Register(old.person, BOX, self.categories, 1, booking="bok_1", order=order_of(old))
         new = of_decision(self.partition.ask(command, self.other))
@@ -92,8 +92,9 @@ class Purchase:
 @pytest.mark.parametrize("seat", [None, 1])
 @pytest.mark.parametrize("by_holder", [False, True])
 @pytest.mark.parametrize("parts", [(4_000,), (1_000, 3_000)])
-def test_the_late_rest_reinstates_a_transferred_ticket(invoice, seat, by_holder, parts):
-    """Whoever paid which part, and the same order is charged as before."""
+def test_late_balance_payment_reinstates_a_transferred_ticket_on_the_same_order(
+    invoice, seat, by_holder, parts
+):
     purchase = Purchase("vip", invoice=invoice)
     purchase.pay(3_000)
     received = purchase.transfer(seat)
@@ -108,8 +109,7 @@ def test_the_late_rest_reinstates_a_transferred_ticket(invoice, seat, by_holder,
 
 
 @pytest.mark.parametrize(("categories", "seat"), [(("std", "vip"), 2), (("vip", "std"), 1)])
-def test_the_late_rest_pays_for_the_kept_and_the_transferred_ticket(categories, seat):
-    """The exact rest is what a bank statement's payment is compared with."""
+def test_late_balance_payment_covers_both_the_kept_and_the_transferred_ticket(categories, seat):
     purchase = Purchase(*categories)
     purchase.pay(5_000)
     both = purchase.transfer(seat), purchase.id
@@ -134,7 +134,6 @@ def test_the_buyer_gets_a_new_invoice_for_a_reinstated_ticket():
 @pytest.mark.parametrize("paid_minor", [0, 3_000])
 @pytest.mark.parametrize("refunds", [False, True])
 def test_an_invoiced_ticket_stays_on_its_order_when_a_cancelled_occurrence_is_replaced(paid_minor, refunds):
-    """Its unpaid part as well, although nothing was due in between."""
     purchase = Purchase("vip", invoice=True)
     purchase.pay(paid_minor)
     purchase.transfer()
@@ -147,7 +146,7 @@ def test_an_invoiced_ticket_stays_on_its_order_when_a_cancelled_occurrence_is_re
 
 
 def test_a_requested_invoice_keeps_a_transferred_ticket_on_its_order():
-    """The provider's notice arrives only after the transfer."""
+    """The payment provider reports the payment only after the ticket transfer."""
     purchase = Purchase("std", "vip", invoice=True, method=PaymentMethod.ONLINE)
     purchase.submit(ask.OpenPayment(purchase.id, CHECKOUT))
     received = purchase.transfer(2)
@@ -160,8 +159,8 @@ def test_a_requested_invoice_keeps_a_transferred_ticket_on_its_order():
 
 @pytest.mark.parametrize("paid_minor", [0, 3_000])
 @pytest.mark.parametrize("has_expired", [False, True])
-def test_money_that_arrives_for_a_cancelled_event_is_owed(paid_minor, has_expired):
-    """What was paid before still waits for the organizer's decision."""
+def test_payment_after_event_cancellation_is_owed_back(paid_minor, has_expired):
+    """Earlier payments still await the organizer's decision."""
     purchase = Purchase("vip")
     purchase.pay(paid_minor)
     if has_expired:
@@ -173,8 +172,7 @@ def test_money_that_arrives_for_a_cancelled_event_is_owed(paid_minor, has_expire
 
 @pytest.mark.parametrize("paid_minor", [0, 3_000])
 @pytest.mark.parametrize("is_transferred", [False, True])
-def test_late_money_for_a_cancelled_occurrence_goes_along(paid_minor, is_transferred):
-    """What exceeds the price stays owed."""
+def test_rebooking_carries_over_a_late_payment_and_leaves_the_excess_owed(paid_minor, is_transferred):
     purchase = Purchase("vip", invoice=True)
     purchase.pay(paid_minor)
     if is_transferred:

@@ -1,5 +1,6 @@
-"""The rules by example: where money came from, unclear payments, and tickets passed on before they are
-paid."""
+"""Tests of the rules for payment sources, underpayments, unmatched payments ("questions"), and tickets
+that are transferred before they are paid.
+"""
 
 from __future__ import annotations
 
@@ -56,27 +57,28 @@ def event(partition: Partition) -> str:
     return partition.create(conference(payment=PaymentTerms(transfer=TRANSFER)))
 
 
-def paid(partition: Partition, found: Registration, amount_minor: int, **more: Any) -> Judgement:
-    """Money arrives at the bank."""
-    body = ask.RecordPayment(found.id, found.person, amount_minor, source=MoneySource.TRANSFER)
-    return partition.ask(replace(body, **more), found.event)
+def paid(partition: Partition, registration: Registration, amount_minor: int, **overrides: Any) -> Judgement:
+    """Record a bank transfer, or a refund if the amount is negative."""
+    body = ask.RecordPayment(registration.id, registration.person, amount_minor, source=MoneySource.TRANSFER)
+    return partition.ask(replace(body, **overrides), registration.event)
 
 
-def expired(partition: Partition, found: Registration) -> Judgement:
-    """The clock ends the present hold."""
-    number = partition.registration(found.id).hold_number
-    return partition.ask(ask.ExpireHold(found.id, number), found.event, actor=Actor.SYSTEM)
+def expired(partition: Partition, registration: Registration) -> Judgement:
+    number = partition.registration(registration.id).hold_number
+    return partition.ask(ask.ExpireHold(registration.id, number), registration.event, actor=Actor.SYSTEM)
 
 
-def passed_on(partition: Partition, found: Registration, person: str, seat: int = 0) -> Registration:
-    """A ticket changes hands; the new holder's registration."""
-    gift = ask.Transfer(found.id, person, sealed("cmd_" + "1" * 32), found.seats[seat].number)
-    judgement = by_contact(partition, found, gift)
+def passed_on(partition: Partition, registration: Registration, person: str, seat: int = 0) -> Registration:
+    """Transfer a ticket and return the new holder's registration."""
+    transfer = ask.Transfer(
+        registration.id, person, sealed("cmd_" + "1" * 32), registration.seats[seat].number
+    )
+    judgement = by_contact(partition, registration, transfer)
     assert judgement.decision.refusal is None, judgement.decision.detail
-    return partition.registration(received_id(found.id, found.seats[seat].number))
+    return partition.registration(received_id(registration.id, registration.seats[seat].number))
 
 
-def test_money_says_where_it_came_from(partition: Partition, event: str):
+def test_payments_keep_their_source_through_refunds(partition: Partition, event: str):
     """A refund is taken from the payment that it names, else from what is owed, then from the newest."""
     held = of_decision(partition.register(event, "std"))
     paid(partition, held, 10_000, reference="bank 1")
@@ -97,8 +99,7 @@ def test_money_says_where_it_came_from(partition: Partition, event: str):
     ]
 
 
-def test_old_money_has_no_source():
-    """It was paid before rules 6, counts as recorded by hand, and is refunded last."""
+def test_payment_from_before_rules_6_counts_as_manual_and_is_refunded_last():
     older = under_rules(MONEY_SOURCES - 1)
     event = older.create(conference(payment=PaymentTerms(transfer=TRANSFER)))
     held = of_decision(older.register(event, "std"))
@@ -113,58 +114,58 @@ def test_old_money_has_no_source():
     assert held_money(older, held) == [(MoneySource.BY_HAND, 5_000, "")]
 
 
-def test_who_paid_nine_tenths_keeps_the_seat_until_the_event_begins(partition: Partition, event: str):
-    """Not a cent less, and not a moment longer."""
-    nearly = of_decision(partition.register(event, "std"))
-    less = of_decision(partition.register(event, "std"))
-    paid(partition, nearly, 27_000)
-    paid(partition, less, 26_999)
+def test_paying_90_percent_extends_the_hold_until_the_event_starts(partition: Partition, event: str):
+    nearly_paid = of_decision(partition.register(event, "std"))
+    underpaid = of_decision(partition.register(event, "std"))
+    paid(partition, nearly_paid, 27_000)
+    paid(partition, underpaid, 26_999)
     partition.later(14 * DAY_S)
-    assert kinds(expired(partition, less)) == [FactKind.REGISTRATION_EXPIRED]
-    (fact,) = expired(partition, nearly).facts
+    assert kinds(expired(partition, underpaid)) == [FactKind.REGISTRATION_EXPIRED]
+    (fact,) = expired(partition, nearly_paid).facts
     assert (fact.kind, fact.reason) == (FactKind.REGISTRATION_HOLD_EXTENDED, NEARLY_PAID)
     starts_ms = partition.event(event).spec.starts_ms()
-    assert partition.registration(nearly.id).hold_deadline_ms == starts_ms
+    assert partition.registration(nearly_paid.id).hold_deadline_ms == starts_ms
     partition.later((starts_ms - partition.now_ms) // 1000)
-    assert kinds(expired(partition, nearly)) == [FactKind.REGISTRATION_EXPIRED]
+    assert kinds(expired(partition, nearly_paid)) == [FactKind.REGISTRATION_EXPIRED]
 
 
-def test_an_addon_that_is_nearly_paid_stays_too(partition: Partition, event: str):
-    """Each add-on by itself: the dinner of 40 euros is short of 1, and the workshop of 50 of more."""
-    found = of_decision(partition.register(event, "std"))
-    paid(partition, found, 30_000)
+def test_only_a_nearly_paid_addon_outlasts_its_hold(partition: Partition, event: str):
+    """The 39 euros paid nearly cover the dinner (40 euros), but not the workshop (50 euros)."""
+    registration = of_decision(partition.register(event, "std"))
+    paid(partition, registration, 30_000)
     for key in ("rust", "dinner"):
-        by_contact(partition, found, ask.ChooseAddOn(found.id, found.seats[0].number, key))
-    paid(partition, found, 3_900)
+        by_contact(
+            partition, registration, ask.ChooseAddOn(registration.id, registration.seats[0].number, key)
+        )
+    paid(partition, registration, 3_900)
     partition.later(14 * DAY_S)
-    assert kinds(expired(partition, found)) == [FactKind.ADDON_EXPIRED]
-    after = partition.registration(found.id)
+    assert kinds(expired(partition, registration)) == [FactKind.ADDON_EXPIRED]
+    after = partition.registration(registration.id)
     assert addons(after) == {"rust": AddOnStatus.EXPIRED, "dinner": AddOnStatus.HELD}
     assert after.hold_deadline_ms == partition.event(event).spec.starts_ms()
-    assert kinds(paid(partition, found, 100)) == [FactKind.REGISTRATION_PAYMENT_RECORDED]
-    assert addons(partition.registration(found.id))["dinner"] is AddOnStatus.GIVEN
+    assert kinds(paid(partition, registration, 100)) == [FactKind.REGISTRATION_PAYMENT_RECORDED]
+    assert addons(partition.registration(registration.id))["dinner"] is AddOnStatus.GIVEN
 
 
-def test_a_hold_goes_on_while_a_payment_waits_for_a_decision(partition: Partition, event: str):
-    """Nobody is told of that. If it was somebody else's money, people have three days from then on."""
+def test_unmatched_payment_silently_extends_the_hold(partition: Partition, event: str):
+    """If the payment turns out to be someone else's, the buyer is notified and has three more days."""
     held = of_decision(partition.register(event, "std"))
     question = ask.QuestionPayment(held.id, "q1")
     (asked,) = partition.ask(question, event).facts
     assert (asked.kind, asked.reason) == (FactKind.REGISTRATION_CHANGED, PAYMENT_QUESTION)
     assert partition.ask(question, event).facts == []
     partition.later(14 * DAY_S)
-    (longer,) = expired(partition, held).facts
-    assert (longer.kind, longer.reason) == (FactKind.REGISTRATION_HOLD_EXTENDED, PAYMENT_QUESTION)
-    assert addressees(asked) == addressees(longer) == []
+    (extended,) = expired(partition, held).facts
+    assert (extended.kind, extended.reason) == (FactKind.REGISTRATION_HOLD_EXTENDED, PAYMENT_QUESTION)
+    assert addressees(asked) == addressees(extended) == []
     (answered,) = partition.ask(replace(question, answered=True), event).facts
-    assert [each.kind for each in addressees(answered)] == [NoticeKind.HOLD_EXTENDED]
+    assert [addressee.kind for addressee in addressees(answered)] == [NoticeKind.HOLD_EXTENDED]
     assert partition.registration(held.id).hold_deadline_ms == partition.now_ms + 3 * DAY_S * 1000
     partition.later(3 * DAY_S)
     assert kinds(expired(partition, held)) == [FactKind.REGISTRATION_EXPIRED]
 
 
-def test_a_question_that_is_answered_in_time_changes_no_deadline(partition: Partition, event: str):
-    """Also if the answer is the payment itself."""
+def test_unmatched_payment_resolved_in_time_keeps_the_deadline(partition: Partition, event: str):
     held = of_decision(partition.register(event, "std"))
     partition.ask(ask.QuestionPayment(held.id, "q1"), event)
     partition.ask(ask.QuestionPayment(held.id, "q2"), event)
@@ -175,8 +176,7 @@ def test_a_question_that_is_answered_in_time_changes_no_deadline(partition: Part
     assert (after.status, after.payment.questions) == (CONFIRMED, UNSET)
 
 
-def test_the_organizer_lets_a_short_amount_pass(partition: Partition, event: str):
-    """The ticket then costs what was paid, so nothing is due, and no more is owed back later."""
+def test_accepting_an_underpayment_lowers_the_price_to_the_amount_paid(partition: Partition, event: str):
     held = with_workshop(partition, event)
     after = of_decision(paid(partition, held, 34_900, accept_less=True))
     assert (after.status, after.total_minor()) == (CONFIRMED, 34_900)
@@ -186,8 +186,7 @@ def test_the_organizer_lets_a_short_amount_pass(partition: Partition, event: str
     assert (after.status, after.total_minor()) == (CONFIRMED, 29_000)
 
 
-def test_an_unpaid_ticket_that_was_passed_on_belongs_to_its_new_holder(partition: Partition, event: str):
-    """The giver can neither return it nor ask for its money, and each pays for their own."""
+def test_unpaid_transferred_ticket_is_held_for_its_new_holder(partition: Partition, event: str):
     anna = with_workshop(partition, event)
     cleo = passed_on(partition, anna, "cleo")
     assert (cleo.status, cleo.person, cleo.total_minor()) == (HELD, "cleo", 35_000)
@@ -197,22 +196,22 @@ def test_an_unpaid_ticket_that_was_passed_on_belongs_to_its_new_holder(partition
     assert kinds(paid(partition, cleo, 35_000)) == [FactKind.REGISTRATION_CONFIRMED]
 
 
-def test_money_for_a_group_pays_for_a_ticket_that_was_passed_on(partition: Partition, event: str):
-    """Anna transfers what her page said before. What she does not owe any more pays for Cleo's ticket."""
+def test_buyers_payment_of_the_original_total_also_covers_a_transferred_ticket(
+    partition: Partition, event: str
+):
     anna = of_decision(partition.register(event, "std", "std", "std"))
     cleo = passed_on(partition, anna, "cleo")
     judgement = paid(partition, anna, 90_000, reference="bank 1")
     assert kinds(judgement) == [FactKind.REGISTRATION_CONFIRMED] * 2
     assert judgement.decision.subject == anna.id
-    for found, minor in ((anna, 60_000), (cleo, 30_000)):
-        after = partition.registration(found.id)
+    for registration, minor in ((anna, 60_000), (cleo, 30_000)):
+        after = partition.registration(registration.id)
         assert after.payment
         assert held_money(partition, after) == [(MoneySource.TRANSFER, minor, "bank 1")]
         assert (after.status, after.total_minor(), after.payment.paid_minor) == (CONFIRMED, minor, minor)
 
 
-def test_a_ticket_is_paid_wherever_it_went(partition: Partition, event: str):
-    """Cleo passed it on again, to Dora. Whoever owns it in the end is told, and not who paid."""
+def test_buyers_payment_reaches_a_ticket_that_was_transferred_twice(partition: Partition, event: str):
     anna = of_decision(partition.register(event, "std", "std"))
     cleo = passed_on(partition, anna, "cleo")
     dora = passed_on(partition, cleo, "dora")
@@ -223,38 +222,37 @@ def test_a_ticket_is_paid_wherever_it_went(partition: Partition, event: str):
     assert second.kind is FactKind.REGISTRATION_CONFIRMED
     after = partition.registration(anna.id)
     assert after.payment
-    assert after.payment.paid_minor - after.total_minor() == 1_000, "nobody owes that"
+    assert after.payment.paid_minor - after.total_minor() == 1_000, "the excess stays with the buyer"
 
 
-def test_money_only_for_a_ticket_that_was_passed_on_is_the_new_holders_mail(partition: Partition, event: str):
-    """The giver owes nothing; the payment still answers with their registration."""
+def test_payment_solely_for_a_transferred_ticket_notifies_only_its_new_holder(
+    partition: Partition, event: str
+):
     anna = of_decision(partition.register(event, "std", "std"))
     passed_on(partition, anna, "cleo")
     paid(partition, anna, 30_000)
     first, second = paid(partition, anna, 30_000).facts
     assert (first.kind, first.reason) == (FactKind.REGISTRATION_PAYMENT_RECORDED, PASSED_ON)
-    assert [each.recipient for fact in (first, second) for each in addressees(fact)] == ["cleo"]
+    assert [addressee.recipient for fact in (first, second) for addressee in addressees(fact)] == ["cleo"]
 
 
-def test_late_money_for_a_group_brings_back_all_its_tickets(partition: Partition, event: str):
-    """Also the one that was passed on, while seats are free."""
+def test_late_group_payment_also_reinstates_a_transferred_ticket(partition: Partition, event: str):
     anna = of_decision(partition.register(event, "std", "std"))
     cleo = passed_on(partition, anna, "cleo")
     partition.later(14 * DAY_S)
-    for each in (anna, cleo):
-        assert kinds(expired(partition, each)) == [FactKind.REGISTRATION_EXPIRED]
+    for registration in (anna, cleo):
+        assert kinds(expired(partition, registration)) == [FactKind.REGISTRATION_EXPIRED]
     late = paid(partition, anna, 60_000)
     assert [(fact.kind, fact.reason) for fact in late.facts] == [
         (FactKind.REGISTRATION_CONFIRMED, LATE_PAYMENT)
     ] * 2
 
 
-def test_who_has_paid_for_what_is_left_is_confirmed(partition: Partition, event: str):
-    """Anna paid for one of two tickets and passes the other one on."""
+def test_transferring_the_unpaid_ticket_confirms_the_paid_remainder(partition: Partition, event: str):
     anna = of_decision(partition.register(event, "std", "std"))
     paid(partition, anna, 30_000)
-    gift = ask.Transfer(anna.id, "cleo", sealed("cmd_" + "1" * 32), anna.seats[1].number)
-    judgement = by_contact(partition, anna, gift)
+    transfer = ask.Transfer(anna.id, "cleo", sealed("cmd_" + "1" * 32), anna.seats[1].number)
+    judgement = by_contact(partition, anna, transfer)
     assert kinds(judgement) == [
         FactKind.REGISTRATION_TRANSFERRED,
         FactKind.REGISTRATION_RECEIVED,
@@ -266,16 +264,16 @@ def test_who_has_paid_for_what_is_left_is_confirmed(partition: Partition, event:
     assert partition.registration(cleo).status is HELD
 
 
-def test_a_giver_cannot_return_a_ticket_that_waits_with_the_group(partition: Partition):
-    """A party on the waitlist stays together. Anna can leave it, and Cleo keeps her place."""
+def test_buyer_cannot_cancel_a_transferred_ticket_of_a_waitlisted_party(partition: Partition):
+    """A waitlisted party stays one registration. The buyer can leave it, and Cleo keeps her place."""
     event = partition.create(conference(seats=2))
     partition.registered(event)
     party = of_decision(partition.register(event, "std", "std"))
-    mine, given = (seat.number for seat in party.seats)
-    by_contact(partition, party, ask.Transfer(party.id, "cleo", sealed("cmd_1"), given))
-    robbed = by_contact(partition, party, ask.Cancel(party.id, given))
-    assert robbed.decision.refusal is Refusal.UNKNOWN_SEAT
+    kept, transferred = (seat.number for seat in party.seats)
+    by_contact(partition, party, ask.Transfer(party.id, "cleo", sealed("cmd_1"), transferred))
+    attempt = by_contact(partition, party, ask.Cancel(party.id, transferred))
+    assert attempt.decision.refusal is Refusal.UNKNOWN_SEAT
     by_contact(partition, party, ask.Cancel(party.id))
     after = partition.registration(party.id)
-    assert [(seat.number, seat.active) for seat in after.seats] == [(mine, False), (given, True)]
+    assert [(seat.number, seat.active) for seat in after.seats] == [(kept, False), (transferred, True)]
     assert after.status is CONFIRMED, "there was room for one"

@@ -1,4 +1,7 @@
-"""Money keeps its payer when tickets are transferred. The bridge sees the same under rules 10."""
+"""Tests that payments keep their payer, who receives the refunds, when tickets are transferred.
+
+Most tests run under both rules version 10 and the newest rules.
+"""
 
 from dataclasses import replace
 
@@ -37,26 +40,24 @@ def partition(request):
     return under_rules(request.param)
 
 
-def test_a_ticket_that_is_passed_on_after_a_move_keeps_the_full_refund(partition):
-    """It was bought for the earlier day."""
+def test_ticket_transferred_after_rescheduling_keeps_the_full_refund(partition):
     event = paid_conference(partition)
-    found = bought(partition, event)
+    registration = bought(partition, event)
     spec = partition.event(event).spec
     partition.now_ms = spec.starts_ms() - 3 * DAY_S * 1000
     moved = replace(spec, full_refund=FullRefund(partition.now_ms + DAY_S * 1000))
     partition.ask(ask.ChangeEvent(moved, partition.event(event).version), event)
     for person in "bo", "cy":
         partition.later(1)
-        ticket = found.seats[0].number
-        judgement = partition.ask(ask.Transfer(found.id, person, BOX, ticket), event)
-        found = judgement.facts[1].registration
-    after = of_decision(by_contact(partition, found, ask.Cancel(found.id)))
+        ticket = registration.seats[0].number
+        judgement = partition.ask(ask.Transfer(registration.id, person, BOX, ticket), event)
+        registration = judgement.facts[1].registration
+    after = of_decision(by_contact(partition, registration, ask.Cancel(registration.id)))
     assert after.payment.paid_minor - after.total_minor() == 30_000
 
 
-def test_a_payment_that_was_closed_does_not_begin_again(partition):
-    """Two processes worked on it: one closed it while the other gave people more time. The places would be
-    held for a day."""
+def test_extending_a_closed_payment_does_not_reopen_it(partition):
+    """Two processes can race to close and extend a payment. Reopening would hold the seats for a day."""
     event = paid_conference(partition)
     held = of_decision(partition.register(event, "std"))
     for body in (
@@ -69,18 +70,16 @@ def test_a_payment_that_was_closed_does_not_begin_again(partition):
     assert partition.registration(held.id).payment.opened is UNSET
 
 
-def test_whose_money_comes_after_a_registration_was_passed_on(partition):
-    """The former holder had the provider's page open, and pays there."""
+def test_payment_opened_before_a_transfer_belongs_to_the_previous_holder(partition):
     event = paid_conference(partition)
     held = of_decision(partition.register(event, "std"))
     partition.ask(ask.OpenPayment(held.id, PAY), event, actor=Actor.SYSTEM)
-    given = of_decision(partition.ask(ask.Transfer(held.id, "bo", BOX), event))
-    paid = recorded(partition, given, 30_000, question=PAY)
+    transferred = of_decision(partition.ask(ask.Transfer(held.id, "bo", BOX), event))
+    paid = recorded(partition, transferred, 30_000, question=PAY)
     assert [line.by_previous_holder for line in statement(partition, paid).payments] == [True]
 
 
-def test_a_corrected_address_passes_nothing_on(partition):
-    """The payment that somebody has begun stays theirs."""
+def test_correcting_the_email_address_keeps_the_payer_and_the_order(partition):
     event = paid_conference(partition)
     held = of_decision(partition.register(event, "std"))
     partition.ask(ask.OpenPayment(held.id, PAY), event, actor=Actor.SYSTEM)
@@ -91,144 +90,153 @@ def test_a_corrected_address_passes_nothing_on(partition):
 
 
 @pytest.mark.parametrize(("opened_first", "friends_minor"), [(False, 0), (True, 30_000)])
-def test_a_card_pays_only_for_tickets_that_it_was_asked_for(partition, opened_first, friends_minor):
-    """Somebody passes an unpaid ticket on, and gives another one back while the provider's page is open. What
-    they pay too much is theirs, unless the friend's ticket was on that page."""
+def test_online_payment_covers_a_transferred_ticket_only_if_opened_before_the_transfer(
+    partition, opened_first, friends_minor
+):
     event = paid_conference(partition)
     held = of_decision(partition.register(event, "std", "std", "std"))
-    _, returned, given = (seat.number for seat in held.seats)
-    steps = [ask.Transfer(held.id, "bo", BOX, given), ask.OpenPayment(held.id, PAY)]
+    _, returned, transferred = (seat.number for seat in held.seats)
+    steps = [ask.Transfer(held.id, "bo", BOX, transferred), ask.OpenPayment(held.id, PAY)]
     for body in (*(reversed(steps) if opened_first else steps), ask.Cancel(held.id, returned)):
         assert partition.ask(body, event).decision.refusal is None
     registrations = partition.of(event).registrations
     recorded(partition, held, registrations[held.id].payment.opened.amount_minor, question=PAY)
     assert registrations[held.id].payment.paid_minor == 60_000
-    assert registrations[received_id(held.id, given)].payment.paid_minor == friends_minor
+    assert registrations[received_id(held.id, transferred)].payment.paid_minor == friends_minor
 
 
 def passed_on(partition, event, *categories):
-    """Tickets that were paid online, after somebody else got them."""
-    found = bought(partition, event, *categories)
-    return of_decision(partition.ask(ask.Transfer(found.id, "bo", BOX), event))
+    """Buy tickets online, transfer the registration to Bo and return it."""
+    registration = bought(partition, event, *categories)
+    return of_decision(partition.ask(ask.Transfer(registration.id, "bo", BOX), event))
 
 
-def with_extra(partition, found, category="dinner", source=MoneySource.PROVIDER):
-    """The registration after its holder has added something to the first ticket, and paid for it."""
-    found = of_decision(
-        by_contact(partition, found, ask.ChooseAddOn(found.id, found.seats[0].number, category))
+def with_extra(partition, registration, category="dinner", source=MoneySource.PROVIDER):
+    """Add an add-on to the first ticket, pay for it and return the registration."""
+    registration = of_decision(
+        by_contact(
+            partition, registration, ask.ChooseAddOn(registration.id, registration.seats[0].number, category)
+        )
     )
     reference = LATER if source is MoneySource.PROVIDER else ""
-    body = ask.RecordPayment(found.id, found.person, found.seats[-1].price_minor, reference, source)
-    return of_decision(partition.ask(body, found.event))
+    body = ask.RecordPayment(
+        registration.id, registration.person, registration.seats[-1].price_minor, reference, source
+    )
+    return of_decision(partition.ask(body, registration.event))
 
 
-def given_back(partition, found, seat=None):
-    """The registration after its holder gave back the seat at this index, or all."""
-    number = None if seat is None else found.seats[seat].number
-    return of_decision(by_contact(partition, found, ask.Cancel(found.id, number)))
+def given_back(partition, registration, seat=None):
+    """Cancel the ticket at this index, or all tickets, and return the registration."""
+    number = None if seat is None else registration.seats[seat].number
+    return of_decision(by_contact(partition, registration, ask.Cancel(registration.id, number)))
 
 
-def test_an_extra_goes_back_to_the_holder_who_bought_it(partition):
-    """And not to the previous holder."""
-    found = with_extra(partition, passed_on(partition, paid_conference(partition)))
-    assert automatic(partition, given_back(partition, found, -1)) == [0, 4_000]
+def test_addon_is_refunded_to_the_new_holder_who_bought_it(partition):
+    registration = with_extra(partition, passed_on(partition, paid_conference(partition)))
+    assert automatic(partition, given_back(partition, registration, -1)) == [0, 4_000]
 
 
 @pytest.mark.parametrize("order", [(0, 1), (1, 0)])
 def test_each_payer_gets_the_promised_part_of_what_they_paid(partition, order):
-    """Whichever is refunded first."""
     event = paid_conference(partition)
-    found = with_extra(partition, passed_on(partition, event))
+    registration = with_extra(partition, passed_on(partition, event))
     days_before(partition, event, 8)
-    found, owed = given_back(partition, found), [15_000, 2_000]
+    registration, owed = given_back(partition, registration), [15_000, 2_000]
     for index in order:
-        assert automatic(partition, found) == owed
-        found, owed[index] = recorded(partition, found, -owed[index], (PAY, LATER)[index]), 0
-    assert found.payment.paid_minor == found.total_minor()
+        assert automatic(partition, registration) == owed
+        registration, owed[index] = recorded(partition, registration, -owed[index], (PAY, LATER)[index]), 0
+    assert registration.payment.paid_minor == registration.total_minor()
 
 
-def test_an_extra_that_came_with_the_ticket_goes_back_to_the_giver(partition):
-    """Although its holder has paid for another one since."""
+def test_addon_bought_before_the_transfer_is_refunded_to_the_previous_holder(partition):
     held = of_decision(partition.register(paid_conference(partition), "std"))
     held = of_decision(by_contact(partition, held, ask.ChooseAddOn(held.id, held.seats[0].number, "rust")))
     recorded(partition, held, 35_000)
-    found = with_extra(partition, of_decision(partition.ask(ask.Transfer(held.id, "bo", BOX), held.event)))
-    assert automatic(partition, given_back(partition, found, 1)) == [5_000, 0]
+    registration = with_extra(
+        partition, of_decision(partition.ask(ask.Transfer(held.id, "bo", BOX), held.event))
+    )
+    assert automatic(partition, given_back(partition, registration, 1)) == [5_000, 0]
 
 
-def test_who_paid_for_a_dearer_ticket_gets_the_difference_back(partition):
-    """When it becomes the cheaper one again."""
-    found = passed_on(partition, paid_conference(partition), "student")
-    partition.ask(ask.Move(found.id, found.seats[0].number, "std"), found.event)
-    recorded(partition, found, 20_000, LATER)
-    found = of_decision(partition.ask(ask.Move(found.id, found.seats[0].number, "student"), found.event))
-    assert automatic(partition, found) == [0, 20_000]
+def test_undone_upgrade_is_refunded_to_whoever_paid_for_it(partition):
+    registration = passed_on(partition, paid_conference(partition), "student")
+    partition.ask(ask.Move(registration.id, registration.seats[0].number, "std"), registration.event)
+    recorded(partition, registration, 20_000, LATER)
+    registration = of_decision(
+        partition.ask(ask.Move(registration.id, registration.seats[0].number, "student"), registration.event)
+    )
+    assert automatic(partition, registration) == [0, 20_000]
 
 
-def test_a_ticket_takes_along_the_money_that_paid_for_it(partition):
-    """And not the newest, which paid for something that stays."""
-    found = with_extra(partition, passed_on(partition, paid_conference(partition), "std", "std"))
-    taken = of_decision(partition.ask(ask.Transfer(found.id, "cy", BOX, found.seats[1].number), found.event))
-    assert held_money(partition, taken) == [(MoneySource.PROVIDER, 30_000, PAY)]
+def test_transferred_ticket_takes_its_own_payment_rather_than_the_newest(partition):
+    registration = with_extra(partition, passed_on(partition, paid_conference(partition), "std", "std"))
+    received = of_decision(
+        partition.ask(
+            ask.Transfer(registration.id, "cy", BOX, registration.seats[1].number), registration.event
+        )
+    )
+    assert held_money(partition, received) == [(MoneySource.PROVIDER, 30_000, PAY)]
 
 
-def test_a_payment_for_a_ticket_and_its_extra_goes_along_as_one(partition):
-    """A registration has each payment once."""
+def test_payment_for_a_ticket_and_its_addon_stays_one_payment_after_a_transfer(partition):
     held = of_decision(partition.register(paid_conference(partition), "std"))
     ticket = held.seats[0].number
     by_contact(partition, held, ask.ChooseAddOn(held.id, ticket, "rust"))
     recorded(partition, held, 35_000)
-    taken = of_decision(partition.ask(ask.Transfer(held.id, "bo", BOX, ticket), held.event))
-    assert held_money(partition, taken) == [(MoneySource.PROVIDER, 35_000, PAY)]
+    received = of_decision(partition.ask(ask.Transfer(held.id, "bo", BOX, ticket), held.event))
+    assert held_money(partition, received) == [(MoneySource.PROVIDER, 35_000, PAY)]
 
 
 @pytest.mark.parametrize("source", [MoneySource.BY_HAND, MoneySource.TRANSFER])
-def test_what_the_holder_paid_otherwise_does_not_go_to_the_givers_card(partition, source):
-    """The organizer owes it to the holder."""
-    found = with_extra(partition, passed_on(partition, paid_conference(partition)), source=source)
-    found = given_back(partition, found, -1)
-    assert automatic(partition, found) == [0, 0]
-    assert [line.owed_minor for line in statement(partition, found).payments] == [0, 4_000]
+def test_holders_offline_payment_is_not_refunded_to_the_previous_holders_card(partition, source):
+    registration = with_extra(partition, passed_on(partition, paid_conference(partition)), source=source)
+    registration = given_back(partition, registration, -1)
+    assert automatic(partition, registration) == [0, 0]
+    assert [line.owed_minor for line in statement(partition, registration).payments] == [0, 4_000]
 
 
-def test_a_refund_by_hand_is_taken_from_the_payment_that_is_owed(partition):
-    """The provider could not return the giver's money. The holder's stays for what they keep."""
+def test_manual_refund_is_deducted_from_the_payment_that_is_owed_back(partition):
     event = paid_conference(partition)
-    found = given_back(partition, with_extra(partition, passed_on(partition, event, "std", "std")), 1)
-    after = of_decision(partition.ask(ask.RecordPayment(found.id, found.person, -30_000), event))
+    registration = given_back(partition, with_extra(partition, passed_on(partition, event, "std", "std")), 1)
+    after = of_decision(
+        partition.ask(ask.RecordPayment(registration.id, registration.person, -30_000), event)
+    )
     assert [line.held_minor for line in statement(partition, after).payments] == [30_000, 4_000]
 
 
-def test_a_provider_returns_only_money_that_the_registration_has_of_it(partition):
-    """A ticket took it along just before, and would keep money that went back."""
+def test_provider_refund_is_refused_for_a_payment_that_moved_with_a_ticket(partition):
     event = paid_conference(partition)
-    found = recorded(partition, bought(partition, event), 30_000, LATER)
-    taken = of_decision(partition.ask(ask.Transfer(found.id, "bo", BOX, found.seats[0].number), event))
-    ((_, _, gone),) = held_money(partition, taken)
-    body = ask.RecordPayment(found.id, found.person, -30_000, gone, MoneySource.PROVIDER)
+    registration = recorded(partition, bought(partition, event), 30_000, LATER)
+    received = of_decision(
+        partition.ask(ask.Transfer(registration.id, "bo", BOX, registration.seats[0].number), event)
+    )
+    ((_, _, moved_reference),) = held_money(partition, received)
+    body = ask.RecordPayment(
+        registration.id, registration.person, -30_000, moved_reference, MoneySource.PROVIDER
+    )
     assert partition.ask(body, event, actor=Actor.SYSTEM).decision.refusal is Refusal.PAYMENT_REFUSED
 
 
-def test_a_paid_ticket_does_not_take_along_a_debt():
-    """The previous holder owes the difference for their own, dearer ticket."""
+def test_debt_for_an_upgrade_does_not_move_with_another_paid_ticket():
     partition = under_rules()
     registration = bought(partition, paid_conference(partition), "student", "student")
     first, second = (seat.number for seat in registration.seats)
     partition.ask(ask.Move(registration.id, first, "std"), registration.event)
-    taken = of_decision(partition.ask(ask.Transfer(registration.id, "bo", BOX, second), registration.event))
-    assert [statement(partition, each).due_minor for each in (registration, taken)] == [20_000, 0]
+    received = of_decision(
+        partition.ask(ask.Transfer(registration.id, "bo", BOX, second), registration.event)
+    )
+    assert [statement(partition, side).due_minor for side in (registration, received)] == [20_000, 0]
 
 
-def test_the_new_holder_of_all_tickets_gets_no_refund_of_the_buyer():
-    """Nor does that money pay for what the new holder adds."""
+def test_refund_owed_to_the_buyer_does_not_pay_for_the_new_holders_addon():
     partition = under_rules()
     event = paid_conference(partition)
     registration = given_back(partition, bought(partition, event, "std", "std"), 1)
-    taken = of_decision(partition.ask(ask.Transfer(registration.id, "bo", BOX), event))
-    taken = of_decision(
-        by_contact(partition, taken, ask.ChooseAddOn(taken.id, taken.seats[0].number, "dinner"))
+    received = of_decision(partition.ask(ask.Transfer(registration.id, "bo", BOX), event))
+    received = of_decision(
+        by_contact(partition, received, ask.ChooseAddOn(received.id, received.seats[0].number, "dinner"))
     )
-    both = [(partition.event(event), taken)]
+    both = [(partition.event(event), received)]
     holder, buyer = holder_statement(both), order_statement(order_of(registration), both)
     assert (holder.due_minor, holder.owed_minor) == (4_000, 0)
     assert (buyer.total_minor, buyer.due_minor, buyer.owed_minor) == (30_000, 0, 30_000)
@@ -241,11 +249,11 @@ def test_an_unpaid_ticket_stays_on_an_order_only_with_an_invoice(seat, invoiced)
     partition = under_rules()
     event = paid_conference(partition)
     registration = recorded(partition, of_decision(partition.register(event, "std")), 10_000)
-    taken = of_decision(
+    received = of_decision(
         partition.ask(ask.Transfer(registration.id, "bo", BOX, seat, invoiced=invoiced), event)
     )
-    assert [charge.order for charge in taken.account.charges] == [
-        order_of(registration if invoiced else taken)
+    assert [charge.order for charge in received.account.charges] == [
+        order_of(registration if invoiced else received)
     ]
-    assert [payment.payer for payment in taken.account.payments] == [order_of(registration)]
-    assert order_of(taken) != order_of(registration)
+    assert [payment.payer for payment in received.account.payments] == [order_of(registration)]
+    assert order_of(received) != order_of(registration)

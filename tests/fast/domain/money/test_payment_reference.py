@@ -1,4 +1,4 @@
-"""The short references that people write on bank transfers."""
+"""Tests of payment references, the short codes that buyers quote in bank transfers."""
 
 from __future__ import annotations
 
@@ -25,7 +25,7 @@ NUMBERS = st.integers(1, 2**31)
 
 
 def reference(number: int, event: str = EVENT) -> str:
-    """The reference of a registration whose first ticket has this number."""
+    """Return the reference of a registration whose first ticket has this number."""
     box = EncryptedPayload("key", "cmd", 1, b"")
     seats = Seat(number, "std", 4900, "EUR"), Seat(number + 1, "std", 4900, "EUR")
     return payment_reference(
@@ -36,23 +36,21 @@ def reference(number: int, event: str = EVENT) -> str:
 @given(NUMBERS)
 @example(23**5 - 1)
 @example(23**5)
-def test_a_reference_leads_back_to_its_ticket(number):
-    """A reference has at most 12 characters, and names the ticket, however people spell it."""
-    made = reference(number)
-    assert len(made.replace("-", "")) <= 12
-    for typed in (made, made.lower(), made.replace("-", ""), f" {made.replace('-', ' – ')} "):
+def test_reference_decodes_to_its_ticket_regardless_of_case_and_separators(number):
+    code = reference(number)
+    assert len(code.replace("-", "")) <= 12
+    for typed in (code, code.lower(), code.replace("-", ""), f" {code.replace('-', ' – ')} "):
         assert read_payment_reference(typed, EVENT) == number
-    assert read_payment_reference(made, OTHER) is None
+    assert read_payment_reference(code, OTHER) is None
 
 
 @given(st.integers(1, 10**7), st.integers(1, limits.FORMER_HOLDERS_MAX))
 def test_each_holder_has_a_reference_that_names_their_order(number, transfers):
-    """The first one keeps theirs, and no reference is read as another, whatever follows it."""
     box = EncryptedPayload("key", "cmd", 1, b"")
     seats = (Seat(number, "std", 4900, "EUR"),)
     registration = Registration("reg_" + "a" * 32, EVENT, 1, RegistrationStatus.HELD, "p", box, seats, 0, 0)
     registration.former_holders = tuple(
-        FormerHolder(f"ord_{at}", at + 1, "p", box) for at in range(transfers)
+        FormerHolder(f"ord_{index}", index + 1, "p", box) for index in range(transfers)
     )
     references = payment_references(registration)
     assert (references[0], references[-1]) == (reference(number), payment_reference(registration))
@@ -61,40 +59,36 @@ def test_each_holder_has_a_reference_that_names_their_order(number, transfers):
 
 
 def test_references_stay_the_same():
-    """References are on bank transfers that are under way, so they never change."""
+    """Pending bank transfers quote these references, so the encoding must never change."""
     assert reference(1) == "4J7KH-39XJ8"
     assert reference(17) == "4J7KJ-J3JPF"
 
 
 @given(NUMBERS, st.data())
-def test_a_mistake_is_noticed(number, data):
-    """A wrong character, or two swapped neighbours, never lead to another ticket."""
+def test_wrong_or_swapped_character_is_detected(number, data):
     right = reference(number).replace("-", "")
-    at = data.draw(st.integers(0, len(right) - 1))
+    index = data.draw(st.integers(0, len(right) - 1))
     other = data.draw(st.sampled_from("ACDEFHJKMNPRTUWXY346789"))
-    wrong = right[:at] + other + right[at + 1 :]
-    swapped = right[:at] + right[at : at + 2][::-1] + right[at + 2 :]
+    wrong = right[:index] + other + right[index + 1 :]
+    swapped = right[:index] + right[index : index + 2][::-1] + right[index + 2 :]
     for typed in (wrong, swapped):
         assert read_payment_reference(typed, EVENT) == (number if typed == right else None)
 
 
 @pytest.mark.parametrize("text", ["", "-", "x", "K7WMX", "ÄÖÜ" * 4, "0" * 10, "F" * 5_000, "\0" * 10])
-def test_other_texts_are_no_references(text):
-    """What is no reference is not taken for one."""
+def test_arbitrary_text_is_not_read_as_a_reference(text):
     assert read_payment_reference(text, EVENT) is None
     assert find_payment_references(text, EVENT) == []
 
 
-def test_references_in_a_bank_s_text():
-    """A bank's text may have words around the reference, breaks inside it, and several references."""
+def test_references_are_found_in_remittance_text_despite_noise_and_breaks():
     first, second = reference(17), reference(23**5 + 4)
     text = f"SVWZ+Conference {first[:3]} {first[3:].lower()}, and {second}Ada Lovelace {reference(5, OTHER)}"
     assert find_payment_references(text, EVENT) == [17, 23**5 + 4]
     assert find_payment_references(text, OTHER) == [5]
 
 
-def test_a_code_that_banking_apps_scan():
-    """The lines are those of EPC069-12, version 2, with the amount that is due. It has an upper limit."""
+def test_transfer_qr_payload_follows_epc069_and_is_empty_above_the_maximum_amount():
     account = BankTransfer("Friends  of Autumn", "DE02120300000000202051", 14)
     expected = "BCD\n002\n1\nSCT\n\nFriends of Autumn\nDE02120300000000202051\nEUR68.05\n\n\n4J7KH-39XJ8"
     assert transfer_code(account, 6805, "4J7KH-39XJ8") == expected

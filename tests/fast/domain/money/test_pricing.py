@@ -1,4 +1,4 @@
-"""Quotes and price steps, and that the decider charges what was quoted."""
+"""Tests that the rules charge what was quoted, including across price steps (such as early bird)."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ STEPS = event_spec(pools=(PoolSpec("main", 50), PoolSpec("early", 1)), categorie
 
 
 def order(partition, event, tickets, shown_minor, code=None):
-    """The judgement of a registration from a page that showed this total."""
+    """Register from a page that showed the total `shown_minor`, and return the judgement."""
     envelope = partition.envelope(OpenEvent(), event, actor=Actor.REGISTRANT)
     keys = tuple(ticket.category for ticket in tickets)
     envelope.body = body = Register(f"person-{partition.asked}", sealed(envelope.id), keys, 1, code)
@@ -43,19 +43,18 @@ def order(partition, event, tickets, shown_minor, code=None):
         ({"after": "std"}, {}, {"main": 9, "early": 1}, "early std std"),
     ],
 )
-def test_a_party_goes_on_to_the_next_step(early, regular, free, expected):
-    """Only to one that it may buy now, and never because the hall is full. Steps in a circle end."""
+def test_party_overflows_into_the_next_price_step_only_if_that_is_on_sale(early, regular, free, expected):
+    """A full venue causes no overflow, and cyclic steps must terminate."""
     spec = replace(STEPS, categories=(replace(EARLY, **early), replace(REGULAR, **regular)))
     assert seats_across_steps(spec, ["early"] * 3, NOW_MS, free) == expected.split()
 
 
-def test_a_second_follower_is_a_ticket_of_its_own():
-    """A student ticket that is sold after the early ones does not become one."""
+def test_only_the_first_successor_of_a_ticket_type_is_its_price_step():
     spec = replace(STEPS, categories=(EARLY, REGULAR, category("student", after="early")))
     assert [first_step(spec, key) for key in ("std", "student")] == ["early", "student"]
 
 
-def test_nobody_waits_for_a_step_that_ran_out():
+def test_sold_out_price_step_refuses_instead_of_waitlisting():
     """The slower of two buyers is refused, so that the page can ask again."""
     partition = under_rules()
     event = partition.create(replace(STEPS, waitlist=Waitlist(5)))
@@ -64,7 +63,7 @@ def test_nobody_waits_for_a_step_that_ran_out():
 
 
 def random_spec(rng):
-    """Three steps by quantity and date, a chosen price, an add-on, and a code for some of them."""
+    """Return an event with three price steps, a buyer-chosen price, an add-on and an access code."""
     discount = rng.choice([None, *(Discount(kind, rng.randrange(1, 3000)) for kind in DiscountKind)])
     keys = tuple(rng.sample(["early", "mid", "std", "own", "eat"], rng.randrange(4)))
     sizes = {"main": 99, "early": rng.randint(1, 6), "mid": rng.randint(1, 6), "eat": rng.randint(1, 9)}
@@ -85,8 +84,7 @@ def random_spec(rng):
 
 
 @pytest.mark.parametrize("seed", range(60))
-def test_the_decider_charges_what_was_quoted(seed):
-    """Seat by seat; and it refuses the same order if a cent less was shown."""
+def test_order_is_charged_as_quoted_and_refused_if_a_cent_less_was_shown(seed):
     rng, partition = random.Random(seed), under_rules()
     spec = random_spec(rng)
     event, (code,) = partition.create(spec), spec.access_codes

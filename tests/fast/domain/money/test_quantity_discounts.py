@@ -1,4 +1,4 @@
-"""Quantity discounts: at the purchase, and when an order changes."""
+"""Tests of quantity discounts at purchase and after an order changes."""
 
 import pytest
 from hypothesis import given
@@ -68,15 +68,15 @@ def test_each_ticket_gets_its_best_discount(tickets, discounts, code, prices):
 
 @pytest.mark.parametrize("seat", [1, 2])
 @pytest.mark.parametrize("refund", [100, 50])
-def test_it_does_not_matter_which_sibling_stays(seat, refund):
+def test_refund_is_the_same_whichever_sibling_cancels(seat, refund):
     """The terms apply to the difference between the prices of two tickets and of one."""
     order = Order(["kid", "kid"], SIBLINGS, refund=refund)
     order.send(Cancel(order.id, seat), **BUYER)
     assert (order.prices, order.statement.owed_minor) == ([10000], 80 * refund)
 
 
-def test_transfers_and_the_organizer_never_reprice():
-    """Not even at the buyer's next return, for which those tickets still count."""
+def test_transfers_and_organizer_cancellations_do_not_reprice_the_order():
+    """Those tickets still count towards the discount when the buyer later cancels another."""
     order = Order(["kid"] * 4, GROUP)
     order.send(Cancel(order.id, 1))
     order.send(Transfer(registration=order.id, person="bob", box=sealed("bob"), seat=2), **BUYER)
@@ -84,8 +84,7 @@ def test_transfers_and_the_organizer_never_reprice():
     assert order.prices == [9000]
 
 
-def test_later_tickets_count_and_a_downgrade_is_a_return():
-    """Otherwise a change to a free ticket would keep the other one's discount."""
+def test_added_ticket_earns_the_discount_and_a_downgrade_forfeits_it():
     order = Order(["kid"], SIBLINGS)
     order.send(AddTicket(order.id, "kid"))
     assert order.prices == [10000, 8000]
@@ -100,9 +99,8 @@ def test_later_tickets_count_and_a_downgrade_is_a_return():
     st.sampled_from([0, 30, 100]),
     st.randoms(),
 )
-def test_a_return_only_lowers_the_refund(tickets, discounts, refund, paid, random):
-    """Neither total nor amount due rises, the preview is exact, and a full refund leaves the price of the
-    remaining tickets, if that is lower."""
+def test_losing_a_discount_by_cancelling_never_raises_the_total(tickets, discounts, refund, paid, random):
+    """The preview is exact, and after a full refund the total is at most the remaining tickets' quote."""
     order = Order(tickets, *discounts, refund=refund, paid=paid)
     now_ms = order.partition.now_ms
     assert order.statement.total_minor == sum(marginal_prices(order.spec, tickets, None, now_ms))

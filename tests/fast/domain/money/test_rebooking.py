@@ -1,4 +1,4 @@
-"""Leaving one occurrence and joining another changes no sum, fee, decision or payer."""
+"""Tests that rebooking to another occurrence of a series preserves amounts, fees and payers."""
 
 from dataclasses import replace
 
@@ -41,7 +41,6 @@ class Series:
         self.new = ""
 
     def get(self, registration):
-        """A registration as it stands."""
         return self.partition.registration(registration)
 
     def submit(self, command, **envelope):
@@ -51,17 +50,16 @@ class Series:
         )
 
     def pay(self, amount_minor, reference="card"):
-        """An online payment arrives for the old registration."""
+        """Record an online payment for the old registration."""
         person = self.get(self.old).person
         self.submit(ask.RecordPayment(self.old, person, amount_minor, reference, MoneySource.PROVIDER))
 
     def cancel_seat(self, registration, number):
-        """The holder cancels a seat."""
         judged = by_contact(self.partition, self.get(registration), ask.Cancel(registration, number))
         assert judged.decision.refusal is None
 
     def refund(self, amount_minor, status):
-        """A refund of the only payment begins, and reaches this status."""
+        """Begin a refund of the only payment and advance it to `status`."""
         (line,) = self.statement(self.old).payments
         refund = amount_minor, MoneySource.PROVIDER, "card"
         assert self.submit(ask.BeginRefund(self.old, "ada", "ref_1", *refund, (line.payment.id,))).facts
@@ -81,7 +79,7 @@ class Series:
         )
 
     def join(self, *, confirm=True):
-        """Join the second occurrence. If that is accepted, the journal adds up and nothing is in transit."""
+        """Join the second occurrence, and assert that the journal has no money left in transit."""
         handover, new = self.get(self.old).account.rebooked, self.get(self.new)
         judged = self.submit(ask.JoinOccurrence(new.id, new.person, self.seats(new.id), handover, confirm))
         replayed, sums = under_rules(self.rules), JournalSums()
@@ -93,21 +91,19 @@ class Series:
         return judged
 
     def seats(self, registration):
-        """The numbers of the active seats."""
+        """Return the numbers of the active tickets."""
         return tuple(seat.number for seat in self.get(registration).active_seats())
 
     def statement(self, registration):
-        """A registration's statement."""
         stored = self.get(registration)
         return statement_of(self.partition.event(stored.event), stored)
 
 
 @pytest.mark.parametrize("rules", [10, NEWEST_RULES])
 @pytest.mark.parametrize(
-    ("steps", "behind"), [((RefundStep(24, 50),), (2_000, 2_000, 0)), ((), (0, 0, 4_000))]
+    ("steps", "expected"), [((RefundStep(24, 50),), (2_000, 2_000, 0)), ((), (0, 0, 4_000))]
 )
-def test_fees_refunds_and_open_decisions_stay_behind(rules, steps, behind):
-    """Only the money of the remaining ticket goes along, also if old rules recorded it."""
+def test_fees_refunds_and_undecided_money_stay_on_the_old_registration(rules, steps, expected):
     series = Series(rules, refund_steps=steps)
     series.pay(8_000)
     series.cancel_seat(series.old, 2)
@@ -115,14 +111,13 @@ def test_fees_refunds_and_open_decisions_stay_behind(rules, steps, behind):
     series.leave()
     series.join()
     old, new = series.statement(series.old), series.statement(series.new)
-    assert (old.fee_minor, old.owed_minor, old.undecided_minor) == behind
+    assert (old.fee_minor, old.owed_minor, old.undecided_minor) == expected
     assert (new.total_minor, new.paid_minor, new.refundable_minor) == (4_000, 4_000, 0)
     assert order_of(series.get(series.new)) == order_of(series.get(series.old))
 
 
 @pytest.mark.parametrize("status", [RefundStatus.SENDING, RefundStatus.FAILED])
-def test_a_refund_for_a_cancelled_ticket_stays_as_it_is(status):
-    """It is neither sent again nor forgotten."""
+def test_pending_or_failed_refund_is_unchanged_by_rebooking(status):
     series = Series(refund_steps=(RefundStep(24, 100),))
     series.pay(8_000)
     series.cancel_seat(series.old, 2)
@@ -140,8 +135,7 @@ def test_a_refund_for_a_cancelled_ticket_stays_as_it_is(status):
     ("status", "moved_minor"),
     [(None, 8_000), (RefundStatus.FAILED, 8_000), (RefundStatus.SENDING, 0), (RefundStatus.SENT, 0)],
 )
-def test_money_for_a_cancelled_occurrence_goes_along_unless_it_is_refunded(status, moved_minor):
-    """Otherwise the new one is held until it is paid, and its holder is asked to pay."""
+def test_payment_for_a_cancelled_occurrence_is_carried_over_unless_refunded(status, moved_minor):
     series = Series()
     series.pay(8_000)
     series.partition.ask(ask.CancelEvent(), series.first)
@@ -161,7 +155,7 @@ def test_money_for_a_cancelled_occurrence_goes_along_unless_it_is_refunded(statu
     ]
 
 
-def test_each_seat_keeps_its_payer():
+def test_each_ticket_and_addon_keeps_its_payer():
     """The meal that a new holder added is refunded to him, not to the buyer of the tickets."""
     series = Series(refund_steps=(RefundStep(24, 100),))
     series.pay(8_000, "ada's card")
@@ -187,8 +181,7 @@ def test_nothing_stays_charged_once_all_undecided_money_is_reversed():
     assert (fact.registration.account.charges, sum(row.amount_minor for row in fact.charges)) == ((), -8_000)
 
 
-def test_a_discount_goes_along():
-    """The new seats cost what the old ones did."""
+def test_price_reduction_is_carried_over():
     series = Series()
     series.pay(8_000)
     series.submit(ask.ReturnMoney(series.old, percent=25))
@@ -201,8 +194,7 @@ def test_a_discount_goes_along():
 
 
 @pytest.mark.parametrize("end", ["expiry", "cancelled event"])
-def test_money_arrives_whatever_has_become_of_the_new_registration(end):
-    """An expired hold gets its seats back. For a cancelled occurrence the money can be refunded."""
+def test_payment_is_carried_over_to_an_expired_hold_or_cancelled_occurrence(end):
     series = Series()
     series.pay(8_000)
     series.leave()
@@ -215,8 +207,7 @@ def test_money_arrives_whatever_has_become_of_the_new_registration(end):
     assert (series.statement(series.new).paid_minor, is_confirmed) == (8_000, end == "expiry")
 
 
-def test_only_the_holder_who_asked_leaves_and_only_once():
-    """Also from a cancelled occurrence, where the registration keeps its status."""
+def test_leaving_requires_the_current_holder_and_succeeds_only_once():
     series = Series()
     series.pay(8_000)
     series.submit(ask.Transfer(series.old, "bob", sealed("cmd_bob")))

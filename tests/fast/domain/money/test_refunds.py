@@ -1,4 +1,8 @@
-"""The rules by example: what comes back for tickets that are given back."""
+"""Tests of the refund rules for cancelled tickets and events.
+
+The "promised" refund is what the event's refund terms guarantee: here 100% until 30 days before the start,
+then 50% until 7 days before. Money that is neither owed nor kept as a fee is "undecided".
+"""
 
 from dataclasses import replace
 
@@ -38,35 +42,34 @@ def partition():
     return under_rules()
 
 
-@pytest.mark.parametrize(("days", "back_minor"), [(31, 30_000), (30, 15_000), (8, 15_000), (7, 0)])
-def test_what_comes_back_depends_on_the_day(partition: Partition, days, back_minor):
-    """The refund owed is the promised part of the price, and the rest is kept."""
+@pytest.mark.parametrize(("days", "expected_minor"), [(31, 30_000), (30, 15_000), (8, 15_000), (7, 0)])
+def test_refund_depends_on_the_days_left_before_the_event(partition: Partition, days, expected_minor):
     event = paid_conference(partition)
-    found = bought(partition, event)
+    registration = bought(partition, event)
     days_before(partition, event, days)
-    after = of_decision(by_contact(partition, found, ask.Cancel(found.id)))
-    assert after.payment.paid_minor - after.total_minor() == back_minor
-    assert after.kept_minor() == 30_000 - back_minor
-    assert after.payment_state() is (PaymentState.REFUND_OWED if back_minor else PaymentState.PAID)
+    after = of_decision(by_contact(partition, registration, ask.Cancel(registration.id)))
+    assert after.payment.paid_minor - after.total_minor() == expected_minor
+    assert after.kept_minor() == 30_000 - expected_minor
+    assert after.payment_state() is (PaymentState.REFUND_OWED if expected_minor else PaymentState.PAID)
 
 
-def test_one_of_two_tickets(partition: Partition):
-    """The other one stays, and stays paid."""
+def test_cancelling_one_of_two_tickets_leaves_the_other_paid(partition: Partition):
     event = paid_conference(partition)
-    found = bought(partition, event, "std", "std")
+    registration = bought(partition, event, "std", "std")
     days_before(partition, event, 10)
-    after = of_decision(by_contact(partition, found, ask.Cancel(found.id, found.seats[0].number)))
+    after = of_decision(
+        by_contact(partition, registration, ask.Cancel(registration.id, registration.seats[0].number))
+    )
     assert (after.total_minor(), after.payment.paid_minor) == (45_000, 60_000)
     refunded = recorded(partition, after, -15_000)
     assert refunded.payment_state() is PaymentState.PAID
 
 
-def test_later_changes_never_make_it_worse(partition: Partition):
-    """What was promised at the purchase counts, also if it is taken back; what is better now, too."""
+def test_buyer_gets_the_better_of_the_original_and_the_current_terms(partition: Partition):
     event = paid_conference(partition)
-    found = bought(partition, event)
+    registration = bought(partition, event)
     spec = partition.event(event).spec
-    for number, (changes, back_minor) in enumerate(
+    for number, (changes, expected_minor) in enumerate(
         [
             ({"refund_steps": (), "returning": False}, 15_000),
             ({"refund_steps": (RefundStep(24, 10),)}, 15_000),
@@ -74,36 +77,36 @@ def test_later_changes_never_make_it_worse(partition: Partition):
         ]
     ):
         other = partition.create(replace(spec, slug=f"again-{number}"))
-        found = bought(partition, other)
+        registration = bought(partition, other)
         partition.ask(ask.ChangeEvent(replace(partition.event(other).spec, **changes), 2), other)
         now_ms = partition.now_ms
         days_before(partition, other, 10)
-        after = of_decision(by_contact(partition, found, ask.Cancel(found.id)))
-        assert after.payment.paid_minor - after.total_minor() == back_minor
+        after = of_decision(by_contact(partition, registration, ask.Cancel(registration.id)))
+        assert after.payment.paid_minor - after.total_minor() == expected_minor
         partition.now_ms = now_ms
 
 
-def test_the_organizer_decides_where_nothing_was_promised(partition: Partition):
-    """Also if they cancel somebody's ticket themselves."""
+def test_organizer_decides_the_refund_if_there_are_no_terms(partition: Partition):
     event = paid_conference(partition, refund_steps=())
-    found = bought(partition, event)
-    after = of_decision(by_contact(partition, found, ask.Cancel(found.id)))
+    registration = bought(partition, event)
+    after = of_decision(by_contact(partition, registration, ask.Cancel(registration.id)))
     assert after.seats[0].kept_minor is UNSET
-    found = bought(partition, event)
-    after = of_decision(partition.ask(ask.Cancel(found.id), event))
+    registration = bought(partition, event)
+    after = of_decision(partition.ask(ask.Cancel(registration.id), event))
     assert after.seats[0].kept_minor is UNSET
-    assert partition.ask(ask.ReturnMoney(found.id), event).facts[0].registration.seats[0].kept_minor == 0
-    assert partition.ask(ask.ReturnMoney(found.id), event).facts == []
+    assert (
+        partition.ask(ask.ReturnMoney(registration.id), event).facts[0].registration.seats[0].kept_minor == 0
+    )
+    assert partition.ask(ask.ReturnMoney(registration.id), event).facts == []
 
 
-def test_the_organizer_keeps_the_rest(partition: Partition):
-    """After a part went back, or of all that was paid. What was promised cannot be kept."""
+def test_organizer_can_keep_undecided_money_but_not_a_promised_refund(partition: Partition):
     event = paid_conference(partition, refund_steps=())
-    found = bought(partition, event)
-    keep = ask.ReturnMoney(found.id, keep=True)
-    assert partition.ask(keep, event).facts == [], "the ticket is still theirs"
-    partition.ask(ask.Cancel(found.id), event)
-    after = recorded(partition, found, -20_000)
+    registration = bought(partition, event)
+    keep = ask.ReturnMoney(registration.id, keep=True)
+    assert partition.ask(keep, event).facts == [], "the ticket is still active"
+    partition.ask(ask.Cancel(registration.id), event)
+    after = recorded(partition, registration, -20_000)
     assert (after.payment_state(), statement(partition, after).undecided_minor) == (
         PaymentState.REFUND_OWED,
         10_000,
@@ -111,34 +114,32 @@ def test_the_organizer_keeps_the_rest(partition: Partition):
     kept = partition.ask(keep, event)
     after = of_decision(kept)
     assert (after.payment_state(), after.kept_minor()) == (PaymentState.PAID, 10_000)
-    assert [each.kind for each in addressees(kept.facts[0])] == [NoticeKind.MONEY_KEPT], "they are told"
+    assert [addressee.kind for addressee in addressees(kept.facts[0])] == [NoticeKind.MONEY_KEPT]
     assert partition.ask(keep, event).facts == []
     promised = paid_conference(partition, slug="promised")
-    found = bought(partition, promised)
-    after = of_decision(by_contact(partition, found, ask.Cancel(found.id)))
+    registration = bought(partition, promised)
+    after = of_decision(by_contact(partition, registration, ask.Cancel(registration.id)))
     assert (after.payment_state(), statement(partition, after).undecided_minor) == (
         PaymentState.REFUND_OWED,
         0,
     )
-    assert partition.ask(ask.ReturnMoney(found.id, keep=True), promised).facts == []
+    assert partition.ask(ask.ReturnMoney(registration.id, keep=True), promised).facts == []
 
 
-def test_nothing_is_kept_that_was_not_paid(partition: Partition):
-    """Whoever was to pay at the door owes nothing for a ticket that they gave back."""
+def test_cancelling_an_unpaid_ticket_costs_no_fee(partition: Partition):
     event = paid_conference(partition, payment=PaymentTerms(at_door=True))
-    found = of_decision(partition.register(event, "std", payment=PaymentMethod.AT_DOOR))
+    registration = of_decision(partition.register(event, "std", payment=PaymentMethod.AT_DOOR))
     days_before(partition, event, 2)
-    after = of_decision(by_contact(partition, found, ask.Cancel(found.id)))
+    after = of_decision(by_contact(partition, registration, ask.Cancel(registration.id)))
     assert after.total_minor() == 0
 
 
-def test_after_a_move_everything_comes_back(partition: Partition):
-    """For whoever registered before, until the date that the organizer set, also if tickets cannot be given
-    back otherwise."""
+def test_rescheduling_grants_a_full_refund_only_to_earlier_buyers(partition: Partition):
     event = paid_conference(partition, refund_steps=(), returning=False)
-    found = bought(partition, event)
+    registration = bought(partition, event)
     assert (
-        by_contact(partition, found, ask.Cancel(found.id)).decision.refusal is Refusal.ORGANIZER_MUST_CHANGE
+        by_contact(partition, registration, ask.Cancel(registration.id)).decision.refusal
+        is Refusal.ORGANIZER_MUST_CHANGE
     )
     partition.later(60)
     until_ms = partition.now_ms + 14 * DAY_S * 1000
@@ -148,78 +149,73 @@ def test_after_a_move_everything_comes_back(partition: Partition):
     newcomer = bought(partition, event)
     refused = by_contact(partition, newcomer, ask.Cancel(newcomer.id))
     assert refused.decision.refusal is Refusal.ORGANIZER_MUST_CHANGE
-    after = of_decision(by_contact(partition, found, ask.Cancel(found.id)))
+    after = of_decision(by_contact(partition, registration, ask.Cancel(registration.id)))
     assert after.payment.paid_minor - after.total_minor() == 30_000
 
 
-def test_a_cancelled_event_gives_everything_back(partition: Partition):
-    """One command for each person; then the whole price is owed to them, and afterwards nothing."""
+def test_cancelled_event_can_be_refunded_in_full(partition: Partition):
     event = paid_conference(partition)
-    found = bought(partition, event)
+    registration = bought(partition, event)
     partition.ask(ask.CancelEvent(), event)
-    after = of_decision(partition.ask(ask.ReturnMoney(found.id), event))
+    after = of_decision(partition.ask(ask.ReturnMoney(registration.id), event))
     assert after.payment_state() is PaymentState.REFUND_OWED
     assert recorded(partition, after, -30_000).payment_state() is None
 
 
-def test_a_refund_by_hand_is_not_owed_again(partition: Partition):
-    """The organizer gives back more than was promised."""
+def test_refund_beyond_the_terms_leaves_nothing_due(partition: Partition):
     event = paid_conference(partition)
-    found = bought(partition, event)
+    registration = bought(partition, event)
     days_before(partition, event, 2)
-    after = of_decision(by_contact(partition, found, ask.Cancel(found.id)))
+    after = of_decision(by_contact(partition, registration, ask.Cancel(registration.id)))
     assert recorded(partition, after, -10_000).payment_state() is PaymentState.PAID
 
 
-def test_a_refund_that_fails_was_not_given_back(partition: Partition):
-    """The money is the registration's again, and the facts say what happened."""
+def test_failed_refund_restores_the_paid_amount_and_notifies_the_buyer(partition: Partition):
     event = paid_conference(partition)
-    found = bought(partition, event)
-    after = of_decision(by_contact(partition, found, ask.Cancel(found.id)))
-    body = ask.RecordPayment(found.id, found.person, -30_000, PAY, MoneySource.PROVIDER)
-    back = partition.ask(body, event, actor=Actor.SYSTEM)
-    assert back.facts[0].reason == REFUND
-    assert [each.kind for each in addressees(back.facts[0])] == [NoticeKind.REFUNDED]
-    assert statement(partition, found).refunded_minor == 30_000
+    registration = bought(partition, event)
+    after = of_decision(by_contact(partition, registration, ask.Cancel(registration.id)))
+    body = ask.RecordPayment(registration.id, registration.person, -30_000, PAY, MoneySource.PROVIDER)
+    refunded = partition.ask(body, event, actor=Actor.SYSTEM)
+    assert refunded.facts[0].reason == REFUND
+    assert [addressee.kind for addressee in addressees(refunded.facts[0])] == [NoticeKind.REFUNDED]
+    assert statement(partition, registration).refunded_minor == 30_000
     body = replace(body, amount_minor=30_000, refund_failed=True)
     failed = partition.ask(body, event, actor=Actor.SYSTEM)
     assert failed.facts[0].reason == REFUND_FAILED
-    assert [each.kind for each in addressees(failed.facts[0])] == [NoticeKind.REFUND_FAILED]
-    assert [(line.refunded_minor, line.failed_minor) for line in statement(partition, found).payments] == [
-        (0, 30_000)
-    ]
+    assert [addressee.kind for addressee in addressees(failed.facts[0])] == [NoticeKind.REFUND_FAILED]
+    assert [
+        (line.refunded_minor, line.failed_minor) for line in statement(partition, registration).payments
+    ] == [(0, 30_000)]
     assert failed.facts[0].registration.payment.paid_minor == after.payment.paid_minor
 
 
-def test_only_a_part_of_what_was_given_back_fails(partition: Partition):
-    """The old form of the command names no refund, and old rules merged some."""
+def test_part_of_the_refunded_amount_can_fail(partition: Partition):
+    """The old form of the command does not identify a refund, and old rules merged refunds."""
     event = paid_conference(partition)
-    found = bought(partition, event)
-    recorded(partition, found, -10_000)
-    recorded(partition, found, -20_000)
-    after = recorded(partition, found, 10_000, refund_failed=True)
+    registration = bought(partition, event)
+    recorded(partition, registration, -10_000)
+    recorded(partition, registration, -20_000)
+    after = recorded(partition, registration, 10_000, refund_failed=True)
     assert (statement(partition, after).refunded_minor, after.payment.paid_minor) == (20_000, 10_000)
-    after = recorded(partition, found, 5_000, refund_failed=True)
+    after = recorded(partition, registration, 5_000, refund_failed=True)
     assert (statement(partition, after).refunded_minor, after.payment.paid_minor) == (15_000, 15_000)
 
 
-def test_a_ticket_that_was_passed_on_knows_whose_money_it_has(partition: Partition):
-    """What was promised goes along with it."""
+def test_transferred_ticket_keeps_its_payer_and_refund_terms(partition: Partition):
     event = paid_conference(partition)
-    found = bought(partition, event, "std", "std")
-    body = ask.Transfer(found.id, "another", found.box, found.seats[0].number)
-    taken = partition.ask(body, event).facts[1].registration
-    assert [line.by_previous_holder for line in statement(partition, taken).payments] == [True]
-    assert taken.payment.promised == found.payment.promised
+    registration = bought(partition, event, "std", "std")
+    body = ask.Transfer(registration.id, "another", registration.box, registration.seats[0].number)
+    received = partition.ask(body, event).facts[1].registration
+    assert [line.by_previous_holder for line in statement(partition, received).payments] == [True]
+    assert received.payment.promised == registration.payment.promised
 
 
 @pytest.mark.parametrize(
-    ("currency", "price_minor", "back_minor"),
+    ("currency", "price_minor", "expected_minor"),
     [("EUR", 999, 500), ("JPY", 999, 500), ("KWD", 9_990, 5_000), ("MGA", 99_900, 50_000)],
 )
-def test_parts_are_rounded_to_what_can_be_paid(currency, price_minor, back_minor):
-    """In the buyer's favour."""
-    assert refund_minor(price_minor, 50, currency) == back_minor
+def test_partial_refund_is_rounded_up_to_a_payable_amount(currency, price_minor, expected_minor):
+    assert refund_minor(price_minor, 50, currency) == expected_minor
 
 
 @pytest.mark.parametrize(
@@ -229,26 +225,23 @@ def test_parts_are_rounded_to_what_can_be_paid(currency, price_minor, back_minor
         (RefundStep(48, 50), RefundStep(24, 50)),
         (RefundStep(24, 0),),
         (RefundStep(-1, 10),),
-        tuple(RefundStep(100 - each, 90 - each) for each in range(6)),
+        tuple(RefundStep(100 - index, 90 - index) for index in range(6)),
     ],
 )
-def test_steps_must_make_sense(steps):
-    """The later, the less comes back."""
+def test_invalid_refund_steps_are_rejected(steps):
     assert [fault.field for fault in check_spec(conference(refund_steps=steps))] == ["refund_steps"]
 
 
-def test_money_for_a_cancelled_event_invites_nobody(partition: Partition):
-    """People read that it arrived, and not that somebody looks forward to them."""
+def test_payment_for_a_cancelled_event_sends_a_payment_notice_but_no_confirmation(partition: Partition):
     event = paid_conference(partition)
     held = of_decision(partition.register(event, "std"))
     partition.ask(ask.CancelEvent(), event)
     body = ask.RecordPayment(held.id, held.person, held.total_minor(), PAY, MoneySource.PROVIDER)
-    told = partition.ask(body, event, actor=Actor.SYSTEM)
-    assert [each.kind for each in addressees(told.facts[0])] == [NoticeKind.PAYMENT_RECORDED]
+    judgement = partition.ask(body, event, actor=Actor.SYSTEM)
+    assert [addressee.kind for addressee in addressees(judgement.facts[0])] == [NoticeKind.PAYMENT_RECORDED]
 
 
-def test_an_unpaid_fee_ends_with_its_event(partition: Partition):
-    """The journal takes it back, and money that arrives later is refunded."""
+def test_cancelling_the_event_waives_an_unpaid_fee(partition: Partition):
     event = paid_conference(partition)
     registration = bought(partition, event)
     days_before(partition, event, 10)
@@ -263,49 +256,46 @@ def test_an_unpaid_fee_ends_with_its_event(partition: Partition):
     assert statement(partition, registration).owed_minor == 1_000
 
 
-def test_what_was_promised_cannot_be_kept():
-    """After the event was moved, the organizer cancels the ticket and wants to keep the money. Whoever gave
-    theirs back before the move was promised nothing."""
+def test_full_refund_after_rescheduling_cannot_be_kept():
+    """A ticket that was cancelled before the rescheduling has no such claim."""
     partition = under_rules()
     event = paid_conference(partition, refund_steps=())
-    found, before = bought(partition, event), bought(partition, event)
-    partition.ask(ask.Cancel(before.id), event)
+    registration, cancelled_earlier = bought(partition, event), bought(partition, event)
+    partition.ask(ask.Cancel(cancelled_earlier.id), event)
     partition.later(60)
     spec = replace(partition.event(event).spec, full_refund=FullRefund(partition.now_ms + 14 * DAY_S * 1000))
     partition.ask(ask.ChangeEvent(spec, partition.event(event).version), event)
     partition.later(1)
-    partition.ask(ask.Cancel(found.id), event)
+    partition.ask(ask.Cancel(registration.id), event)
     partition.later(20 * DAY_S)
-    for each, owed_minor in ((found, 30_000), (before, 0)):
-        partition.ask(ask.ReturnMoney(each.id, keep=True), event)
-        after = partition.registration(each.id)
+    for order, owed_minor in ((registration, 30_000), (cancelled_earlier, 0)):
+        partition.ask(ask.ReturnMoney(order.id, keep=True), event)
+        after = partition.registration(order.id)
         assert after.payment.paid_minor - after.total_minor() == owed_minor
         assert statement(partition, after).undecided_minor == 0
 
 
-def test_a_part_of_the_price_is_owed_beside_an_earlier_overpayment(partition: Partition):
-    """The preview of a bulk action adds these up."""
-    found = bought(partition, paid_conference(partition))
-    after = recorded(partition, found, 1_000)
-    event = partition.event(found.event)
+def test_percentage_refund_adds_to_an_earlier_overpayment(partition: Partition):
+    registration = bought(partition, paid_conference(partition))
+    after = recorded(partition, registration, 1_000)
+    event = partition.event(registration.event)
     assert statement(partition, after).owed_minor == 1_000
     assert statement_of(event, if_decided(event, after, percent=15)).owed_minor == 5_500
 
 
 @pytest.mark.parametrize(("days", "owed_minor"), [(40, 20_000), (8, 5_000), (2, 0)])
-def test_a_part_for_a_cancelled_event_is_not_all_that_was_promised(days, owed_minor):
-    """Under rules 11, refunding a third of the price makes the rest of what was promised owed."""
+def test_rules_11_owe_the_promised_remainder_after_a_partial_refund(days, owed_minor):
     partition = under_rules(11)
     event = paid_conference(partition)
-    found = bought(partition, event)
+    registration = bought(partition, event)
     days_before(partition, event, days)
     partition.ask(ask.CancelEvent(), event)
-    after = recorded(partition, found, -10_000)
+    after = recorded(partition, registration, -10_000)
     assert after.payment.paid_minor - after.total_minor() == owed_minor
 
 
 def of_cancelled_event(partition, days):
-    """A paid ticket of an event that is cancelled so many days before its start."""
+    """Buy a ticket, cancel the event `days` before its start and return the registration."""
     event = paid_conference(partition)
     registration = bought(partition, event)
     days_before(partition, event, days)
@@ -314,8 +304,8 @@ def of_cancelled_event(partition, days):
 
 
 @pytest.mark.parametrize(("days", "fee_minor"), [(40, 0), (8, 0), (2, 20_000)])
-def test_an_amount_for_a_cancelled_event_is_all_that_is_refunded(days, fee_minor):
-    """The rest is no fee while the terms promise more, so refunding everybody still includes it."""
+def test_partial_refund_for_a_cancelled_event_leaves_nothing_else_owed(days, fee_minor):
+    """The remainder is not a fee while the terms promise more, so a later bulk refund includes it."""
     partition = under_rules()
     after = recorded(partition, of_cancelled_event(partition, days), -10_000)
     balance = statement(partition, after)
@@ -328,7 +318,7 @@ def test_an_amount_for_a_cancelled_event_is_all_that_is_refunded(days, fee_minor
     ("days", "fees_minor"), [(40, [0, 0, 0]), (8, [0, 6_000, 0]), (2, [18_000, 6_000, 0])]
 )
 def test_a_percentage_for_a_cancelled_event_is_refunded_as_previewed(days, fees_minor):
-    """Also repeatedly, until no money is left. The rest is a fee once the promise is kept."""
+    """The remainder becomes a fee once the promised amount is reached."""
     partition = under_rules()
     registration, owed_minor = of_cancelled_event(partition, days), 0
     event = partition.event(registration.event)
@@ -351,8 +341,10 @@ def test_a_percentage_for_a_cancelled_event_is_refunded_as_previewed(days, fees_
         (11, 2, 500, 9_500),
     ],
 )
-def test_the_rest_of_a_cancelled_events_order_is_a_fee_as_a_whole(rules, days, refunded_minor, fee_minor):
-    """Whatever is no fee can still be claimed. Rules 11 decide for each ticket."""
+def test_fee_for_a_cancelled_event_is_decided_per_order_since_rules_12(
+    rules, days, refunded_minor, fee_minor
+):
+    """Money that is not a fee can still be refunded. Rules 11 decide per ticket."""
     partition = under_rules(rules)
     event = paid_conference(partition)
     registration = bought(partition, event, "std", "student")
@@ -365,50 +357,49 @@ def test_the_rest_of_a_cancelled_events_order_is_a_fee_as_a_whole(rules, days, r
 
 
 def test_rules_11_ignore_the_percentage_for_a_cancelled_event():
-    """Their logs must replay alike."""
+    """Logs written under rules 11 must replay unchanged."""
     partition = under_rules(11)
     registration = of_cancelled_event(partition, 2)
     partition.ask(ask.ReturnMoney(registration.id, 25), registration.event)
     assert statement(partition, registration).owed_minor == 30_000
 
 
-def test_a_part_for_a_cancelled_event_leaves_the_price():
-    """What is kept says already that less is paid. The ticket did not become free."""
+def test_partial_refund_for_a_cancelled_event_keeps_the_ticket_price():
     partition = under_rules()
     event = paid_conference(partition)
-    found = bought(partition, event)
+    registration = bought(partition, event)
     days_before(partition, event, 2)
     partition.ask(ask.CancelEvent(), event)
-    after = recorded(partition, found, -10_000, accept_less=True)
+    after = recorded(partition, registration, -10_000, accept_less=True)
     assert (after.seats[0].price_minor, after.total_minor()) == (30_000, 20_000)
 
 
-def test_a_payment_that_was_recorded_wrongly_leaves_what_is_kept():
-    """It is taken back and recorded again. The same comes back as before."""
+def test_reversing_and_re_recording_a_payment_preserves_the_fee():
     partition = under_rules()
     event = paid_conference(partition)
-    found = of_decision(partition.register(event, "std"))
-    body = ask.RecordPayment(found.id, found.person, 30_000, source=MoneySource.BY_HAND)
+    registration = of_decision(partition.register(event, "std"))
+    body = ask.RecordPayment(registration.id, registration.person, 30_000, source=MoneySource.BY_HAND)
     partition.ask(body, event)
     days_before(partition, event, 8)
-    before = of_decision(by_contact(partition, found, ask.Cancel(found.id)))
+    before = of_decision(by_contact(partition, registration, ask.Cancel(registration.id)))
     partition.ask(replace(body, amount_minor=-30_000, mistaken=True), event)
     after = of_decision(partition.ask(body, event))
     assert (after.kept_minor(), after.total_minor()) == (before.kept_minor(), 15_000)
 
 
 @pytest.mark.parametrize(
-    ("days", "back_minor", "left_minor"), [(31, 30_000, 0), (8, 15_000, 15_000), (7, 0, 30_000)]
+    ("days", "expected_minor", "left_minor"), [(31, 30_000, 0), (8, 15_000, 15_000), (7, 0, 30_000)]
 )
-def test_what_was_promised_goes_back_if_the_organizer_cancels(days, back_minor, left_minor):
-    """By itself, and once. The organizer decides about the rest, whatever the event promises later."""
+def test_organizer_cancellation_refunds_the_promised_part_and_leaves_the_rest_undecided(
+    days, expected_minor, left_minor
+):
     partition = under_rules()
     event = paid_conference(partition)
-    found = bought(partition, event, "std", "std")
+    registration = bought(partition, event, "std", "std")
     days_before(partition, event, days)
-    after = of_decision(partition.ask(ask.Cancel(found.id, found.seats[0].number), event))
-    assert automatic(partition, after) == [back_minor, 0]
-    after = recorded(partition, after, -back_minor)
+    after = of_decision(partition.ask(ask.Cancel(registration.id, registration.seats[0].number), event))
+    assert automatic(partition, after) == [expected_minor, 0]
+    after = recorded(partition, after, -expected_minor)
     assert (statement(partition, after).owed_minor, statement(partition, after).undecided_minor) == (
         0,
         left_minor,
@@ -416,42 +407,44 @@ def test_what_was_promised_goes_back_if_the_organizer_cancels(days, back_minor, 
     assert statement(partition, after).promised_minor == 0
 
 
-def test_a_promise_does_not_end_while_the_organizer_waits():
-    """It is that of the day on which the ticket was cancelled, also if something else changes later."""
+def test_promised_refund_is_fixed_on_the_day_of_cancellation():
     partition = under_rules()
     event = paid_conference(partition)
-    found = bought(partition, event, "std", "std")
-    for days, seat in zip((8, 2), found.seats, strict=True):
+    registration = bought(partition, event, "std", "std")
+    for days, seat in zip((8, 2), registration.seats, strict=True):
         days_before(partition, event, days)
-        partition.ask(ask.Cancel(found.id, seat.number), event)
-    assert of_decision(partition.ask(ask.ReturnMoney(found.id, keep=True), event)).kept_minor() == 45_000
+        partition.ask(ask.Cancel(registration.id, seat.number), event)
+    assert (
+        of_decision(partition.ask(ask.ReturnMoney(registration.id, keep=True), event)).kept_minor() == 45_000
+    )
 
 
 @pytest.mark.parametrize("source", MoneySource)
 @pytest.mark.parametrize("percent", [UNSET, 20])
-def test_people_are_told_of_money_that_does_not_come_by_itself(source, percent):
-    """Of a cancelled event, or a part of the price. Who ordered by transfer can name an account, also after
-    paying cash. What goes back online has a mail when it is on its way."""
+def test_buyer_is_notified_of_an_owed_refund_unless_it_is_automatic(source, percent):
+    """An automatic online refund has its own mail when it is sent."""
     partition = under_rules()
     event = paid_conference(partition, payment=PaymentTerms(transfer=TRANSFER))
-    found = of_decision(partition.register(event, "std"))
-    partition.ask(ask.RecordPayment(found.id, found.person, 30_000, source=source), event)
+    registration = of_decision(partition.register(event, "std"))
+    partition.ask(ask.RecordPayment(registration.id, registration.person, 30_000, source=source), event)
     if percent is UNSET:
         partition.ask(ask.CancelEvent(), event)
-    (fact,) = partition.ask(ask.ReturnMoney(found.id, percent), event).facts
-    (line,) = statement(partition, found).payments
+    (fact,) = partition.ask(ask.ReturnMoney(registration.id, percent), event).facts
+    (line,) = statement(partition, registration).payments
     assert line.owed_minor == (6_000 if percent else 30_000)
     if source is MoneySource.PROVIDER:
         assert (addressees(fact), line.automatic_minor) == ([], line.owed_minor)
         return
-    assert ([each.kind for each in addressees(fact)], line.automatic_minor) == (["refund_owed"], 0)
-    partition.ask(ask.RecordRefund(found.id, found.person, line.owed_minor, MoneySource.TRANSFER), event)
-    assert [refund.source for refund in statement(partition, found).refunds] == [MoneySource.TRANSFER]
+    assert ([addressee.kind for addressee in addressees(fact)], line.automatic_minor) == (["refund_owed"], 0)
+    partition.ask(
+        ask.RecordRefund(registration.id, registration.person, line.owed_minor, MoneySource.TRANSFER), event
+    )
+    assert [refund.source for refund in statement(partition, registration).refunds] == [MoneySource.TRANSFER]
 
 
 @pytest.mark.parametrize("order", [(0, 1), (1, 0)])
 def test_two_payments_share_a_refund(partition: Partition, order):
-    """Each is refunded on its own, so its part is the same before and after the refund of the other."""
+    """Each payment's share stays the same, whichever is refunded first."""
     event = paid_conference(partition)
     registration = recorded(partition, of_decision(partition.register(event, "std")), 20_000)
     registration = recorded(partition, registration, 10_000, LATER)
@@ -465,8 +458,7 @@ def test_two_payments_share_a_refund(partition: Partition, order):
 
 
 @pytest.mark.parametrize("days", [31, 8, 2])
-def test_the_preview_of_a_cancellation_is_what_happens(partition: Partition, days):
-    """Pages show it before somebody confirms."""
+def test_cancellation_preview_matches_the_result(partition: Partition, days):
     event = paid_conference(partition)
     registration = bought(partition, event, "std", "std")
     days_before(partition, event, days)
@@ -508,31 +500,29 @@ def test_a_cheaper_ticket_does_not_lower_the_cancellation_fee(partition: Partiti
     assert statement(partition, registration).fee_minor == 15_000
 
 
-def test_money_that_is_being_sent_is_not_refunded_again(partition: Partition):
-    """Neither by a second sender nor by hand, until the first refund is cancelled."""
+def test_refund_in_progress_blocks_another_until_it_is_cancelled(partition: Partition):
     event = paid_conference(partition)
     registration = bought(partition, event, "std", "std")
     by_contact(partition, registration, ask.Cancel(registration.id, registration.seats[0].number))
-    who, money = (registration.id, registration.person), (30_000, MoneySource.TRANSFER, "")
-    assert partition.ask(ask.BeginRefund(*who, "first", *money, (PAY,)), event).decision.refusal is None
-    second = partition.ask(ask.BeginRefund(*who, "second", *money, (PAY,)), event)
+    ids, money = (registration.id, registration.person), (30_000, MoneySource.TRANSFER, "")
+    assert partition.ask(ask.BeginRefund(*ids, "first", *money, (PAY,)), event).decision.refusal is None
+    second = partition.ask(ask.BeginRefund(*ids, "second", *money, (PAY,)), event)
     assert second.decision.refusal is Refusal.PAYMENT_REFUSED
-    assert partition.ask(ask.RecordRefund(*who, *money), event).decision.refusal is Refusal.REFUND_IN_PROGRESS
-    partition.ask(ask.EndRefund(*who, "first", RefundStatus.CANCELLED, *money), event)
-    assert partition.ask(ask.RecordRefund(*who, *money), event).decision.refusal is None
+    assert partition.ask(ask.RecordRefund(*ids, *money), event).decision.refusal is Refusal.REFUND_IN_PROGRESS
+    partition.ask(ask.EndRefund(*ids, "first", RefundStatus.CANCELLED, *money), event)
+    assert partition.ask(ask.RecordRefund(*ids, *money), event).decision.refusal is None
     assert statement(partition, registration).balance_minor == 0
 
 
-def test_a_failed_refund_shrinks_when_it_pays_an_addon(partition: Partition):
-    """It is not sent again automatically, and the organizer is told only what is still owed."""
+def test_failed_refund_is_reduced_by_a_new_addon_and_not_retried(partition: Partition):
     event = paid_conference(partition)
     registration = bought(partition, event, "std", "std")
     first, second = (seat.number for seat in registration.seats)
     by_contact(partition, registration, ask.Cancel(registration.id, second))
-    who, money = (registration.id, registration.person, "r1"), (30_000, MoneySource.PROVIDER, PAY)
-    partition.ask(ask.BeginRefund(*who, *money, (PAY,)), event)
+    ids, money = (registration.id, registration.person, "r1"), (30_000, MoneySource.PROVIDER, PAY)
+    partition.ask(ask.BeginRefund(*ids, *money, (PAY,)), event)
     for status in (RefundStatus.SENT, RefundStatus.FAILED):
-        partition.ask(ask.EndRefund(*who, status, *money), event)
+        partition.ask(ask.EndRefund(*ids, status, *money), event)
     by_contact(partition, registration, ask.ChooseAddOn(registration.id, first, "dinner"))
     (line,) = statement(partition, registration).payments
     assert (line.failed_minor, line.automatic_minor) == (26_000, 0)

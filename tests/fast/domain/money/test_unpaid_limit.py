@@ -1,4 +1,7 @@
-"""The law of the limit on unpaid tickets, over random commands."""
+"""Tests of the limit on unpaid tickets per origin (the buyer's mailbox and network).
+
+An order beyond its network's allowance may still get a short, provisional hold.
+"""
 
 from __future__ import annotations
 
@@ -30,7 +33,7 @@ MAILBOX, NETWORK, NETWORK_BRIEFLY = 6, 12, 20
 
 
 def recounted(partition, event) -> Counter[str]:
-    """The unpaid tickets of each origin, by plain arithmetic."""
+    """Count the unpaid tickets of each origin independently of the rules' own counters."""
     counts = Counter[str]()
     for order in partition.of(event).registrations.values():
         if order.origin is not UNSET and order.status in ACTIVE:
@@ -41,20 +44,20 @@ def recounted(partition, event) -> Counter[str]:
     return +counts
 
 
-def change(chance, partition, event, origin):
-    """Pay, confirm by mail, cancel, move, transfer or expire something."""
+def change(rng, partition, event, origin):
+    """Pay, confirm by mail, cancel, move, transfer or expire a random order."""
     orders = [order for order in partition.of(event).registrations.values() if order.status in ACTIVE]
     if not orders:
         return
-    order = chance.choice(orders)
-    seat = chance.choice(order.tickets()).number
+    order = rng.choice(orders)
+    seat = rng.choice(order.tickets()).number
     registrant = {"actor": ask.Actor.REGISTRANT, "holder": order.holder}
     partition.later(600)
-    command, sender = chance.choice(
+    command, sender = rng.choice(
         [
-            (ask.RecordPayment(order.id, order.person, chance.randint(1, 2) * PRICE), {}),
+            (ask.RecordPayment(order.id, order.person, rng.randint(1, 2) * PRICE), {}),
             (ask.ConfirmHold(order.id, mailbox=origin.mailbox), registrant),
-            (ask.Cancel(order.id, chance.choice([None, seat])), {}),
+            (ask.Cancel(order.id, rng.choice([None, seat])), {}),
             (ask.Move(order.id, seat, "std", origin), registrant),
             (ask.Transfer(order.id, f"friend-{partition.asked}", sealed(f"cmd_{partition.asked}"), seat), {}),
             (ask.ExpireHold(order.id, order.hold_number), {"actor": ask.Actor.SYSTEM}),
@@ -65,33 +68,33 @@ def change(chance, partition, event, origin):
 
 @pytest.mark.parametrize("seed", range(20))
 def test_no_origin_exceeds_its_allowance_and_nobody_below_it_is_refused(seed):
-    """Whatever is ordered, paid, moved, transferred, promoted or ended."""
-    chance, partition, refusals = random.Random(seed), under_rules(), 0
+    rng, partition, refusals = random.Random(seed), under_rules(), 0
     event = partition.create(SPEC)
     for _ in range(200):
-        origin = Origin(f"network {chance.randrange(3)}", f"mailbox {chance.randrange(8)}")
-        if chance.random() < 0.5:
-            change(chance, partition, event, origin)
+        origin = Origin(f"network {rng.randrange(3)}", f"mailbox {rng.randrange(8)}")
+        if rng.random() < 0.5:
+            change(rng, partition, event, origin)
         else:
-            tickets = chance.choices(["std", "free"], [4, 1], k=chance.randint(1, 4))
-            method, before = chance.choice(list(PaymentMethod)), recounted(partition, event)
-            has_mail, more = chance.random() < 0.8, tickets.count("std")
-            most = NETWORK_BRIEFLY if has_mail or method is PaymentMethod.ONLINE else NETWORK
-            fits = not more or (
-                before[origin.mailbox] + more <= MAILBOX and before[origin.network] + more <= most
+            tickets = rng.choices(["std", "free"], [4, 1], k=rng.randint(1, 4))
+            method, before = rng.choice(list(PaymentMethod)), recounted(partition, event)
+            has_mail, priced_count = rng.random() < 0.8, tickets.count("std")
+            network_limit = NETWORK_BRIEFLY if has_mail or method is PaymentMethod.ONLINE else NETWORK
+            fits = not priced_count or (
+                before[origin.mailbox] + priced_count <= MAILBOX
+                and before[origin.network] + priced_count <= network_limit
             )
             decision = partition.register(
                 event,
                 *tickets,
                 payment=method,
-                origin=origin if more else UNSET,
+                origin=origin if priced_count else UNSET,
                 verifiable=has_mail or UNSET,
             ).decision
             assert decision.refusal not in (UNPAID_REFUSALS if fits else (None,))
             refusals += decision.refusal in UNPAID_REFUSALS
-            if more and decision.refusal is None:
+            if priced_count and decision.refusal is None:
                 order = partition.registration(decision.subject)
-                is_beyond = before[origin.network] + more > NETWORK
+                is_beyond = before[origin.network] + priced_count > NETWORK
                 assert bool(order.origin.provisional) == is_beyond
                 if is_beyond and order.status is not RegistrationStatus.WAITLISTED:
                     assert order.hold_deadline_ms <= partition.now_ms + limits.PROVISIONAL_HOLD_S * 1000
@@ -133,8 +136,8 @@ def test_a_network_gets_one_full_order_or_its_share_of_a_small_event(capacity, o
     assert actual == results.split()
 
 
-def test_a_provisional_order_from_the_waitlist_has_a_day():
-    """Its buyer is not at the checkout. Paying at the door does not confirm it."""
+def test_provisional_order_promoted_from_the_waitlist_is_held_for_a_day():
+    """The buyer is no longer at the checkout. Choosing to pay at the door does not confirm the order."""
     partition = under_rules()
     event = partition.create(replace(SPEC, pools=(PoolSpec("main", 4),)))
     first, _, second = (
@@ -152,17 +155,16 @@ def test_a_provisional_order_from_the_waitlist_has_a_day():
 
 
 @pytest.mark.parametrize(
-    ("needs", "capacity"),
+    ("pools_by_type", "capacity"),
     [
         ([("hall", "early"), ("hall",)], 200),
         ([("hall",), ("early",)], 250),
         ([("hall", "early"), ("hall", "side")], 80),
     ],
 )
-def test_the_capacity_counts_shared_pools_once_and_free_tickets_never(needs, capacity):
-    """An early price is part of the hall, and a free stream adds nothing."""
+def test_the_capacity_counts_shared_pools_once_and_free_tickets_never(pools_by_type, capacity):
     sizes = {"hall": 200, "early": 50, "side": 30, "stream": 9_000}
-    priced = [category(f"c{index}", *pools, price_minor=PRICE) for index, pools in enumerate(needs)]
+    priced = [category(f"c{index}", *pools, price_minor=PRICE) for index, pools in enumerate(pools_by_type)]
     pools = tuple(PoolSpec(*size) for size in sizes.items())
     assert (
         paid_capacity(replace(SPEC, pools=pools, categories=(*priced, category("free", "stream"))))

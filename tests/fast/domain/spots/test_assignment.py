@@ -1,4 +1,4 @@
-"""Every way to get, keep or lose a ticket obeys the laws of reserved seats."""
+"""Tests of how reserved seats are assigned when tickets are bought, changed, transferred or cancelled."""
 
 from dataclasses import replace
 from random import Random
@@ -35,11 +35,11 @@ class Sale:
         self.partition = under_rules()
         self.event = self.partition.create(spec)
 
-    def ask(self, command, **more):
-        return self.partition.ask(command, self.event, **more)
+    def ask(self, command, **options):
+        return self.partition.ask(command, self.event, **options)
 
-    def buy(self, *wishes, **more):
-        order = self.partition.registered(self.event, *["std"] * len(wishes), spots=wishes, **more)
+    def buy(self, *wishes, **options):
+        order = self.partition.registered(self.event, *["std"] * len(wishes), spots=wishes, **options)
         return self.partition.registration(order)
 
     def expire(self, order):
@@ -76,7 +76,7 @@ class Sale:
         return self.ask(random.choice(commands))
 
 
-def test_random_sales_obey_the_laws():
+def test_random_sales_keep_the_seat_invariants():
     """The pools and the plan also agree on what is free."""
     seen = set()
     for seed in range(30):
@@ -96,8 +96,7 @@ def test_random_sales_obey_the_laws():
     ("meanwhile", "spot", "wished"),
     [("nothing", "/B/8", None), ("resold", "/B/7", "/B/8"), ("no plan", None, None)],
 )
-def test_a_late_payment_wishes_for_its_old_spot(meanwhile, spot, wished):
-    """It gets the nearest spot if that was resold, and none without a plan."""
+def test_late_payment_regains_its_old_seat_or_the_nearest_one(meanwhile, spot, wished):
     sale = Sale()
     order = sale.buy("/B/8")
     sale.expire(order)
@@ -110,22 +109,20 @@ def test_a_late_payment_wishes_for_its_old_spot(meanwhile, spot, wished):
     assert (fact.reason, ticket.spot or None, ticket.wished_spot or None) == (LATE_PAYMENT, spot, wished)
 
 
-def test_a_move_that_confirms_a_hold_assigns_one_spot():
-    """Both facts are built before the first one has its spot."""
+def test_ticket_type_change_that_confirms_a_hold_assigns_one_seat():
+    """Both facts are built before the seat is assigned."""
     sale = Sale()
     moved, confirmed = sale.ask(ask.Move(sale.buy("/A/1").id, 1, "back")).facts
     assert moved.registration.spots() == confirmed.registration.spots() == {1: "/C/4"}
 
 
-def test_an_added_ticket_sits_beside_its_party():
-    """Even if that leaves a single seat."""
+def test_added_ticket_is_seated_beside_its_party_even_if_that_isolates_a_seat():
     sale = Sale()
     (fact,) = sale.ask(ask.AddTicket(sale.buy("/B/6", "/B/7", "/B/8").id, "child")).facts
     assert fact.registration.spots()[4] == "/B/5"
 
 
-def test_winners_of_a_draw_get_the_best_spots_in_drawn_order():
-    """Their wishes count for nothing."""
+def test_draw_winners_get_the_best_seats_in_drawn_order_regardless_of_requests():
     draw = PartitionDraw(3, hall="[main]\nA-C: 1")
     entries = [draw.enter(spots=("/C/1",)) for _ in range(4)]
     draw.finish()
@@ -145,8 +142,7 @@ def test_a_swap_notifies_each_guest_who_moves_and_keeps_the_deadline():
 
 
 @pytest.mark.parametrize(("may_choose", "refusal"), [(False, Refusal.ORGANIZER_MUST_CHANGE), (True, None)])
-def test_buyers_change_spots_only_if_they_may_choose(may_choose, refusal):
-    """The setting `choose_spots` decides."""
+def test_buyers_can_change_seats_only_if_seat_choice_is_enabled(may_choose, refusal):
     sale = Sale(replace(SPEC, choose_spots=may_choose))
     change = ask.ChangeSpots(sale.buy("/A/1").id, (1,), ("/A/2",))
     assert sale.ask(change, actor=ask.Actor.REGISTRANT, holder=1).decision.refusal is refusal
@@ -155,15 +151,14 @@ def test_buyers_change_spots_only_if_they_may_choose(may_choose, refusal):
 @pytest.mark.parametrize(
     "text", [None, "[front]\nA: 2", "[front]\nA: 1x 2", "[back]\nA: 1", "= New\n" + HALL]
 )
-def test_a_plan_never_loses_a_taken_spot(text):
-    """Not by removing, blocking, repricing or renaming it."""
+def test_taken_seat_cannot_be_removed_blocked_repriced_or_renamed(text):
     sale = Sale()
     sale.buy("/A/1")
     assert sale.change_hall(text).decision.detail == "hall hall_seat_taken"
 
 
 def test_a_pool_with_tickets_cannot_become_numbered():
-    """Those tickets would have no spots."""
+    """The tickets already sold would have no seats."""
     sale = Sale()
     sale.partition.registered(sale.event, "standing")
     assert sale.change_hall(HALL + "\n[main]\nZ: 1-9").decision.detail == "hall hall_after_sale"
@@ -178,5 +173,5 @@ def test_a_pool_with_tickets_cannot_become_numbered():
     ],
 )
 def test_pools_must_agree_with_the_plan(changes, code):
-    """Otherwise somebody could get in without a spot."""
+    """Otherwise a ticket could be sold without a seat."""
     assert code in under_rules().ask(ask.CreateEvent(replace(SPEC, **changes), "key")).decision.detail

@@ -1,4 +1,4 @@
-"""Reading and writing the text of a seating plan."""
+"""Tests of parsing and writing the text format of a seating plan (`Hall`)."""
 
 import pytest
 from hypothesis import given
@@ -26,8 +26,7 @@ def test_an_aisle_separates_a_party_but_a_companion_does_not():
     assert len(hall.groups(["Stalls/F/3", "Stalls/F/1"])) == 1
 
 
-def test_text_is_read_as_people_type_it():
-    """Case, spaces, commas, dashes and line ends may vary."""
+def test_parser_tolerates_varying_case_spaces_commas_dashes_and_line_ends():
     typed = "\ufeff=Stalls \r\n[Front]\r\nBest B\r\n\r\nA \u2013 B :\t1 - 3, 4X\u00a05a"
     assert parse_hall(typed).sections == parse_hall("= Stalls\n[front]\nbest B\nA-B: 1-3 4x 5a").sections
 
@@ -52,16 +51,14 @@ def test_text_is_read_as_people_type_it():
     ],
     ids=lambda value: ascii(value)[:20],
 )
-def test_a_mistake_names_its_line_and_row(text, code, line, row):
-    """So does the row that exceeds a limit."""
+def test_parse_error_names_its_line_and_row(text, code, line, row):
     with pytest.raises(HallError) as raised:
         parse_hall(text)
     assert (raised.value.code, raised.value.line, raised.value.row) == (code, line, row)
 
 
 @given(st.data())
-def test_a_written_plan_is_read_unchanged(data):
-    """With any order of names, pools and aisles."""
+def test_any_plan_round_trips_through_text(data):
 
     def names(*choices):
         return data.draw(st.lists(st.sampled_from(choices), min_size=1, unique=True))

@@ -1,4 +1,4 @@
-"""Which spots a party gets."""
+"""Tests of the algorithm that chooses seats for a party."""
 
 from random import Random
 
@@ -9,11 +9,13 @@ from veltrix.domain.spots.occupancy import Occupancy
 
 
 def exhaustive(hall, taken, size, best_row, middle):
-    """The cheapest group by trying every one, or None."""
+    """Return the lowest-cost run of adjacent free seats by brute force, or None."""
     groups = []
     for index, row in enumerate(hall.rows):
         free = {
-            at for at, spot in enumerate(row.cells) if spot and spot.is_for_sale and spot.key not in taken
+            position
+            for position, spot in enumerate(row.cells)
+            if spot and spot.is_for_sale and spot.key not in taken
         }
         for start in free:
             end = start + size
@@ -26,7 +28,6 @@ def exhaustive(hall, taken, size, best_row, middle):
 
 @pytest.mark.parametrize("seed", range(40))
 def test_the_choice_equals_an_exhaustive_search(seed):
-    """For best and nearest spots, until a random hall is full."""
     random = Random(seed)
     rows = [
         f"{row}: 0 "
@@ -56,7 +57,7 @@ def test_the_choice_equals_an_exhaustive_search(seed):
 
 
 @pytest.mark.parametrize(("plan", "parts"), [("A-B: 1-4", [3, 2]), ("A: 1-4\nB: 1 _ 2", [4, 1])])
-def test_nobody_of_a_split_party_sits_alone_without_need(plan, parts):
+def test_split_party_leaves_nobody_alone_if_avoidable(plan, parts):
     """Five become three and two, if a pair is free."""
     hall = parse_hall(plan)
     assert list(map(len, hall.groups(Occupancy(hall).choose(["seats"] * 5)))) == parts
@@ -68,12 +69,10 @@ def test_a_party_sits_beside_its_wheelchair_space():
     assert occupancy.choose(["seats", "seats", "wheelchair"]) == ["/F/3", "/F/4", "/F/1"]
 
 
-def test_a_ticket_without_a_wish_sits_beside_the_others():
-    """The other tickets get their wishes."""
+def test_ticket_without_a_requested_seat_is_placed_beside_the_others():
     occupancy = Occupancy(parse_hall("A-E: 1-12"))
     assert occupancy.choose(["seats"] * 4, ["/E/1", "/E/2", "/E/3"])[-1] == "/E/4"
 
 
-def test_the_same_wish_twice_gives_two_spots():
-    """They are the nearest pair."""
+def test_requesting_one_seat_twice_yields_the_nearest_pair():
     assert Occupancy(parse_hall("A-E: 1-12")).choose(["seats"] * 2, ["/E/1"] * 2) == ["/E/1", "/E/2"]

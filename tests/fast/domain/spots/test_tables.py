@@ -1,4 +1,4 @@
-"""Rows that are tables."""
+"""Tests of seating at tables, which a seating plan writes as rows prefixed with `#`."""
 
 from __future__ import annotations
 
@@ -13,14 +13,12 @@ from veltrix.formatting.spot_labels import spots_label
 GALA = parse_hall("#1-3: 1-8")
 
 
-def test_tables_beside_rows_are_written_as_they_were_read():
-    """Ranges of tables keep their mark, and do not merge with rows."""
+def test_plan_with_tables_and_rows_round_trips_through_text():
     text = "#1-3, #Rose: 1-8\n4-5: 1-8\n"
     assert write_hall(parse_hall(text).sections) == text
 
 
 def test_a_table_is_named_in_the_language_of_the_reader():
-    """The mark is never shown."""
     assert spots_label(["/#3/4", "/A/1"], "de") == "Tisch 3, Platz 4; Reihe A, Platz 1"
 
 
