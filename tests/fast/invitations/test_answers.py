@@ -1,4 +1,4 @@
-"""Yes is a registration, no can be taken back, and the counts follow the guest list."""
+"""Tests for accepting and declining invitations, and for the resulting answers and webhooks."""
 
 import asyncio
 import json
@@ -18,8 +18,7 @@ def problem(response):
 
 
 @in_simulated_time
-async def test_people_change_their_mind():
-    """No after yes cancels, and so frees the seats."""
+async def test_invitee_can_change_answer_and_declining_cancels_the_registration():
     async with a_host(invited_only=True) as host:
         link = await host.invite(companions=1)
         assert (await host.decline(link)).json()["answer"] == "no"
@@ -34,8 +33,7 @@ async def test_people_change_their_mind():
 
 
 @in_simulated_time
-async def test_the_link_admits_only_its_address_to_its_event():
-    """Neither a changed link nor a revoked one admits anybody."""
+async def test_invitation_link_is_valid_only_for_its_address_and_event_until_revoked():
     async with a_host(invited_only=True) as host:
         link, house = await host.invite(), host.house
         assert (await host.accept(link, "Eve")).json()["errors"][0]["field"] == "/contact/email"
@@ -53,7 +51,6 @@ async def test_the_link_admits_only_its_address_to_its_event():
 @pytest.mark.parametrize("number", ["0", "2", "-1", "x", "9" * 30])
 @in_simulated_time
 async def test_revoking_an_unknown_invitation_removes_no_other(number):
-    """Whatever the path has for its number."""
     async with a_host() as host:
         await host.invite()
         assert (
@@ -64,8 +61,7 @@ async def test_revoking_an_unknown_invitation_removes_no_other(number):
 
 
 @in_simulated_time
-async def test_registering_without_the_link_is_a_yes_and_cancelling_a_no():
-    """Also as somebody's guest. The link cannot cancel an order that it did not make."""
+async def test_registering_without_the_link_counts_as_yes_and_cancelling_as_no():
     async with a_host() as host:
         await host.invite(GRACE)
         link, body = await host.invite(), person("Ada", seats=2)
@@ -78,8 +74,7 @@ async def test_registering_without_the_link_is_a_yes_and_cancelling_a_no():
 
 
 @in_simulated_time
-async def test_an_earlier_cancellation_is_no_answer():
-    """The invitation came after it."""
+async def test_cancellation_before_the_invitation_does_not_count_as_an_answer():
     async with a_host() as host:
         await host.house.organizer.post(f"/v1/registrations/{await host.register('Ada')}/cancel")
         await asyncio.sleep(1)
@@ -88,8 +83,8 @@ async def test_an_earlier_cancellation_is_no_answer():
 
 
 @in_simulated_time
-async def test_the_link_cancels_nothing_that_costs_money_or_was_transferred():
-    """The mail may have been forwarded."""
+async def test_invitation_link_cannot_cancel_a_priced_or_transferred_order():
+    """The invitation mail may have been forwarded to somebody else."""
     async with a_host(**PAID) as host:
         link = await host.invite()
         assert (await host.accept(link)).status_code == 201
@@ -114,7 +109,7 @@ async def subscribe(host):
 
 
 async def webhooks(host):
-    """Those that are queued after a review of the answers."""
+    """Wait for the next review of the answers, and return the queued webhook payloads."""
     await asyncio.sleep(15)
     actions = await host.house.notification_settings.actions(0, 100)
     return [json.loads(action.payload) for action in actions if action.kind is AdminActionKind.WEBHOOK]
@@ -125,8 +120,7 @@ async def last_webhook_and_answer(host):
 
 
 @in_simulated_time
-async def test_webhooks_name_the_invitation_and_no_person():
-    """Each change of the answer has one."""
+async def test_each_answer_change_sends_a_webhook_without_personal_data():
     async with a_host() as host:
         await subscribe(host)
         link = await host.invite()
@@ -150,8 +144,7 @@ async def test_webhooks_name_the_invitation_and_no_person():
 
 @pytest.mark.parametrize("with_link", [True, False])
 @in_simulated_time
-async def test_webhooks_agree_with_the_counts(with_link):
-    """However the order was made, and also when the organizer releases it."""
+async def test_webhooks_match_the_listed_answer_after_ordering_and_releasing(with_link):
     async with a_host(**PAID) as host:
         await subscribe(host)
         link = await host.invite()
@@ -163,7 +156,6 @@ async def test_webhooks_agree_with_the_counts(with_link):
 
 @in_simulated_time
 async def test_an_expired_reservation_reopens_the_invitation():
-    """The list says why, and the order's page leads back to the invitation."""
     async with a_host(invited_only=True, holds={"ttl_s": 60}) as host:
         await subscribe(host)
         link = await host.invite()
@@ -176,8 +168,7 @@ async def test_an_expired_reservation_reopens_the_invitation():
 
 
 @in_simulated_time
-async def test_answers_are_announced_although_their_facts_were_lost(monkeypatch):
-    """They are also compared every hour."""
+async def test_periodic_review_sends_webhooks_for_missed_facts(monkeypatch):
     monkeypatch.setattr("veltrix.invitations.reviews.InvitationReviews.apply_fact", lambda *_: None)
     monkeypatch.setattr(limits, "INVITATION_REVIEW_MS", 60_000)
     async with a_host() as host:
@@ -191,8 +182,8 @@ async def test_answers_are_announced_although_their_facts_were_lost(monkeypatch)
 
 @pytest.mark.parametrize("limit", [{}, {"one_per_email": True}, {"seats_per_person": 1}])
 @in_simulated_time
-async def test_an_application_is_no_answer_and_the_link_replaces_it(limit):
-    """Anybody can type an invited address."""
+async def test_application_is_not_an_answer_and_accepting_replaces_it(limit):
+    """Anybody can apply with an invited person's address."""
     async with a_host(needs_approval=True, **limit) as host:
         link, house = await host.invite(), host.house
         withdrawn = (await house.register(host.event)).json()
@@ -206,8 +197,7 @@ async def test_an_application_is_no_answer_and_the_link_replaces_it(limit):
 
 
 @in_simulated_time
-async def test_a_refused_yes_leaves_the_application():
-    """Here the event has filled up."""
+async def test_accepting_for_a_full_event_fails_and_keeps_the_application():
     async with a_host(needs_approval=True, waitlist=None) as host:
         link, house = await host.invite(), host.house
         application = (await house.register(host.event)).json()["registration"]["id"]
@@ -217,8 +207,7 @@ async def test_a_refused_yes_leaves_the_application():
 
 
 @in_simulated_time
-async def test_the_mail_after_a_no_thanks_for_the_answer():
-    """It does not speak of an order that somebody cancelled."""
+async def test_declining_after_accepting_sends_a_thank_you_mail():
     async with a_host() as host:
         link = await host.invite()
         await host.accept(link)

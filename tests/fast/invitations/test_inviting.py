@@ -1,4 +1,6 @@
-"""Organizers invite people, who each get one mail, and remind those who have not answered."""
+"""Tests for previewing, sending and deleting invitations, and for reminding invitees who have not
+answered.
+"""
 
 import asyncio
 from unittest.mock import AsyncMock
@@ -24,8 +26,7 @@ def left_out(preview):
 
 
 @in_simulated_time
-async def test_the_preview_says_who_is_left_out_and_why():
-    """It sends nothing, and inviting does what it said."""
+async def test_preview_lists_excluded_addresses_by_reason_and_sends_nothing():
     async with a_host() as host:
         await host.invite(GRACE)
         await host.register("Alan")
@@ -52,8 +53,7 @@ async def test_the_preview_says_who_is_left_out_and_why():
 
 
 @in_simulated_time
-async def test_the_mail_has_the_message_both_answers_and_a_way_to_unsubscribe():
-    """In the chosen language, with the headers of RFC 8058."""
+async def test_invitation_mail_has_message_answer_links_and_unsubscribe_headers():
     async with a_host(windows=[{"closes_at": "2031-04-30T12:00:00Z"}]) as host:
         link = await host.invite(message="Come <b>early</b>.\n{{ name }}", companions=1, locale="de")
         (mail,) = host.invitations()
@@ -71,8 +71,7 @@ async def test_the_mail_has_the_message_both_answers_and_a_way_to_unsubscribe():
 
 
 @in_simulated_time
-async def test_unsubscribing_stops_invitations_and_reminders_but_no_tickets():
-    """Opening the link does not unsubscribe."""
+async def test_unsubscribing_stops_invitations_and_reminders_but_not_tickets():
     async with a_host() as host:
         link, house = await host.invite(), host.house
         url = str(host.invitations()[0].message["list-unsubscribe"]).strip("<> ")
@@ -96,7 +95,6 @@ async def test_unsubscribing_stops_invitations_and_reminders_but_no_tickets():
 
 @in_simulated_time
 async def test_a_suppression_also_stops_a_mail_that_is_already_queued():
-    """Notification checks it when it sends."""
     async with a_host(sending=False) as host:
         house = host.house
         job = await host.begin(f"{ADA}, {GRACE}")
@@ -113,7 +111,6 @@ async def test_a_suppression_also_stops_a_mail_that_is_already_queued():
 
 @in_simulated_time
 async def test_people_of_earlier_events_are_invited_only_with_their_consent():
-    """Not those who said no, stopped messages or were erased. Each gets their own language."""
     async with a_host() as host:
         house = host.house
         earlier = await house.open_event(slug="earlier", form=NEWS, pools=[{"key": "main", "capacity": 9}])
@@ -134,8 +131,7 @@ async def test_people_of_earlier_events_are_invited_only_with_their_consent():
 
 
 @in_simulated_time
-async def test_only_the_silent_are_reminded_and_only_twice(monkeypatch):
-    """Not again on the same day."""
+async def test_only_unanswered_invitations_are_reminded_at_most_twice(monkeypatch):
     async with a_host() as host:
         await host.accept(await host.invite())
         await host.decline(await host.invite("bob@example.org"))
@@ -151,16 +147,15 @@ async def test_only_the_silent_are_reminded_and_only_twice(monkeypatch):
 
 @in_simulated_time
 async def test_mails_beyond_the_daily_limit_wait_for_the_next_day(monkeypatch):
-    """The preview and the counts say so."""
     async with a_host(quick(invitations_per_day=2)) as host:
         assert (await host.preview(crowd(3)))["left_today"] == 2
         job, runner = await host.begin(crowd(3)), host.house.service.features.jobs.runner
 
-        async def waits():
+        async def is_waiting():
             state = await host.job(job)
             return (state["status"], state["done"]) == ("waiting", 2)
 
-        await host.until(waits)
+        await host.until(is_waiting)
         record = await runner.records.get("acme", job)
         assert record.document.due_ms % limits.DAY_MS == 0
         assert (await host.listed())["counts"]["unsent"] == 1
@@ -173,8 +168,8 @@ async def test_mails_beyond_the_daily_limit_wait_for_the_next_day(monkeypatch):
 
 
 @in_simulated_time
-async def test_a_repeated_step_sends_nothing_twice(monkeypatch):
-    """Here it fails after the mails were queued, as if the process had been killed."""
+async def test_retried_job_step_sends_no_duplicate_mails(monkeypatch):
+    """The step fails after queueing the mails, as if the process had been killed."""
     update, failures = InvitationStore.update, [Unavailable("killed")]
 
     async def failing_once(*arguments):
@@ -193,7 +188,10 @@ async def test_a_repeated_step_sends_nothing_twice(monkeypatch):
 
 @in_simulated_time
 async def test_a_list_that_spans_blocks_and_steps_is_sent_paged_and_exported():
-    """A later list that does not fit into the last block begins a new one."""
+    """Invitations are stored in blocks.
+
+    A list that does not fit into the last block starts a new one, which leaves a gap in the numbers.
+    """
     async with a_host() as host:
         await host.invite()
         await host.invite(crowd(260))
@@ -210,8 +208,7 @@ async def test_a_list_that_spans_blocks_and_steps_is_sent_paged_and_exported():
 
 
 @in_simulated_time
-async def test_five_thousand_fit_into_one_request_and_no_more():
-    """The body is larger than that of other requests."""
+async def test_request_accepts_at_most_5000_addresses():
     async with a_host(sending=False) as host:
         house = host.house
         too_many = await house.organizer.post(f"{host.base}/invitations", json={"addresses": crowd(5_001)})
@@ -221,8 +218,7 @@ async def test_five_thousand_fit_into_one_request_and_no_more():
 
 
 @in_simulated_time
-async def test_nobody_is_invited_to_an_event_that_takes_no_registrations():
-    """Nor can a series be made of an event for invited people."""
+async def test_closed_event_rejects_invitations_and_invited_only_event_rejects_series():
     async with a_host(invited_only=True) as host:
         house = host.house
         series = await house.organizer.post(
@@ -235,8 +231,8 @@ async def test_nobody_is_invited_to_an_event_that_takes_no_registrations():
 
 
 @in_simulated_time
-async def test_readers_get_no_links():
-    """A link answers for its person."""
+async def test_read_only_key_cannot_see_invitation_links():
+    """Anybody who has a link can answer on behalf of the invitee."""
     async with a_host() as host:
         await host.invite()
         reader = host.house.client(await host.house.new_key("read"))
@@ -244,20 +240,22 @@ async def test_readers_get_no_links():
 
 
 @in_simulated_time
-async def test_somebody_who_was_only_invited_is_exported_and_erased():
-    """With the stored mail, the link, and a message that nobody else got."""
+async def test_unregistered_invitee_is_covered_by_data_export_and_erasure():
     async with a_host() as host:
         house = host.house
         await host.invite(GRACE)
         link = await host.invite(message="Dear Countess")
         export = (await house.organizer.get("/v1/people/export", params={"email": "ADA@example.org"})).json()
-        assert [(kept["event"], kept["invitation"]["message"]) for kept in export["events"]] == [
-            (host.event, "Dear Countess")
-        ]
+        assert [
+            (event_data["event"], event_data["invitation"]["message"]) for event_data in export["events"]
+        ] == [(host.event, "Dear Countess")]
         assert len(export["mails"]) == 1
         await house.organizer.post(f"{host.base}/erasures", json={"email": "ada@example.org"})
         export = (await house.organizer.get("/v1/people/export", params={"email": "ada@example.org"})).json()
-        assert (["invitation" in kept for kept in export["events"]], export["mails"]) == ([False], [])
+        assert (["invitation" in event_data for event_data in export["events"]], export["mails"]) == (
+            [False],
+            [],
+        )
         assert (await house.public.get(f"/v1/invitations/{link}")).status_code == 404
         assert await host.answers() == {"grace": "none"}
         assert "Countess" not in repr(
@@ -266,8 +264,7 @@ async def test_somebody_who_was_only_invited_is_exported_and_erased():
 
 
 @in_simulated_time
-async def test_invitations_are_deleted_with_their_event():
-    """Not if its deletion is refused."""
+async def test_invitations_are_deleted_only_when_event_deletion_succeeds():
     async with a_host() as host:
         house, runner = host.house, host.house.service.features.jobs.runner
         await host.invite()
@@ -287,7 +284,6 @@ async def test_invitations_are_deleted_with_their_event():
 
 @in_simulated_time
 async def test_waiting_mails_are_not_sent_once_registration_is_over():
-    """Nobody could accept them."""
     async with a_host(quick(invitations_per_day=1)) as host:
         job = await host.begin(crowd(2))
         await asyncio.sleep(10)
@@ -298,8 +294,8 @@ async def test_waiting_mails_are_not_sent_once_registration_is_over():
 
 
 @in_simulated_time
-async def test_nobody_is_invited_under_a_pin():
-    """Release 0.7.0 could not read the mails, and its rules know no invitations."""
+async def test_inviting_is_rejected_while_old_rules_are_pinned():
+    """Release 0.7.0 cannot read invitation mails, and its rules do not support invitations."""
     async with a_simulated_house(rules_version=10) as house:
         path = f"/v1/events/{await house.open_event()}/invitations"
         refused = await house.organizer.post(path, json={"addresses": ADA})
@@ -308,8 +304,7 @@ async def test_nobody_is_invited_under_a_pin():
 
 
 @in_simulated_time
-async def test_a_reminder_during_the_sending_does_not_follow_on_the_invitation():
-    """Whichever job comes first sends the invitation, and the other nothing."""
+async def test_reminder_job_sends_no_second_mail_for_a_still_unsent_invitation():
     async with a_host(quick(invitations_per_day=2)) as host:
         await host.invite()
         await host.accept(await host.invite(GRACE), "Grace")
@@ -324,7 +319,6 @@ async def test_a_reminder_during_the_sending_does_not_follow_on_the_invitation()
 
 @in_simulated_time
 async def test_a_request_that_failed_after_starting_its_job_can_be_repeated(monkeypatch):
-    """Also after that job has found nothing to send."""
     async with a_host() as host:
         request = {"json": {"addresses": ADA}, "headers": {"idempotency-key": "once"}}
         with monkeypatch.context() as patch:
@@ -338,8 +332,7 @@ async def test_a_request_that_failed_after_starting_its_job_can_be_repeated(monk
 
 
 @in_simulated_time
-async def test_the_mail_names_host_price_and_day_and_a_reminder_says_what_it_is():
-    """The day is only a request."""
+async def test_invitation_shows_host_price_and_deadline_and_reminder_is_marked():
     async with a_host(**PAID) as host:
         await host.invite(host="Mary", answer_by="2031-04-30", message="Do come.")
         await host.remind()
@@ -351,8 +344,11 @@ async def test_the_mail_names_host_price_and_day_and_a_reminder_says_what_it_is(
 
 
 @in_simulated_time
-async def test_those_without_an_answer_hear_of_a_cancellation():
-    """Once, and also beyond the daily limit. Not those who said no, or never got their invitation."""
+async def test_event_cancellation_is_mailed_to_invitees_who_have_not_answered():
+    """The daily limit does not apply.
+
+    Grace declined and Eve's invitation was never sent, so neither gets a mail.
+    """
     async with a_host(quick(invitations_per_day=3)) as host:
         await host.decline(await host.invite(GRACE))
         await host.accept(await host.invite("Bob <bob@example.org>"), "Bob")
@@ -366,8 +362,7 @@ async def test_those_without_an_answer_hear_of_a_cancellation():
 
 
 @in_simulated_time
-async def test_invitations_are_deleted_with_the_answers(monkeypatch):
-    """When the event's period for keeping answers is over."""
+async def test_invitations_are_deleted_when_answer_retention_ends(monkeypatch):
     async with a_host(answers_kept_days=1) as host:
         link = await host.invite()
         monkeypatch.setattr("veltrix.organizers.privacy.answer_retention.answers_expire_ms", lambda _: 0)
@@ -378,8 +373,7 @@ async def test_invitations_are_deleted_with_the_answers(monkeypatch):
 
 
 @in_simulated_time
-async def test_sending_rests_while_people_register_for_another_event():
-    """Of 5,000 invitations, none is prepared while a crowd waits for its decisions."""
+async def test_sending_pauses_during_a_registration_rush_for_another_event():
     async with a_host(sending=False) as host:
         house = host.house
         gateway, other = house.service.base.submitter.gateway, await house.open_event(slug="other")
@@ -404,8 +398,7 @@ async def test_sending_rests_while_people_register_for_another_event():
 
 
 @in_simulated_time
-async def test_the_preview_has_doubtful_people_first_and_all_who_are_left_out():
-    """However long the list is."""
+async def test_preview_lists_doubtful_entries_first_and_every_excluded_address():
     async with a_host() as host:
         preview = await host.preview(
             f"{crowd(30)}\nBob King, Sales <bob@example.org>\nada@gmial.com" + "\nx@" * 25

@@ -1,4 +1,4 @@
-"""The pages behind an invitation's link, and the public page of an event for invited people."""
+"""Tests for the invitation pages and the public page of an invitation-only event."""
 
 import re
 
@@ -25,8 +25,8 @@ async def say_yes(host, link, **fields):
 
 @pytest.mark.parametrize("method", ["GET", "HEAD"])
 @in_simulated_time
-async def test_opening_links_changes_nothing_and_is_not_stored(method):
-    """Before and after a yes, as a mail scanner does."""
+async def test_opening_invitation_links_changes_nothing_and_is_not_cached(method):
+    """Mail scanners open links automatically."""
     async with a_host(invited_only=True) as host:
         link, house = await host.invite(), host.house
         for answer in ("none", "yes"):
@@ -46,7 +46,7 @@ async def test_opening_links_changes_nothing_and_is_not_stored(method):
 
 
 @in_simulated_time
-async def test_one_button_says_yes_and_another_takes_it_back():
+async def test_invitee_accepts_and_declines_without_exposing_the_order_link():
     """Only the browser that ordered gets the order's link; a forwarded invitation never shows it."""
     async with a_host(invited_only=True) as host:
         link, public = await host.invite(message="Do <b>come</b>.", companions=1), host.house.public
@@ -74,25 +74,23 @@ async def test_one_button_says_yes_and_another_takes_it_back():
 
 
 @in_simulated_time
-async def test_somebody_without_a_name_is_asked_for_it():
-    """The organizer pasted only the address."""
+async def test_invitee_without_a_name_must_enter_one():
     async with a_host() as host:
         link = await host.invite(GRACE)
         assert (await say_yes(host, link, name=" ")).status_code == 422
         assert (await say_yes(host, link, name="Grace Hopper")).status_code == 303
 
 
-@pytest.mark.parametrize(("changes", "more"), [(PAID, {}), ({"form": FOOD}, {"q.food": "Fish"})])
+@pytest.mark.parametrize(("changes", "extra_fields"), [(PAID, {}), ({"form": FOOD}, {"q.food": "Fish"})])
 @in_simulated_time
-async def test_prices_and_questions_lead_to_the_checkout(changes, more):
-    """It has the name, and an address that cannot be changed."""
+async def test_price_or_questions_lead_to_a_prefilled_checkout_with_fixed_address(changes, extra_fields):
     async with a_host(invited_only=True, **changes) as host:
         link, public = await host.invite(), host.house.public
         assert f'href="/i/{link}/order?lang=en"' in (await public.get(f"/i/{link}")).text
         form = await public.get(f"/i/{link}/order?step=details&n.std=1")
         assert 'value="Ada Lovelace"' in form.text
         assert re.search(r'<input(?=[^>]*value="ada@example.org")[^>]* readonly', form.text)
-        fields = hidden_fields(form) | {"name": "Ada", "s0.category": "std", **more}
+        fields = hidden_fields(form) | {"name": "Ada", "s0.category": "std", **extra_fields}
         assert (
             await public.post(f"/i/{link}/order", data=fields | {"email": "eve@example.org"})
         ).status_code == 422
@@ -104,8 +102,7 @@ async def test_prices_and_questions_lead_to_the_checkout(changes, more):
 
 @pytest.mark.parametrize("waitlist", [None, {"size": 2}])
 @in_simulated_time
-async def test_a_full_event_offers_its_waitlist_or_says_so(waitlist):
-    """No stays possible."""
+async def test_full_event_offers_its_waitlist_if_any_and_allows_declining(waitlist):
     async with a_host(waitlist=waitlist) as host:
         link, public = await host.invite(), host.house.public
         await host.register("Bob", seats=3)
@@ -117,8 +114,7 @@ async def test_a_full_event_offers_its_waitlist_or_says_so(waitlist):
 
 
 @in_simulated_time
-async def test_the_public_finds_no_way_into_an_event_for_invited_people():
-    """No list has it, its page has no form, and a form that is sent anyway is refused."""
+async def test_invited_only_event_is_unlisted_and_rejects_public_registration():
     async with a_host(invited_only=True) as host:
         public = host.house.public
         await host.house.open_event(slug="open", title="Open day")
@@ -143,8 +139,7 @@ async def test_the_public_finds_no_way_into_an_event_for_invited_people():
 
 
 @in_simulated_time
-async def test_a_withdrawn_invitation_and_a_cancelled_event_say_so():
-    """Neither has a button."""
+async def test_page_explains_a_revoked_invitation_or_cancelled_event():
     async with a_host() as host:
         withdrawn, link, house = await host.invite(GRACE), await host.invite(), host.house
         await house.organizer.delete(f"{host.base}/invitations/1")
@@ -157,7 +152,6 @@ async def test_a_withdrawn_invitation_and_a_cancelled_event_say_so():
 
 @in_simulated_time
 async def test_invited_people_need_no_approval():
-    """Their pages do not speak of applying."""
     async with a_host(needs_approval=True) as host:
         link, public = await host.invite(), host.house.public
         assert "Send application" in (await public.get(f"/e/{host.event}")).text
@@ -168,8 +162,7 @@ async def test_invited_people_need_no_approval():
 
 @pytest.mark.parametrize("query", ["", "?answer=no"])
 @in_simulated_time
-async def test_an_accepted_invitation_says_that_payment_is_due_and_where_the_order_is(query):
-    """Also where no mail can bring its link."""
+async def test_accepted_unpaid_invitation_asks_for_payment_and_points_to_the_order(query):
     async with a_host(**PAID) as host:
         link = await host.invite()
         await host.accept(link)

@@ -1,4 +1,6 @@
-"""Guests add companions, organizers approve whom they declined, and strangers learn nothing private."""
+"""Tests for events that require an invitation or approval: adding companions, approving declined
+applications, and hiding details from the public.
+"""
 
 import pytest
 
@@ -16,15 +18,14 @@ async def add_ticket(house, link):
     return await house.public.post(f"/v1/registrations/{link}/seats", json={"category": "std"})
 
 
-async def applied(house, event, name="Ada", **more):
-    """The path of the application."""
-    response = await house.register(event, person(name, **more))
+async def applied(house, event, name="Ada", **order_fields):
+    """Apply for the event, and return the application's API path."""
+    response = await house.register(event, person(name, **order_fields))
     return f"/v1/registrations/{response.json()['registration']['id']}"
 
 
 @in_simulated_time
-async def test_a_guest_adds_the_companions_of_their_invitation_and_no_more():
-    """Transferring the companion's ticket makes no room for another."""
+async def test_guest_can_add_companions_only_up_to_the_invitation_limit():
     async with a_host(invited_only=True) as host:
         invitation, public = await host.invite(companions=1), host.house.public
         link = (await host.accept(invitation)).json()["link"]
@@ -44,7 +45,6 @@ async def test_a_guest_adds_the_companions_of_their_invitation_and_no_more():
 
 @in_simulated_time
 async def test_a_companion_needs_an_invitation_a_seat_and_an_open_sale():
-    """Their price is due."""
     async with a_host(**PAID) as host:
         house = host.house
         link = (await host.accept(await host.invite(companions=3))).json()["link"]
@@ -58,7 +58,6 @@ async def test_a_companion_needs_an_invitation_a_seat_and_an_open_sale():
 
 @pytest.mark.parametrize(("taken", "status"), [(1, "confirmed"), (3, "waitlisted")])
 async def test_a_declined_application_can_be_approved(taken, status):
-    """On the person's page. The note is no longer shown."""
     async with a_console() as (house, _, browser):
         event, member = await house.open_event(needs_approval=True, categories=[FREE]), await browser()
         path = await applied(house, event)
@@ -72,26 +71,24 @@ async def test_a_declined_application_can_be_approved(taken, status):
 
 
 @pytest.mark.parametrize(
-    ("settings", "more", "refusal"),
+    ("settings", "order_fields", "refusal"),
     [
         ({"one_application": True}, {}, "already_registered"),
         ({"one_per_email": True}, {}, "already_registered"),
         ({"access_codes": [{"code": "SESAME", "uses": 1}]}, {"access_code": "SESAME"}, "access_code_used_up"),
     ],
 )
-async def test_neither_applying_again_nor_a_late_approval_passes_a_limit(settings, more, refusal):
-    """A declined person can apply again, and then that application counts."""
+async def test_reapplying_and_late_approval_respect_registration_limits(settings, order_fields, refusal):
     async with a_house() as house:
         event = await house.open_event(needs_approval=True, **settings)
-        first = await applied(house, event, **more)
-        assert problem(await house.register(event, person("Ada", **more))) == refusal
+        first = await applied(house, event, **order_fields)
+        assert problem(await house.register(event, person("Ada", **order_fields))) == refusal
         await house.organizer.post(f"{first}/decline")
-        await applied(house, event, **more)
+        await applied(house, event, **order_fields)
         assert problem(await house.organizer.post(f"{first}/approve")) == refusal
 
 
-async def test_an_erasure_withdraws_the_applications_of_its_person():
-    """A declined one cannot be approved any more."""
+async def test_erasure_cancels_open_applications_and_blocks_approval():
     async with a_house() as house:
         event = await house.open_event(needs_approval=True)
         paths = [await applied(house, event, name) for name in ("Ada", "Ada", "Bob")]
@@ -102,8 +99,7 @@ async def test_an_erasure_withdraws_the_applications_of_its_person():
         assert problem(await house.organizer.post(f"{paths[0]}/approve")) == "person_erased"
 
 
-async def test_the_console_shows_who_waits_and_who_is_invited():
-    """Before anybody has a ticket."""
+async def test_console_shows_applicants_and_invite_link_before_any_ticket_exists():
     async with a_console() as (house, _, browser):
         event, member = await house.open_event(needs_approval=True), await browser()
         await applied(house, event)
@@ -115,7 +111,6 @@ async def test_the_console_shows_who_waits_and_who_is_invited():
 @pytest.mark.parametrize("hides", [True, False])
 @in_simulated_time
 async def test_only_invited_people_read_hidden_details(hides):
-    """Strangers do not find them in the notice of a new venue either."""
     details = {"venue": "Secret Lane", "description": "Secret words"}
     async with a_host(invited_only=True, hides_details=hides, **details) as host:
         link, event, public = await host.invite(), host.event, host.house.public
@@ -135,7 +130,6 @@ async def test_only_invited_people_read_hidden_details(hides):
 
 
 async def test_the_public_api_omits_the_pool_of_a_hidden_ticket():
-    """The organizer sees it."""
     pools = [{"key": "main", "capacity": 3}, {"key": "press", "capacity": 2}]
     tickets = [FREE | {"pools": ["main"]}, {"key": "vip", "hidden": True, "pools": ["main", "press"]}]
     async with a_house() as house:
@@ -146,7 +140,6 @@ async def test_the_public_api_omits_the_pool_of_a_hidden_ticket():
 
 
 async def test_an_added_companion_is_asked_the_tickets_questions():
-    """The ticket is added once, with its answer."""
     meal = {"key": "meal", "label": "Meal", "scope": "seat", "required": True}
     async with a_host(invited_only=True) as host:
         public = host.house.public

@@ -1,4 +1,4 @@
-"""What the books of a month say about the transfers of bank statements."""
+"""Tests for how imported bank transfers appear in the books (the monthly accounting export)."""
 
 from tests.support.console.browsing import a_console
 from tests.support.house import a_house
@@ -10,8 +10,7 @@ from tests.support.payments.transfers import TERMS, paid_by_transfer
 from tests.support.series.series import jump
 
 
-async def test_a_row_has_payer_reference_and_kind():
-    """The payer is the one on the statement, and the reference the one that people know."""
+async def test_payment_rows_show_the_statement_payer_and_payment_reference():
     async with a_house() as house:
         jump(house, "2031-01-02T12:00")
         office = Office(house, await house.open_event(**TERMS))
@@ -27,8 +26,7 @@ async def test_a_row_has_payer_reference_and_kind():
         ]
 
 
-async def test_open_questions_of_the_month_are_mentioned():
-    """The console asks before it makes the books, and the job counts them. Other months do not count."""
+async def test_console_and_job_report_unmatched_payments_of_the_exported_month():
     async with a_console() as (house, _, browser):
         await house.open_event(**TERMS)
         await Treasurer(house).results(*(f"2026-{day},9.00,Kim,{IBAN},Gift" for day in ("04-20", "05-21")))
@@ -37,11 +35,11 @@ async def test_open_questions_of_the_month_are_mentioned():
         await member.send({"action": "workbook", "month": "2026-04"})
         assert "1 bank transfer from this month needs your decision" in member.asked
 
-        async def done():
+        async def finished_job():
             (job,) = (await house.organizer.get("/v1/jobs")).json()["items"]
             return job["status"] == "done" and job
 
-        assert (await eventually(done))["open_questions"] == 1
+        assert (await eventually(finished_job))["open_questions"] == 1
         assert "1 bank transfer from this month needs" in await member.open("/console/finances/books")
         await member.send({"action": "workbook", "month": "2026-03"})
         assert member.asked == ""

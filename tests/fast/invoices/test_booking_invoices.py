@@ -1,4 +1,7 @@
-"""One invoice for dates that were booked together, also when one of them is given up."""
+"""Tests for the single invoice that covers a booking of several dates (occurrences), and for its corrections.
+
+`invoices()` returns an (is cancellation, total) pair for each document.
+"""
 
 from dataclasses import replace
 
@@ -26,21 +29,20 @@ def _corrected_at_once(monkeypatch):
 
 
 async def differences(house):
-    """By what the documents of this month and its money differ, for whatever reason."""
+    """Return the amounts by which this month's invoices and payments differ, one for each cause."""
     sums = (await sheets_of_month(house))[2]
     return [row[-1] for row in sums[4:]]
 
 
-async def test_one_invoice_has_all_dates():
-    """It comes once they are paid. If somebody gives a date back, there is a new one for the others."""
+async def test_paid_booking_gets_one_invoice_that_is_reissued_after_a_refund():
     async with a_shop(partitions=3) as (house, provider, _):
         await house.organizer.put("/v1/invoice-details", json=SELLER)
         links = await a_course(house, provider, invoice=COMPANY)
 
-        async def written():
+        async def issued_invoices():
             return await invoices(house, links[0])
 
-        assert await eventually(written) == [(False, 3 * CARD)]
+        assert await eventually(issued_invoices) == [(False, 3 * CARD)]
         assert await differences(house) == [0, 0, 0, 0], "the money of each date is for this invoice"
         assert await invoices(house, links[2]) == [(False, 3 * CARD)], "all dates show the same one"
         second = (await house.public.get(f"/v1/registrations/{links[1]}")).json()["registration"]["id"]
@@ -54,44 +56,41 @@ async def test_one_invoice_has_all_dates():
         assert await invoices(house, links[0]) == [(False, 3 * CARD), (True, 3 * CARD), (False, 2 * CARD)]
 
 
-async def test_somebody_asks_for_it_later():
-    """On the page of any date. The XML names the day of each line."""
+async def test_booking_invoice_can_be_requested_later_from_any_date():
     async with a_shop() as (house, provider, _):
         await house.organizer.put("/v1/invoice-details", json=SELLER)
         links = await a_course(house, provider)
         headers = {"idempotency-key": "k" * 40}
         path = f"/v1/registrations/{links[1]}/invoices"
-        answer = await house.public.post(path, json={"buyer": COMPANY}, headers=headers)
-        assert answer.status_code == 200, answer.text
-        (made,) = answer.json()["items"]
-        assert made["total_minor"] == 3 * CARD
-        xml = (await house.public.get(f"{path}/{made['id']}/xml")).text
+        response = await house.public.post(path, json={"buyer": COMPANY}, headers=headers)
+        assert response.status_code == 200, response.text
+        (invoice,) = response.json()["items"]
+        assert invoice["total_minor"] == 3 * CARD
+        xml = (await house.public.get(f"{path}/{invoice['id']}/xml")).text
         assert xml.count("<ram:IncludedSupplyChainTradeLineItem>") == 3
-        assert (await house.public.get(f"{path}/{made['id']}/pdf")).content.startswith(b"%PDF")
+        assert (await house.public.get(f"{path}/{invoice['id']}/pdf")).content.startswith(b"%PDF")
 
 
-async def test_somebody_asks_for_it_after_changing_the_first_date():
-    """The invoice has the new date, and the others."""
+async def test_invoice_requested_after_rebooking_the_first_date_covers_all_dates():
     async with a_house() as house:
         await house.organizer.put("/v1/invoice-details", json=SELLER)
         series = await a_series(house, event=await house.open_event(**TIMES, **PRICED), changeable_until=24)
-        dates = [each["event"] for each in await dates_of(house, series)]
-        made = (await book(house, booking(dates[:3], payment="at_door"))).json()
-        first, second, _ = (each["link"] for each in made["dates"])
+        dates = [occurrence["event"] for occurrence in await dates_of(house, series)]
+        booked = (await book(house, booking(dates[:3], payment="at_door"))).json()
+        first, second, _ = (occurrence["link"] for occurrence in booked["dates"])
         await house.public.post(f"/r/{first}/date", data={"key": strong_key(), "date": dates[3]})
         assert "Create invoice" in (await house.public.get(f"/r/{second}/invoice")).text
         await house.public.post(f"/r/{second}/invoice", data={"key": strong_key()})
         assert await invoices(house, second) == [(False, 3 * CARD)]
 
 
-async def test_people_order_it_with_their_dates():
-    """The page asks for the company. An invoice over more than 250 euros for all dates needs its address."""
+async def test_booking_form_requires_an_address_for_an_invoice_over_250_euros():
     async with a_shop(starts_at="2031-03-18T19:00", ends_at="2031-03-18T21:00") as (house, _, event):
         await house.organizer.put("/v1/invoice-details", json=SELLER)
         series = await a_series(house, event=event)
-        dates = [each["event"] for each in await dates_of(house, series)]
+        dates = [occurrence["event"] for occurrence in await dates_of(house, series)]
         page = f"/e/acme/{series}/dates"
-        form = {"ticket": "vip", "seats": "1"} | {f"d.{each}": "1" for each in dates}
+        form = {"ticket": "vip", "seats": "1"} | {f"d.{occurrence}": "1" for occurrence in dates}
         assert "I need an invoice" in (await house.public.get(page, params=form)).text
         form |= {"key": strong_key(), "name": "Ada", "email": "ada@example.org"}
         form |= {"invoice": "true", "invoice.name": "Example Engines Ltd"}
@@ -105,76 +104,73 @@ async def test_people_order_it_with_their_dates():
 
 @pytest.mark.parametrize("changes", [False, True])
 async def test_a_receipt_waits_until_all_dates_are_paid(changes):
-    """Also if nothing is due for the first one: it is paid, or was changed."""
     async with a_house() as house:
         await house.organizer.put("/v1/invoice-details", json=SELLER | {"receipts": True})
         series = await a_series(house, event=await house.open_event(**TIMES, **PRICED), changeable_until=24)
-        dates = [each["event"] for each in await dates_of(house, series)]
-        made = (await book(house, booking(dates[:2], invoice=COMPANY, payment="at_door"))).json()
-        first, second = (each["link"] for each in made["dates"])
+        dates = [occurrence["event"] for occurrence in await dates_of(house, series)]
+        booked = (await book(house, booking(dates[:2], invoice=COMPANY, payment="at_door"))).json()
+        first, second = (occurrence["link"] for occurrence in booked["dates"])
 
         async def pay(link):
-            found = (await house.public.get(f"/v1/registrations/{link}")).json()["registration"]
+            registration = (await house.public.get(f"/v1/registrations/{link}")).json()["registration"]
             paid = {"amount_minor": CARD, "source": "at_door"}
             assert (
-                await house.organizer.post(f"/v1/registrations/{found['id']}/payments", json=paid)
+                await house.organizer.post(f"/v1/registrations/{registration['id']}/payments", json=paid)
             ).is_success
 
-        own = first
+        current_link = first
         if changes:
             moved = await house.public.post(f"/r/{first}/date", data={"key": strong_key(), "date": dates[3]})
-            own = moved.headers["location"].split("/r/")[1].partition("?")[0]
-        await pay(own)
-        asked = await house.public.post(
+            current_link = moved.headers["location"].split("/r/")[1].partition("?")[0]
+        await pay(current_link)
+        response = await house.public.post(
             f"/v1/registrations/{second}/invoices",
             json={"buyer": COMPANY},
             headers={"idempotency-key": strong_key()},
         )
-        assert (asked.status_code, await invoices(house, second)) == (409, [])
+        assert (response.status_code, await invoices(house, second)) == (409, [])
         await pay(second)
         assert await eventually(lambda: invoices(house, second)) == [(False, 2 * CARD)]
-        assert await invoices(house, own) == await invoices(house, second)
+        assert await invoices(house, current_link) == await invoices(house, second)
 
 
-async def test_a_rebooked_date_stays_on_the_invoice_for_all():
-    """With its new day."""
+async def test_rebooked_date_stays_on_the_booking_invoice():
     async with a_shop(starts_at="2031-03-18T19:00", ends_at="2031-03-18T21:00") as (house, provider, event):
         await house.organizer.put("/v1/invoice-details", json=SELLER)
         series = await a_series(house, event=event, changeable_until=24)
-        dates = [each["event"] for each in await dates_of(house, series)]
-        made = (await book(house, booking(dates[:2], invoice=COMPANY))).json()
-        payment = await begun(house, made["dates"][0]["link"])
+        dates = [occurrence["event"] for occurrence in await dates_of(house, series)]
+        booked = (await book(house, booking(dates[:2], invoice=COMPANY))).json()
+        payment = await begun(house, booked["dates"][0]["link"])
         provider.pay(payment["id"])
         await noticed(house, payment["id"])
-        first, second = (each["link"] for each in made["dates"])
+        first, second = (occurrence["link"] for occurrence in booked["dates"])
 
-        async def written():
+        async def issued_invoices():
             return await invoices(house, first)
 
-        assert await eventually(written) == [(False, 2 * CARD)]
+        assert await eventually(issued_invoices) == [(False, 2 * CARD)]
         moved = await house.public.post(f"/r/{second}/date", data={"key": strong_key(), "date": dates[3]})
         assert moved.status_code == 303, moved.text
-        new = moved.headers["location"].split("/r/")[1].partition("?")[0]
+        new_link = moved.headers["location"].split("/r/")[1].partition("?")[0]
 
         async def corrected():
             return len(await invoices(house, first)) == 3
 
         await eventually(corrected)
         assert (await invoices(house, first))[-1] == (False, 2 * CARD)
-        assert await invoices(house, new) == await invoices(house, first)
+        assert await invoices(house, new_link) == await invoices(house, first)
         assert await differences(house) == [0, 0, 0, 0]
 
 
-async def test_an_invoice_that_asks_for_money_is_paid_once_that_came_for_all_dates():
-    """At the door, in one sum."""
+async def test_booking_invoice_is_settled_by_one_payment_for_all_dates():
     async with a_shop(partitions=3) as (house, _, _event):
         await house.organizer.put("/v1/invoice-details", json=SELLER)
         events = await open_dates(house, [3, 3], **PRICED)
-        made = (await book(house, booking(events, payment="at_door", invoice=COMPANY))).json()
-        path = f"/v1/registrations/{made['dates'][0]['link']}/invoices"
+        booked = (await book(house, booking(events, payment="at_door", invoice=COMPANY))).json()
+        path = f"/v1/registrations/{booked['dates'][0]['link']}/invoices"
 
         async def settled():
-            return [each["settled"] for each in (await house.public.get(path)).json()["items"]]
+            return [invoice["settled"] for invoice in (await house.public.get(path)).json()["items"]]
 
         assert await eventually(settled) == [False]
         first = (await house.public.get(path.removesuffix("/invoices"))).json()["registration"]["id"]
@@ -185,15 +181,14 @@ async def test_an_invoice_that_asks_for_money_is_paid_once_that_came_for_all_dat
 
 
 async def last_xml(house, registration):
-    """The XML of the newest document."""
+    """Return the XML of the registration's newest document."""
     path = f"/v1/registrations/{registration}/invoices"
     *_, last = (await house.organizer.get(path)).json()["items"]
     return (await house.organizer.get(f"{path}/{last['id']}/xml")).text
 
 
 @pytest.mark.parametrize("asked", [True, False])
-async def test_a_new_invoice_has_the_day_to_which_a_date_was_moved(asked):
-    """If the organizer writes it again, and if it is corrected because the first date is given back."""
+async def test_reissued_invoice_shows_the_new_day_of_a_rescheduled_date(asked):
     async with a_shop() as (house, _, _event):
         events, (first, *_) = await at_the_door(house)
         later = {"starts_at": "2032-02-03T19:00", "ends_at": "2032-02-03T21:00"}
@@ -210,7 +205,6 @@ async def test_a_new_invoice_has_the_day_to_which_a_date_was_moved(asked):
 
 
 async def test_a_corrected_invoice_does_not_ask_for_what_was_paid():
-    """All dates were paid at the door after the invoice was written, and then the first one is given back."""
     async with a_shop() as (house, _, _event):
         _, (first, *_) = await at_the_door(house)
         path = f"/v1/registrations/{first}"
@@ -226,11 +220,11 @@ async def test_a_corrected_invoice_does_not_ask_for_what_was_paid():
 
 
 async def corrected_later(house, first):
-    """The documents after their correction, for which the clock is turned forward."""
+    """Advance the clock until the outdated invoice is corrected, and return the documents."""
     path = f"/v1/registrations/{first}/invoices"
 
     async def outdated():
-        return any(each["outdated"] for each in (await house.organizer.get(path)).json()["items"])
+        return any(invoice["outdated"] for invoice in (await house.organizer.get(path)).json()["items"])
 
     async def corrected():
         wall_clock.advance(60_000)
@@ -242,64 +236,60 @@ async def corrected_later(house, first):
 
 
 async def looked_at(house, path):
-    """Ask for a change, and wait until the platform has seen it and leaves the booking alone for a while."""
+    """Request a change, and wait until the invoice check is rescheduled for after the quiet period."""
 
-    async def document():
-        (found,) = await house.documents.due("invoice_check", 2**52, 1) or [None]
-        return found
+    async def scheduled_check():
+        (check,) = await house.documents.due("invoice_check", 2**52, 1) or [None]
+        return check
 
-    before, quiet_ms = await document(), house.clock.now_ms() + 60_000
+    before, quiet_ms = await scheduled_check(), house.clock.now_ms() + 60_000
     assert (await house.organizer.post(path, json={})).status_code == 200
 
-    async def rests():
-        found = await document()
-        return found is not None and found != before and found.due_ms >= quiet_ms
+    async def is_deferred():
+        check = await scheduled_check()
+        return check is not None and check != before and check.due_ms >= quiet_ms
 
-    await eventually(rests)
+    await eventually(is_deferred)
 
 
 @pytest.mark.parametrize("what", ["given back", "called off"])
-async def test_a_course_that_ends_has_one_cancellation(monkeypatch, what):
-    """Its dates end one after the other, and there are no invoices for what is left in between."""
+async def test_cancelling_all_dates_issues_one_cancellation_and_no_interim_invoices(monkeypatch, what):
     async with a_shop(partitions=3) as (house, _, _event):
         events, (first, *_) = await at_the_door(house)
         monkeypatch.setattr(limits, "INVOICE_QUIET_S", 60.0)
-        paths = [f"/v1/events/{each}/cancel" for each in events]
+        paths = [f"/v1/events/{event}/cancel" for event in events]
         for path in paths if what == "called off" else [f"/v1/registrations/{first}/dates/cancel"]:
             await looked_at(house, path)
         assert await corrected_later(house, first) == [(False, 3 * CARD), (True, 3 * CARD)]
 
 
-async def test_a_paid_date_stays_on_the_invoice_until_its_money_goes_back(monkeypatch):
-    """Like a single ticket. After a part has gone back, the rest is neither called kept nor asked for."""
+async def test_cancelled_paid_date_stays_on_the_invoice_until_refunded(monkeypatch):
     async with a_shop() as (house, _, _event):
         _, (first, second, _) = await at_the_door(house)
         monkeypatch.setattr(limits, "INVOICE_QUIET_S", 60.0)
         path = f"/v1/registrations/{first}"
         await house.organizer.post(f"{path}/dates/payments", json={"amount_minor": 3 * CARD})
         await house.organizer.post(f"/v1/registrations/{second}/cancel", json={})
-        (holds,) = (await house.organizer.get(f"{path}/invoices")).json()["items"]
-        assert (holds["outdated"], holds["settled"]) == (False, True)
+        (current_invoice,) = (await house.organizer.get(f"{path}/invoices")).json()["items"]
+        assert (current_invoice["outdated"], current_invoice["settled"]) == (False, True)
         await house.organizer.post(f"/v1/registrations/{second}/payments", json={"amount_minor": -1000})
         assert (await corrected_later(house, first))[1:] == [(True, 3 * CARD), (False, 3 * CARD - 1000)]
         xml = await last_xml(house, first)
         assert ("not refunded so far" in xml, "<ram:DuePayableAmount>0.00<" in xml) == (True, True)
 
 
-async def test_an_invoice_in_the_middle_of_a_course_names_no_past_day_to_pay():
-    """The one before the course names its first day."""
+async def test_invoice_issued_mid_course_shows_no_due_date_in_the_past():
     async with a_shop() as (house, _, _event):
         _, (first, *_) = await at_the_door(house)
-        found = await house.service.base.ports.queries.registration(first)
-        ((invoice, said),) = await house.service.features.invoices.read(found)
-        assert "at the entrance of the event on" in str(sheet_of(invoice, said).data)
+        registration = await house.service.base.ports.queries.registration(first)
+        ((invoice, texts),) = await house.service.features.invoices.read(registration)
+        assert "at the entrance of the event on" in str(sheet_of(invoice, texts).data)
         late = replace(invoice, date="2040-01-01")
-        assert "at the entrance." in str(sheet_of(replace(late, ends="2040-01-08"), said).data)
-        assert "entrance" not in str(sheet_of(late, said).data), "all dates are over"
+        assert "at the entrance." in str(sheet_of(replace(late, ends="2040-01-08"), texts).data)
+        assert "entrance" not in str(sheet_of(late, texts).data), "all dates are over"
 
 
-async def test_a_date_is_corrected_long_after_the_last_one():
-    """Nobody looks at the booking by then, unless something changes."""
+async def test_refund_corrects_the_invoice_after_scheduled_checks_have_ended():
     async with a_shop() as (house, _, _event):
         _, (first, second, _) = await at_the_door(house)
         await house.organizer.post(
@@ -307,10 +297,10 @@ async def test_a_date_is_corrected_long_after_the_last_one():
         )
         wall_clock.advance(20 * 365 * limits.DAY_MS)
 
-        async def rests():
+        async def has_no_scheduled_check():
             return not await house.documents.due("invoice_check", 2**52, 1)
 
-        await eventually(rests)
+        await eventually(has_no_scheduled_check)
         wall_clock.advance(-20 * 365 * limits.DAY_MS)
         await house.organizer.post(f"/v1/registrations/{second}/money-returns", json={"percent": 20})
 
@@ -320,37 +310,38 @@ async def test_a_date_is_corrected_long_after_the_last_one():
         await eventually(corrected)
 
 
-async def test_whoever_gets_a_date_does_not_get_the_invoice_for_all():
-    """It stays that of the buyer."""
+async def test_new_holder_of_a_date_cannot_see_the_booking_invoice():
     async with a_shop() as (house, _, _event):
         _, ids = await at_the_door(house)
-        for each in ids[:2]:
-            to = {"contact": {"name": "Grace", "email": "grace@example.org"}}
-            given = await house.organizer.post(f"/v1/registrations/{each}/transfer", json=to)
-            assert given.status_code == 200, given.text
-            link = house.service.base.signer.link(each, 2)
-            theirs = (await house.public.get(f"/v1/registrations/{link}/invoices")).json()
-            assert (theirs["items"], theirs["may_ask"]) == ([], False)
+        for registration_id in ids[:2]:
+            transfer = {"contact": {"name": "Grace", "email": "grace@example.org"}}
+            response = await house.organizer.post(
+                f"/v1/registrations/{registration_id}/transfer", json=transfer
+            )
+            assert response.status_code == 200, response.text
+            link = house.service.base.signer.link(registration_id, 2)
+            listing = (await house.public.get(f"/v1/registrations/{link}/invoices")).json()
+            assert (listing["items"], listing["may_ask"]) == ([], False)
 
 
-async def test_whoever_gets_a_single_ticket_of_a_later_date_gets_no_invoice_for_it():
-    """It stays on that of the buyer, which is not written again for that."""
+async def test_transferred_ticket_of_a_later_date_stays_on_the_buyers_invoice():
     async with a_shop() as (house, _, _event):
         await house.organizer.put("/v1/invoice-details", json=SELLER)
         body = booking(await open_dates(house, [3, 3], **PRICED), payment="at_door", invoice=COMPANY)
         body["dates"][1]["seats"] *= 2
-        first, second = (each["link"] for each in (await book(house, body)).json()["dates"])
-        given = (await house.public.get(f"/v1/registrations/{second}")).json()["registration"]["id"]
-        to = {"contact": {"name": "Grace", "email": "grace@example.org"}, "seat": 2}
-        assert (await house.organizer.post(f"/v1/registrations/{given}/transfer", json=to)).status_code == 200
-        link = house.service.base.signer.link(received_id(given, 2), 1)
+        first, second = (occurrence["link"] for occurrence in (await book(house, body)).json()["dates"])
+        registration_id = (await house.public.get(f"/v1/registrations/{second}")).json()["registration"]["id"]
+        transfer = {"contact": {"name": "Grace", "email": "grace@example.org"}, "seat": 2}
+        assert (
+            await house.organizer.post(f"/v1/registrations/{registration_id}/transfer", json=transfer)
+        ).status_code == 200
+        link = house.service.base.signer.link(received_id(registration_id, 2), 1)
         assert not (await house.public.get(f"/v1/registrations/{link}/invoices")).json()["may_ask"]
-        (holds,) = (await house.public.get(f"/v1/registrations/{first}/invoices")).json()["items"]
-        assert (holds["total_minor"], holds["outdated"]) == (3 * CARD, False)
+        (current_invoice,) = (await house.public.get(f"/v1/registrations/{first}/invoices")).json()["items"]
+        assert (current_invoice["total_minor"], current_invoice["outdated"]) == (3 * CARD, False)
 
 
-async def test_a_date_that_somebody_does_not_have_any_more_moves_without_a_new_invoice():
-    """What is left of its price is on the invoice, with the day that it had."""
+async def test_rescheduling_a_date_the_buyer_cancelled_issues_no_new_invoice():
     async with a_shop() as (house, _, _event):
         events, (first, second, _) = await at_the_door(house)
         await house.organizer.post(
@@ -369,8 +360,8 @@ async def test_a_date_that_somebody_does_not_have_any_more_moves_without_a_new_i
         assert await corrected()
 
 
-async def test_the_books_have_a_credit_note_that_was_still_waiting(monkeypatch):
-    """Otherwise they would count the cancelled course as a sale."""
+async def test_books_include_a_pending_credit_note(monkeypatch):
+    """Otherwise the books would count the cancelled course as a sale."""
     async with a_shop() as (house, _, _event):
         _, (first, *_) = await at_the_door(house)
         monkeypatch.setattr(limits, "INVOICE_QUIET_S", 3_600.0)

@@ -1,4 +1,4 @@
-"""A document looks as it did when it was written."""
+"""Tests for the country names printed on invoices, which must not change after issue."""
 
 import msgspec
 
@@ -6,21 +6,21 @@ from tests.support.invoices.business import ADDRESS, a_business, invoiced, regis
 from veltrix.invoices.layout import sheet_of
 
 
-async def test_a_buyer_abroad_reads_the_sellers_country():
-    """Not one at home, and not on a document that was written without it."""
+async def test_seller_country_is_printed_only_for_foreign_buyers():
+    """An older invoice, stored without a `look`, never shows the country."""
     async with a_business() as (house, event):
-        for buyer, named in ((ADDRESS, True), (ADDRESS | {"country": "DE"}, False)):
-            made, link = await registered(house, event, buyer["country"])
+        for buyer, shows_country in ((ADDRESS, True), (ADDRESS | {"country": "DE"}, False)):
+            registration_id, link = await registered(house, event, buyer["country"])
             await invoiced(house, link, buyer)
-            registration = await house.service.base.ports.queries.registration(made)
+            registration = await house.service.base.ports.queries.registration(registration_id)
             [(invoice, texts)] = await house.service.features.invoices.read(registration)
-            assert ("Germany" in sheet_of(invoice, texts).data["seller"]) == named
+            assert ("Germany" in sheet_of(invoice, texts).data["seller"]) == shows_country
             earlier = msgspec.structs.replace(texts, look=None)
             assert "Germany" not in sheet_of(invoice, earlier).data["seller"]
 
 
-async def test_a_country_keeps_its_name():
-    """Only its code is stored, and Babel calls it "Bosnia & Herzegovina"."""
+async def test_printed_country_name_does_not_follow_babel():
+    """Only the country code is stored, and Babel would print "Bosnia & Herzegovina"."""
     async with a_business() as (house, event):
         registration_id, link = await registered(house, event, "BA")
         await invoiced(house, link, ADDRESS | {"country": "BA"})

@@ -1,4 +1,7 @@
-"""The books of a month that is over never change once they have been made."""
+"""Tests for closed months in the books (the monthly accounting export).
+
+Exporting a past month closes it, and later changes count in an open month.
+"""
 
 import asyncio
 from contextlib import asynccontextmanager
@@ -22,9 +25,9 @@ WITH_OLD_RULES_TOO = pytest.mark.parametrize("rules", [10, limits.NEWEST_RULES])
 BOB = {"name": "Bob", "email": "bob@example.org"}
 
 
-def category(key, amount_minor, tax_percent, **more):
+def category(key, amount_minor, tax_percent, **fields):
     price = {"amount_minor": amount_minor, "currency": "EUR"}
-    return {"key": key, "title": key, "price": price, "tax_percent": tax_percent, **more}
+    return {"key": key, "title": key, "price": price, "tax_percent": tax_percent, **fields}
 
 
 OFFER = {
@@ -44,7 +47,7 @@ class Books:
 
     @property
     def sales(self):
-        """Gross, by VAT rate."""
+        """The gross sales by VAT rate."""
         return {row[2]: row[-1] for row in self.taxes if row[0] == "Together" and row[-1]}
 
     @property
@@ -66,15 +69,15 @@ class Treasurer:
         response = await self.house.register(self.event, person(name, seats, payment="at_door"))
         return response.json()["registration"]["id"]
 
-    async def pay(self, registration, amount_minor, **more):
-        await self.post(registration, "payments", amount_minor=amount_minor, **more)
+    async def pay(self, registration, amount_minor, **fields):
+        await self.post(registration, "payments", amount_minor=amount_minor, **fields)
 
     async def newest_registration(self):
         page = await self.house.organizer.get(f"/v1/events/{self.event}/registrations")
         return page.json()["items"][-1]["id"]
 
     async def books(self, month):
-        """Also checks that both sides of the sums agree."""
+        """Export the month's books, and assert that the invoice and payment totals reconcile."""
         books = Books(*(await workbook_rows(self.house, month))[:5])
         if books.sums:
             invoices, credited, paid, refunded, uninvoiced, unpaid, overpaid, _, *unrefunded = (
@@ -100,7 +103,7 @@ async def in_february(rules=limits.NEWEST_RULES):
 
 @WITH_OLD_RULES_TOO
 async def test_the_refund_of_a_transferred_ticket_counts_in_its_own_month(rules):
-    """The sale stays. The refund names the payer, whom rules 10 did not record."""
+    """Rules version 10 did not record the payer, so its refund shows the holder instead."""
     async with in_february(rules) as treasurer:
         ada = await treasurer.order()
         await treasurer.pay(ada, 4000)
@@ -117,8 +120,7 @@ async def test_the_refund_of_a_transferred_ticket_counts_in_its_own_month(rules)
 
 
 @WITH_OLD_RULES_TOO
-async def test_a_later_addon_has_its_own_rate(rules):
-    """It takes nothing from the ticket's sale, even before that month is closed."""
+async def test_later_addon_counts_in_its_own_month_at_its_own_vat_rate(rules):
     async with in_february(rules) as treasurer:
         ada = await treasurer.order()
         await treasurer.pay(ada, 4000)
@@ -129,7 +131,6 @@ async def test_a_later_addon_has_its_own_rate(rules):
 
 
 async def test_instalments_with_one_reference_are_separate_payments():
-    """Each counts in its month, and two of one day are two lines."""
     async with in_february() as treasurer:
         ada, transfer = await treasurer.order(), {"source": "transfer", "reference": "rent"}
         await treasurer.pay(ada, 2000, **transfer)
@@ -141,8 +142,7 @@ async def test_instalments_with_one_reference_are_separate_payments():
         assert (march.amounts, march.sales) == ([10, 10], {19: 20})
 
 
-async def test_a_refund_that_fails_comes_back_in_the_month_of_the_failure():
-    """The payment and the refund stay in theirs."""
+async def test_failed_refund_is_reversed_in_the_month_of_the_failure():
     async with a_shop(categories=OFFER["categories"]) as (house, provider, event):
         await house.organizer.put("/v1/invoice-details", json=SELLER)
         jump(house, "2031-02-10T12:00")
@@ -169,7 +169,6 @@ async def test_a_refund_that_fails_comes_back_in_the_month_of_the_failure():
 
 @WITH_OLD_RULES_TOO
 async def test_a_sale_stays_when_its_ticket_is_transferred_and_rebooked(monkeypatch, rules):
-    """Two occurrences are on one invoice. Their money is kept, so the sales of both months add up to it."""
     monkeypatch.setattr(limits, "INVOICE_QUIET_S", 0.0)
     async with in_february(rules) as treasurer:
         house = treasurer.house
@@ -196,8 +195,7 @@ async def test_a_sale_stays_when_its_ticket_is_transferred_and_rebooked(monkeypa
 
 
 @WITH_OLD_RULES_TOO
-async def test_a_payment_is_one_line_wherever_its_money_goes(monkeypatch, rules):
-    """It pays for two occurrences, and one of its tickets is transferred. Facts span pages of rows."""
+async def test_payment_split_across_registrations_is_one_line(monkeypatch, rules):
     monkeypatch.setattr(limits, "PAGE_MAX_ROWS", 3)
     async with in_february(rules) as treasurer:
         events = [treasurer.event, await treasurer.house.open_event(**OFFER, slug="again")]
@@ -213,7 +211,6 @@ async def test_a_payment_is_one_line_wherever_its_money_goes(monkeypatch, rules)
 
 
 async def test_separate_payments_for_one_booking_are_separate_lines():
-    """Day, source and reference are the same. One refund for both occurrences is one line."""
     async with in_february() as treasurer:
         events = [treasurer.event, await treasurer.house.open_event(**OFFER, slug="again")]
         await book(treasurer.house, booking(events, payment="at_door"))
@@ -228,7 +225,6 @@ async def test_separate_payments_for_one_booking_are_separate_lines():
 
 @WITH_OLD_RULES_TOO
 async def test_a_late_payment_counts_in_the_first_open_month(rules):
-    """It shows its own day. A month that is not over is not closed by making its books."""
     async with in_february(rules) as treasurer:
         ada, bob = await treasurer.order(), await treasurer.order("Bob")
         await invoiced(treasurer.house, bob)
@@ -245,8 +241,7 @@ async def test_a_late_payment_counts_in_the_first_open_month(rules):
 
 
 @WITH_OLD_RULES_TOO
-async def test_every_cell_of_a_closed_month_stays(rules):
-    """The event is renamed, one payment is reversed, and another one's order gets an invoice and a holder."""
+async def test_closed_month_is_unchanged_by_renaming_reversal_invoicing_and_transfer(rules):
     async with in_february(rules) as treasurer:
         ada, cleo, dan = [await treasurer.order(name) for name in ("Ada", "Cleo", "Dan")]
         await treasurer.pay(ada, 4000)
@@ -267,7 +262,6 @@ async def test_every_cell_of_a_closed_month_stays(rules):
 
 
 async def test_an_erased_payer_has_no_name_in_a_closed_month():
-    """Everything else stays."""
     async with in_february() as treasurer:
         await treasurer.pay(await treasurer.order(), 4000)
         february = await treasurer.close_february()
@@ -287,7 +281,7 @@ async def test_an_erased_payer_has_no_name_in_a_closed_month():
 
 @WITH_OLD_RULES_TOO
 async def test_a_mistake_that_is_reversed_in_its_month_is_not_listed(rules):
-    """It is on no bank statement."""
+    """A payment recorded by mistake appears on no bank statement."""
     async with in_february(rules) as treasurer:
         ada = await treasurer.order()
         await treasurer.pay(ada, 4000)
@@ -298,7 +292,7 @@ async def test_a_mistake_that_is_reversed_in_its_month_is_not_listed(rules):
 
 
 async def test_a_sale_is_taxed_once_if_months_are_closed_out_of_order():
-    """The month of its invoice is closed before its payment is recorded for an earlier, open month."""
+    """The invoice's month is closed before the payment is recorded for an earlier, open month."""
     async with in_february() as treasurer:
         ada = await treasurer.order()
         jump(treasurer.house, "2031-03-09T12:00")
@@ -312,7 +306,6 @@ async def test_a_sale_is_taxed_once_if_months_are_closed_out_of_order():
 
 
 async def test_an_unpaid_invoice_that_is_cancelled_later_is_no_overpayment():
-    """It has its own line among the sums."""
     async with in_february() as treasurer:
         ada = await treasurer.order()
         await invoiced(treasurer.house, ada, ADDRESS)
@@ -322,7 +315,7 @@ async def test_an_unpaid_invoice_that_is_cancelled_later_is_no_overpayment():
         assert sums == {"Cancellations": -40, "Earlier invoices cancelled without a refund in this month": 40}
 
 
-async def test_a_month_is_over_when_it_has_ended_for_all_events():
+async def test_month_closes_only_after_it_has_ended_in_every_event_time_zone():
     """An event that is created further west afterwards has its documents in the next month."""
     async with in_february() as treasurer:
         house = treasurer.house
@@ -345,7 +338,7 @@ async def test_a_month_is_over_when_it_has_ended_for_all_events():
 
 
 async def test_a_month_is_read_again_if_another_was_closed_meanwhile():
-    """Otherwise its older position would push a payment into the month that is closed already."""
+    """Otherwise the stale journal position would move a payment into the month that is already closed."""
     async with in_february() as treasurer:
         ada, base = await treasurer.order(), treasurer.house.service.base
         jump(treasurer.house, "2031-04-02T12:00")

@@ -1,4 +1,4 @@
-"""Addresses and invoices follow the conventions of their country, and issued ones stay as they were."""
+"""Tests for country-specific formatting of addresses and invoices."""
 
 import msgspec
 import pypdfium2
@@ -41,8 +41,7 @@ from veltrix.invoices.layout import sheet_of
         ("", "1", "Town", "", "1 Town"),
     ],
 )
-def test_an_address_is_written_as_in_its_country(country, code, city, region, lines):
-    """However its postcode was typed."""
+def test_address_and_postcode_are_formatted_for_their_country(country, code, city, region, lines):
     assert address_lines(PostalAddress("Street 1", code, city, region, country)) == [
         "Street 1",
         *lines.split("|"),
@@ -50,8 +49,7 @@ def test_an_address_is_written_as_in_its_country(country, code, city, region, li
 
 
 @pytest.mark.parametrize("street", ["Quay 7", "港区7"])
-def test_no_country_loses_a_part_of_an_address(street):
-    """Nor does an empty address leave punctuation, or a postcode change a second time."""
+def test_every_country_keeps_all_address_parts_and_normalizes_idempotently(street):
     for country in COUNTRIES:
         text = "\n".join(address_lines(PostalAddress(street, "?9", "Town", "", country)))
         assert [text.count(part) for part in (street, "?9", "Town", "%")] == [1, 1, 1, 0], country
@@ -61,13 +59,12 @@ def test_no_country_loses_a_part_of_an_address(street):
             assert normalize_postcode(code, country) == code, country
 
 
-def test_a_postcode_is_needed_only_where_the_post_needs_it():
-    """Many countries have none, or do without."""
+def test_postcode_is_required_only_in_some_countries():
     assert [needs_postcode(country) for country in ("DE", "US", "IE", "HK", "AE")] == [True] * 2 + [False] * 3
 
 
 async def issued(house, event, buyer, language="en"):
-    """The PDF and the XML of a new invoice."""
+    """Issue an invoice, and return its PDF and XML."""
     _, link = await registered(house, event)
     house.public.headers["accept-language"] = language
     await invoiced(house, link, buyer)
@@ -77,7 +74,7 @@ async def issued(house, event, buyer, language="en"):
 
 
 async def test_an_invoice_from_canada_follows_its_conventions():
-    """Paper, dates and the tax are the seller's, and each address is that of its own country."""
+    """Paper size, dates and tax name follow the seller's country. Each address follows its own country."""
     address = {"country": "CA", "postal_code": "k1a0b1", "city": "Ottawa", "region": "Ontario"}
     async with a_business(SELLER | address | {"vat_id": "", "tax_number": "123"}) as (house, event):
         buyer = {
@@ -100,7 +97,6 @@ async def test_an_invoice_from_canada_follows_its_conventions():
 
 
 async def test_a_swiss_invoice_has_swiss_words_and_numbers():
-    """And no country for a buyer at home."""
     address = {"country": "CH", "postal_code": "8001", "city": "Zürich", "vat_id": "CHE-100.155.212 MWST"}
     async with a_business(SELLER | address) as (house, event):
         text = words((await issued(house, event, {"name": "Werk", "city": "Bern"}, "de"))[0])
@@ -109,8 +105,8 @@ async def test_a_swiss_invoice_has_swiss_words_and_numbers():
         assert "Schweiz" not in text
 
 
-async def test_an_issued_invoice_keeps_its_layout(monkeypatch):
-    """That of its day, whatever the library says later; one of release 0.7.0 keeps the German layout."""
+async def test_issued_invoice_keeps_its_address_layout_when_the_library_changes(monkeypatch):
+    """An invoice from release 0.7.0 has no stored conventions and keeps the German layout."""
     async with a_business() as (house, event):
         registration_id, link = await registered(house, event)
         await invoiced(

@@ -1,4 +1,4 @@
-"""Electronic invoices obey the official schema and rules of EN 16931 and France, from factur-x."""
+"""Validates electronic invoices against the official EN 16931 and French rules that ship with factur-x."""
 
 import re
 from dataclasses import replace
@@ -25,12 +25,13 @@ from veltrix.invoices.layout import electronic_of
 
 @pytest.fixture(scope="module")
 def rules():
-    with rule_set(EN_16931) as broken:
-        yield broken
+    """Yield a function that returns the EN 16931 rules that an XML invoice violates."""
+    with rule_set(EN_16931) as find_violations:
+        yield find_violations
 
 
 async def test_french_invoices_obey_the_french_rules(rules):
-    """To companies, private buyers and buyers abroad. A seller without a SIREN writes plain EN 16931."""
+    """A seller without a SIREN (French company number) issues plain EN 16931 invoices."""
     documents = await documents_of_all_kinds(FRENCH_SELLER, [FRENCH_COMPANY, {}, ADDRESS], (20, 5.5))
     without_siren = FRENCH_SELLER | {"vat_id": "", "tax_number": "1"}
     plain = (await documents_of_all_kinds(without_siren, [{}], (20, 5.5)))[0]
@@ -68,55 +69,55 @@ async def test_french_invoices_obey_the_french_rules(rules):
     ],
 )
 def test_no_tax_number_is_dropped(rules, number, country, vat_id):
-    """A VAT ID gets its country in front. Another number identifies the party, and is the seller's tax
-    registration."""
+    """A VAT ID gets a country prefix.
+
+    Any other number appears three times: as each party's identifier and as the seller's tax registration.
+    """
     invoice, texts = any_invoice(Random(1))
     texts.seller = texts.buyer = InvoiceParty("Example", "Quay 1", "1000", "Town", country, number)
-    written = electronic_of(invoice, texts)
-    facturx.xml_check_xsd(written, flavor="factur-x", level="en16931")
-    assert rules(written) == []
-    assert re.findall('schemeID="VA">([^<]*)', written.decode()) == ([vat_id] * 2 if vat_id else [])
-    assert vat_id or written.decode().count(f">{number}<") == 3
+    xml = electronic_of(invoice, texts)
+    facturx.xml_check_xsd(xml, flavor="factur-x", level="en16931")
+    assert rules(xml) == []
+    assert re.findall('schemeID="VA">([^<]*)', xml.decode()) == ([vat_id] * 2 if vat_id else [])
+    assert vat_id or xml.decode().count(f">{number}<") == 3
 
 
 def test_invoices_obey_the_official_schema_and_rules(rules):
-    """Discounts, several rates, free tickets, parts that were kept, cancellations, and yen."""
     random = Random(1)
     for _ in range(25):
-        written = electronic_of(*any_invoice(random))
-        facturx.xml_check_xsd(written, flavor="factur-x", level="en16931")
-        assert rules(written) == [], written.decode()
+        xml = electronic_of(*any_invoice(random))
+        facturx.xml_check_xsd(xml, flavor="factur-x", level="en16931")
+        assert rules(xml) == [], xml.decode()
 
 
-def test_the_rules_find_a_wrong_sum(rules):
-    """So the test above can fail."""
-    written = electronic_of(*any_invoice(Random(2))).decode()
-    wrong = re.sub(r"<ram:GrandTotalAmount>[^<]*", "<ram:GrandTotalAmount>0.12", written)
-    assert any("BR-CO-15" in each for each in rules(wrong.encode()))
+def test_validation_detects_a_wrong_total(rules):
+    xml = electronic_of(*any_invoice(Random(2))).decode()
+    wrong = re.sub(r"<ram:GrandTotalAmount>[^<]*", "<ram:GrandTotalAmount>0.12", xml)
+    assert any("BR-CO-15" in violation for violation in rules(wrong.encode()))
 
 
-def test_a_line_says_that_its_amount_was_kept():
-    """As in the PDF: otherwise the buyer's books have a ticket that was given back."""
+def test_cancellation_fee_line_is_labelled_as_kept():
+    """Otherwise the buyer's accounts would show the cancelled ticket as a purchase."""
     invoice, texts = any_invoice(Random(3))
     line = InvoiceLine("Ticket", "std", (1,), 1_000, 1_900)
-    written = electronic_of(replace(invoice, lines=(line, replace(line, kept=True)), language="en"), texts)
-    names = ElementTree.fromstring(written).iterfind(".//{*}SpecifiedTradeProduct/{*}Name")
-    assert [each.text for each in names] == ["Ticket", "Ticket (cancelled, amount kept)"]
+    xml = electronic_of(replace(invoice, lines=(line, replace(line, kept=True)), language="en"), texts)
+    names = ElementTree.fromstring(xml).iterfind(".//{*}SpecifiedTradeProduct/{*}Name")
+    assert [name.text for name in names] == ["Ticket", "Ticket (cancelled, amount kept)"]
 
 
 @pytest.mark.parametrize("currency", ["BHD", "KWD", "TND"])
-def test_three_decimals_are_fine_as_long_as_the_last_is_zero(rules, currency):
-    """The standard has two. Other invoices have no electronic form."""
+def test_three_decimal_currency_has_xml_only_if_the_third_decimal_is_zero(rules, currency):
+    """EN 16931 allows only two decimals."""
     random = Random(4)
     invoice, texts = any_invoice(random, currency)
 
-    def costs(price_minor):
+    def xml_for_price(price_minor):
         line = InvoiceLine("Ticket", "std", (1,), price_minor, 1_000)
         return electronic_of(replace(invoice, lines=(line,), paid_minor=0), texts)
 
-    written = costs(11_000)
-    assert b"<ram:GrandTotalAmount>11.00<" in written
-    facturx.xml_check_xsd(written, flavor="factur-x", level="en16931")
-    assert rules(written) == []
-    assert costs(11_005) is None
-    assert costs(10_000) is None, "the tax has a third decimal"
+    xml = xml_for_price(11_000)
+    assert b"<ram:GrandTotalAmount>11.00<" in xml
+    facturx.xml_check_xsd(xml, flavor="factur-x", level="en16931")
+    assert rules(xml) == []
+    assert xml_for_price(11_005) is None
+    assert xml_for_price(10_000) is None, "the tax has a third decimal"

@@ -1,4 +1,6 @@
-"""Invoices over the API: who gets them, what they say, and how long they are kept."""
+"""Tests for invoices through the API and pages: access, content, corrections, retention, and the books
+(the monthly accounting export).
+"""
 
 import io
 import re
@@ -42,8 +44,7 @@ from veltrix.invoices.layout import sheet_of
 from veltrix.notification.mail.seat_lines import balance_of
 
 
-async def test_a_company_gets_its_invoice():
-    """With its address and order number, as PDF with the electronic invoice inside, and as XML."""
+async def test_company_invoice_is_available_as_pdf_and_xml():
     async with a_business() as (house, event):
         registration, link = await registered(house, event, seats=2)
         [invoice] = (await invoiced(house, link))["items"]
@@ -56,9 +57,9 @@ async def test_a_company_gets_its_invoice():
         base = f"/v1/registrations/{link}/invoices/{invoice['id']}"
         pdf = await house.public.get(f"{base}/pdf")
         assert pdf.headers["content-type"] == "application/pdf"
-        shown = words(pdf.content)
+        pdf_text = words(pdf.content)
         for text in ("PARTY-0001", "Example Engines Ltd", "PO 7781", "€200.00", "€38.00", "€238.00", "Ada"):
-            assert text in shown
+            assert text in pdf_text
         assert len(pypdfium2.PdfDocument(pdf.content)) == 1
         assert b"fx:ConformanceLevel" in pdf.content
         xml = await house.public.get(f"{base}/xml")
@@ -68,33 +69,33 @@ async def test_a_company_gets_its_invoice():
         assert again.content == pdf.content, "a document never changes"
 
 
-async def test_asking_again_writes_nothing_and_another_buyer_cancels():
-    """The same buyer has one invoice. For another there are a cancellation and a new invoice."""
+async def test_repeated_request_is_a_no_op_and_a_new_buyer_reissues_the_invoice():
     async with a_business() as (house, event):
         _, link = await registered(house, event)
         assert len((await invoiced(house, link))["items"]) == 1
         assert len((await invoiced(house, link))["items"]) == 1
-        found = (await invoiced(house, link, {"name": "Ada Lovelace"}))["items"]
-        assert [(each["cancels"], each["about"]) for each in found] == [
+        documents = (await invoiced(house, link, {"name": "Ada Lovelace"}))["items"]
+        assert [(document["cancels"], document["about"]) for document in documents] == [
             (False, None),
             (True, "PARTY-0001"),
             (False, "PARTY-0001"),
         ]
-        assert [each["buyer"]["name"] for each in found][1:] == ["Example Engines Ltd", "Ada Lovelace"]
+        assert [document["buyer"]["name"] for document in documents][1:] == [
+            "Example Engines Ltd",
+            "Ada Lovelace",
+        ]
 
 
-async def test_without_the_organizers_data_there_are_no_invoices():
-    """The answers say what is missing."""
+async def test_invoicing_requires_complete_seller_details():
     async with a_business(details=None) as (house, event):
         _, link = await registered(house, event)
         assert (await invoiced(house, link, status=409))["type"].endswith("no_invoice_details")
         refused = await house.organizer.put("/v1/invoice-details", json={"name": "Harbour", "country": "XX"})
-        faults = {each["field"] for each in refused.json()["errors"]}
+        faults = {error["field"] for error in refused.json()["errors"]}
         assert faults == {"/street", "/city", "/country", "/vat_id"}
 
 
-async def test_a_receipt_says_what_is_a_gift():
-    """A nonprofit charges no tax, and says what its donors got."""
+async def test_donation_receipt_shows_the_deductible_amount_and_no_vat():
     details = {"name": "River Trust", "registration": "EIN 12-3456789", "receipts": True, "deductible": True}
     details["note"] = "Your gift is tax-deductible."
     ticket = {"key": "std", "title": "Gala", "price": {"amount_minor": 25000, "currency": "USD"}}
@@ -106,71 +107,69 @@ async def test_a_receipt_says_what_is_a_gift():
         [receipt] = (await invoiced(house, link, {}))["items"]
         assert (receipt["receipt"], receipt["electronic"]) == (True, False)
         base = f"/v1/registrations/{link}/invoices/{receipt['id']}"
-        shown = words((await house.public.get(f"{base}/pdf")).content)
+        pdf_text = words((await house.public.get(f"{base}/pdf")).content)
         paid_on = format_day(local_today(), "en")
-        assert f"Paid on {paid_on}".replace("\xa0", " ") in " ".join(shown.split())
+        assert f"Paid on {paid_on}".replace("\xa0", " ") in " ".join(pdf_text.split())
         documents, *_, sums, _ = await sheets_of_month(house)
         assert (documents[0][7], sums[-1]) == (170.0, ["Gifts, less cancellations", "USD", 170.0])
         for text in ("Receipt", "EIN 12-3456789", "USD 80.00", "USD 170.00", "Thank you!", details["note"]):
-            assert text in shown
-        assert "VAT" not in shown
+            assert text in pdf_text
+        assert "VAT" not in pdf_text
         assert (await house.public.get(f"{base}/xml")).status_code == 404
         await house.organizer.post(
             f"/v1/registrations/{registration}/cancel", json={}, headers={"idempotency-key": strong_key()}
         )
         await paid(house, registration, -25000)
-        shown = words((await house.public.get(f"/v1/registrations/{link}/invoices/2/pdf")).content)
-        assert "Receipt PARTY-0001 over USD 250.00 no longer counts." in " ".join(shown.split())
-        assert "USD 170.00" not in shown, "nobody deducts that gift"
-        assert "deductible" not in shown
+        pdf_text = words((await house.public.get(f"/v1/registrations/{link}/invoices/2/pdf")).content)
+        assert "Receipt PARTY-0001 over USD 250.00 no longer counts." in " ".join(pdf_text.split())
+        assert "USD 170.00" not in pdf_text, "nobody deducts that gift"
+        assert "deductible" not in pdf_text
 
 
-async def test_the_next_holder_does_not_see_the_invoice():
-    """It has the address of whoever bought the ticket. The organizer sees it."""
+async def test_new_holder_cannot_see_the_buyers_invoice():
     async with a_business() as (house, event):
         registration, link = await registered(house, event)
         await invoiced(house, link)
         contact = {"contact": {"name": "Bo", "email": "bo@example.org"}}
-        given = await house.public.post(
+        response = await house.public.post(
             f"/v1/registrations/{link}/transfer", json=contact, headers={"idempotency-key": strong_key()}
         )
-        assert given.status_code == 200, given.text
+        assert response.status_code == 200, response.text
         link = house.signer.link(registration, 2)
         assert (await house.public.get(f"/v1/registrations/{link}/invoices")).json()["items"] == []
         assert (await house.public.get(f"/v1/registrations/{link}/invoices/1/pdf")).status_code == 404
-        seen = await house.organizer.get(f"/v1/registrations/{registration}/invoices")
-        assert len(seen.json()["items"]) == 1
+        organizer_response = await house.organizer.get(f"/v1/registrations/{registration}/invoices")
+        assert len(organizer_response.json()["items"]) == 1
 
 
-async def test_a_wrong_prefix_is_explained():
-    """In words, not as a regular expression."""
+async def test_invalid_prefix_and_month_get_readable_errors():
     async with a_business() as (house, event):
         refused = await house.organizer.put(f"/v1/events/{event}/invoice-prefix", json={"prefix": "HC 27/"})
         [fault] = refused.json()["errors"]
         assert "A-Z, 0-9" in fault["remedy"]
         refused = await house.organizer.post("/v1/invoice-books", json={"month": "May"})
-        assert [each["fault"] for each in refused.json()["errors"]] == ["has the wrong format"]
+        assert [error["fault"] for error in refused.json()["errors"]] == ["has the wrong format"]
 
 
-async def test_no_two_events_share_a_prefix():
-    """It can be chosen until the first invoice is written."""
+async def test_prefix_is_unique_and_fixed_after_the_first_invoice():
     async with a_business() as (house, event):
         other = await house.open_event(**(TAXED | {"slug": "other"}))
 
-        async def chosen(of, prefix):
-            answer = await house.organizer.put(f"/v1/events/{of}/invoice-prefix", json={"prefix": prefix})
-            return answer.json().get("prefix") or answer.json()["errors"][0]["fault"]
+        async def set_prefix(event_id, prefix):
+            response = await house.organizer.put(
+                f"/v1/events/{event_id}/invoice-prefix", json={"prefix": prefix}
+            )
+            return response.json().get("prefix") or response.json()["errors"][0]["fault"]
 
-        assert await chosen(event, "HC27-") == "HC27-"
-        assert await chosen(other, "hc27-") == "belongs to another event of yours"
+        assert await set_prefix(event, "HC27-") == "HC27-"
+        assert await set_prefix(other, "hc27-") == "belongs to another event of yours"
         _, link = await registered(house, event)
         assert (await invoiced(house, link))["items"][0]["number"] == "HC27-0001"
-        assert await chosen(event, "X-") == "can no longer be changed"
-        assert await chosen(other, "OTHER/") != "OTHER/"
+        assert await set_prefix(event, "X-") == "can no longer be changed"
+        assert await set_prefix(other, "OTHER/") != "OTHER/"
 
 
-async def test_an_erased_person_keeps_invoices_until_the_law_allows(monkeypatch):
-    """The answer says so. Afterwards they are deleted without anybody's help."""
+async def test_erased_persons_invoices_are_kept_until_legal_retention_ends(monkeypatch):
     async with a_business() as (house, event):
         registration, link = await registered(house, event)
         [invoice] = (await invoiced(house, link))["items"]
@@ -195,47 +194,49 @@ async def test_an_erased_person_keeps_invoices_until_the_law_allows(monkeypatch)
             return (await house.organizer.get(f"{path}/1/pdf")).status_code == 404
 
         await eventually(is_gone)
-        [left] = (await house.organizer.get(path)).json()["items"]
-        assert (left["number"], left["buyer"], left["unreadable"]) == ("PARTY-0001", None, False)
+        [remaining] = (await house.organizer.get(path)).json()["items"]
+        assert (remaining["number"], remaining["buyer"], remaining["unreadable"]) == (
+            "PARTY-0001",
+            None,
+            False,
+        )
         assert (await house.organizer.get(f"{path}/1/pdf")).status_code == 404
 
 
 async def test_an_invoice_is_kept_as_long_as_its_corrections():
-    """They share names and addresses, so one of the next year keeps it a year longer."""
+    """An invoice shares its names and addresses with its cancellation, so both expire together."""
     async with a_business() as (house, event):
         registration, link = await registered(house, event)
         await invoiced(house, link)
         await invoiced(house, link, ADDRESS)
-        found = await house.service.base.ports.queries.registration(registration)
-        first, cancellation, other = found.invoices
-        found.invoices = (
+        stored = await house.service.base.ports.queries.registration(registration)
+        first, cancellation, other = stored.invoices
+        stored.invoices = (
             replace(first, date="2030-12-30"),
             replace(cancellation, date="2031-01-02"),
             replace(other, date="2032-01-02"),
         )
-        ends = [found.kept_until(each, 8) for each in found.invoices]
+        ends = [stored.kept_until(document, 8) for document in stored.invoices]
         assert ends == ["2039-12-31", "2039-12-31", "2040-12-31"]
 
 
-async def test_nobody_is_sent_to_the_door_of_an_event_that_is_over(monkeypatch):
-    """An invoice that is written afterwards has the account instead."""
+async def test_invoice_after_the_event_asks_for_a_transfer_instead_of_door_payment(monkeypatch):
     async with a_business(payment={"at_door": True, "transfer": BANK}) as (house, event):
-        made = (await house.register(event, person("Ada") | {"payment": "at_door"})).json()
-        assert "to pay at the door" in (await house.public.get(f"/r/{made['link']}")).text
+        created = (await house.register(event, person("Ada") | {"payment": "at_door"})).json()
+        assert "to pay at the door" in (await house.public.get(f"/r/{created['link']}")).text
         entry = await house.service.base.event_cache.latest(event)
         later_ms = entry.event.spec.ends_ms() + 86_400_000
         wall_clock.freeze(later_ms)
-        assert "to pay at the door" not in (await house.public.get(f"/r/{made['link']}")).text
-        await invoiced(house, made["link"])
-        found = await house.service.base.ports.queries.registration(made["registration"]["id"])
-        ((invoice, said),) = await house.service.features.invoices.read(found)
-        sheet = str(sheet_of(invoice, said).data)
+        assert "to pay at the door" not in (await house.public.get(f"/r/{created['link']}")).text
+        await invoiced(house, created["link"])
+        registration = await house.service.base.ports.queries.registration(created["registration"]["id"])
+        ((invoice, texts),) = await house.service.features.invoices.read(registration)
+        sheet = str(sheet_of(invoice, texts).data)
         assert ("Please pay €119.00." in sheet, "DE02 1203" in sheet) == (True, True)
-        assert not balance_of(found, entry.event, later_ms).at_door
+        assert not balance_of(registration, entry.event, later_ms).at_door
 
 
-async def test_people_get_their_invoice_on_their_page():
-    """The form needs no JavaScript. Without the organizer's data there is none."""
+async def test_order_page_offers_an_invoice_once_seller_details_exist():
     async with a_business(details=None) as (house, event):
         _, link = await registered(house, event)
         assert 'id="invoice"' not in (await house.public.get(f"/r/{link}")).text
@@ -251,16 +252,15 @@ async def test_people_get_their_invoice_on_their_page():
         assert "Change name or address" in page
 
 
-async def test_the_books_have_what_is_left_of_deleted_invoices():
-    """Their numbers and amounts, but no files."""
+async def test_books_list_deleted_invoices_without_their_files():
     async with a_business() as (house, event):
         for name in ("Ada", "Bo"):
             registration, link = await registered(house, event, name)
             await invoiced(house, link)
         base = house.service.base
-        found = await base.ports.queries.registration(registration)
+        stored = await base.ports.queries.registration(registration)
         entry = await base.event_cache.latest(event)
-        await house.service.features.invoices.keys.destroy(entry, found.invoices[0].box.key_id)
+        await house.service.features.invoices.keys.destroy(entry, stored.invoices[0].box.key_id)
 
         file = f"/v1/registrations/{registration}/invoices/2/pdf"
 
@@ -268,7 +268,7 @@ async def test_the_books_have_what_is_left_of_deleted_invoices():
             return (await house.organizer.get(file)).status_code == 404
 
         await eventually(is_gone)
-        month = found.invoices[0].date[:7]
+        month = stored.invoices[0].date[:7]
         with zipfile.ZipFile(io.BytesIO(await books(house, month))) as archive:
             assert set(archive.namelist()) == {f"{month}.xlsx", "PARTY-0001.pdf", "PARTY-0001.xml"}
             sheets = CalamineWorkbook.from_filelike(io.BytesIO(archive.read(f"{month}.xlsx")))
@@ -279,12 +279,11 @@ async def test_the_books_have_what_is_left_of_deleted_invoices():
 
 
 async def test_the_books_of_a_month_match_payments_and_refunds():
-    """The archive has every document and a workbook, whose sums are those of the money."""
     async with a_business(payment={"transfer": BANK}) as (house, event):
         ids = [(await registered(house, event, name))[0] for name in ("Ada", "Bo")]
-        for each in ids:
-            await invoiced(house, each)
-            await paid(house, each, 11900)
+        for registration in ids:
+            await invoiced(house, registration)
+            await paid(house, registration, 11900)
         await paid(house, ids[1], -5000)
         await house.organizer.post(
             f"/v1/registrations/{ids[1]}/cancel", json={}, headers={"idempotency-key": strong_key()}
@@ -295,18 +294,19 @@ async def test_the_books_of_a_month_match_payments_and_refunds():
             assert archive.testzip() is None
             names = set(archive.namelist())
             sheets = CalamineWorkbook.from_filelike(io.BytesIO(archive.read(f"{month}.xlsx")))
-        documents, money, taxes, sums = (sheets.get_sheet_by_index(at).to_python()[1:] for at in range(4))
+        documents, payments, taxes, sums = (
+            sheets.get_sheet_by_index(index).to_python()[1:] for index in range(4)
+        )
         assert {f"{row[0]}.pdf" for row in documents} | {f"{row[0]}.xml" for row in documents} < names
         assert [row[-1] for row in sums][2:] == [238.0, -59.0, 0.0, 0.0, 0.0, 0.0]
-        assert sum(row[-1] for row in money) == 179.0
-        came = [row[-1] for row in money if row[-1] > 0]
-        assert came == [119.0, 119.0], "as on the account, although a part went back"
+        assert sum(row[-1] for row in payments) == 179.0
+        received = [row[-1] for row in payments if row[-1] > 0]
+        assert received == [119.0, 119.0], "refunds do not reduce the payment rows"
         assert sum(row[-1] for row in documents) == 179.0, "what is invoiced is what was paid and kept"
         assert [row[1:] for row in taxes] == [["EUR", 19.0, 150.42, 28.58, 179.0]] * 2, "for a tax return"
 
 
-async def test_addresses_and_numbers_can_be_copied_from_an_invoice():
-    """No mark divides them, also in long names, and programs read VAT IDs without spaces."""
+async def test_pdf_text_is_not_hyphenated_and_xml_vat_ids_have_no_spaces():
     details = SELLER | {"vat_id": "DE 123 456 788", "email": "treasurer@harbour-society.example.org"}
     async with a_business(details) as (house, event):
         _, link = await registered(house, event)
@@ -317,16 +317,15 @@ async def test_addresses_and_numbers_can_be_copied_from_an_invoice():
         }
         await invoiced(house, link, buyer)
         base = f"/v1/registrations/{link}/invoices/1"
-        shown = words((await house.public.get(f"{base}/pdf")).content)
+        pdf_text = words((await house.public.get(f"{base}/pdf")).content)
         for text in (details["email"], buyer["name"], buyer["street"]):
-            assert text in shown
+            assert text in pdf_text
         xml = (await house.public.get(f"{base}/xml")).text
         assert 'schemeID="VA">DE123456788<' in xml
         assert 'schemeID="VA">GB980780684<' in xml
 
 
-async def test_no_character_stops_an_invoice():
-    """The PDF shows what the fonts have, and the XML all of it. Long names take more lines."""
+async def test_invoice_renders_with_unsupported_characters_and_long_names():
     async with a_business(title="Party 🎉 日本") as (house, event):
         _, link = await registered(house, event)
         buyer = {"name": "王小明 " + "Donaudampfschifffahrtsgesellschaft" * 4, "city": "한국 \ue000"}
@@ -339,8 +338,7 @@ async def test_no_character_stops_an_invoice():
         assert "王小明" in (await house.public.get(f"{base}/xml")).text
 
 
-async def test_a_ticket_is_on_one_invoice():
-    """Whoever got it from a colleague cannot ask for another, and does not see the first."""
+async def test_holder_of_a_transferred_ticket_cannot_see_or_request_an_invoice():
     async with a_business() as (house, event):
         registration, link = await registered(house, event, seats=2)
         await invoiced(house, link)
@@ -354,34 +352,34 @@ async def test_a_ticket_is_on_one_invoice():
             headers={"idempotency-key": strong_key()},
         )
         received = house.signer.link(received_id(registration, seat["number"]), 1)
-        shown = (await house.public.get(f"/v1/registrations/{received}/invoices")).json()
-        assert (shown["items"], shown["may_ask"]) == ([], False)
+        listing = (await house.public.get(f"/v1/registrations/{received}/invoices")).json()
+        assert (listing["items"], listing["may_ask"]) == ([], False)
         assert (await invoiced(house, received, status=403))["type"].endswith("organizer_must_change")
         assert "Create invoice" not in (await house.public.get(f"/r/{received}")).text
         assert len((await house.public.get(f"/v1/registrations/{link}/invoices")).json()["items"]) == 1
 
 
-async def test_the_buyer_has_the_corrections_of_a_ticket_that_was_passed_on_under_old_rules():
-    """They name its part of the invoice. The new holder cannot replace them, another address for the buyer
-    demands no money that is paid, and the books have nothing open."""
+async def test_buyer_gets_corrections_for_tickets_transferred_under_old_rules():
     async with a_business(rules_version=10) as (house, event):
         registration, link = await registered(house, event, seats=3)
         await paid(house, registration, 35700)
         await invoiced(house, link, ADDRESS)
-        takers = []
+        transferred_ids = []
         for seat in (2, 3):
             body = {"contact": {"name": "Bo", "email": f"bo{seat}@example.org"}, "seat": seat}
             headers = {"idempotency-key": strong_key()}
             await house.public.post(f"/v1/registrations/{link}/transfer", json=body, headers=headers)
-            takers.append(received_id(registration, seat))
+            transferred_ids.append(received_id(registration, seat))
         await house.organizer.post(
-            f"/v1/registrations/{takers[0]}/cancel", json={}, headers={"idempotency-key": strong_key()}
+            f"/v1/registrations/{transferred_ids[0]}/cancel",
+            json={},
+            headers={"idempotency-key": strong_key()},
         )
-        await paid(house, takers[0], -10000)
-        await invoiced(house, house.signer.link(takers[0], 1), status=403)
+        await paid(house, transferred_ids[0], -10000)
+        await invoiced(house, house.signer.link(transferred_ids[0], 1), status=403)
         assert (await house.public.get(f"/v1/registrations/{link}/invoices")).json()["total_minor"] == 23800
-        found = (await invoiced(house, link, ADDRESS | {"order": "PO 2"}))["items"]
-        assert [each["total_minor"] for each in found] == [35700, 11900, 1900, 23800, 23800]
+        documents = (await invoiced(house, link, ADDRESS | {"order": "PO 2"}))["items"]
+        assert [document["total_minor"] for document in documents] == [35700, 11900, 1900, 23800, 23800]
         base = f"/v1/registrations/{link}/invoices"
         assert "cancels the lines below on PARTY-0001" in words(
             (await house.public.get(f"{base}/2/pdf")).content
@@ -393,7 +391,6 @@ async def test_the_buyer_has_the_corrections_of_a_ticket_that_was_passed_on_unde
 
 
 async def test_a_ticket_that_older_rules_charged_twice_is_corrected_after_the_update(monkeypatch):
-    """Although nothing happens to its registration."""
     monkeypatch.setattr("veltrix.domain.rules.legacy.steps.invoices.OTHER_DATES_BEFORE_9", 1)
     async with a_house(rules_version=8) as house:
         await house.adopted()
@@ -405,81 +402,87 @@ async def test_a_ticket_that_older_rules_charged_twice_is_corrected_after_the_up
         await base.submitter.gateway.append_and_wait(adopt, 0, limits.WAIT_MAX_S, "")
         await base.submitter.gateway.require_rules(0, 9)
 
-        async def totals():
-            found = (await house.organizer.get(f"/v1/registrations/{registration}/invoices")).json()["items"]
-            return [each["total_minor"] for each in found[-2:]] == [2 * 11900, 11900]
+        async def is_corrected():
+            documents = (await house.organizer.get(f"/v1/registrations/{registration}/invoices")).json()[
+                "items"
+            ]
+            return [document["total_minor"] for document in documents[-2:]] == [2 * 11900, 11900]
 
         order = order_of(await house.ledger.registration(registration))
         await base.billing.charges_changed("acme", [order])  # as the journal does when it converts old facts
-        await eventually(totals)
+        await eventually(is_corrected)
 
 
-async def test_nobody_owes_for_a_cancelled_event():
-    """The invoice of somebody who was to pay at the door is cancelled without anybody's help. What was paid
-    stays until it goes back, and the books agree."""
+async def test_cancelling_an_event_cancels_the_unpaid_part_of_each_invoice():
     async with a_business() as (house, event):
-        owes, has_paid, in_part = [
+        unpaid, fully_paid, partly_paid = [
             (await registered(house, event, name))[0] for name in ("Ada", "Bo", "Cleo")
         ]
-        for each in (owes, has_paid, in_part):
-            await invoiced(house, each)
-        await paid(house, has_paid, 11900)
-        await paid(house, in_part, 5000)
+        for registration_id in (unpaid, fully_paid, partly_paid):
+            await invoiced(house, registration_id)
+        await paid(house, fully_paid, 11900)
+        await paid(house, partly_paid, 5000)
         await house.organizer.post(f"/v1/events/{event}/cancel")
 
         async def documents_of(registration):
-            found = (await house.organizer.get(f"/v1/registrations/{registration}/invoices")).json()["items"]
-            return [(each["cancels"], each["about"]) for each in found]
+            documents = (await house.organizer.get(f"/v1/registrations/{registration}/invoices")).json()[
+                "items"
+            ]
+            return [(registration_id["cancels"], registration_id["about"]) for registration_id in documents]
 
         async def is_cancelled():
-            return await documents_of(owes) == [(False, None), (True, "PARTY-0001")]
+            return await documents_of(unpaid) == [(False, None), (True, "PARTY-0001")]
 
         await eventually(is_cancelled)
-        assert await documents_of(has_paid) == [(False, None)]
+        assert await documents_of(fully_paid) == [(False, None)]
 
-        async def has_rest():
-            found = (await house.organizer.get(f"/v1/registrations/{in_part}/invoices")).json()["items"]
-            return [each["total_minor"] for each in found] == [11900, 11900, 5000]
+        async def is_reduced_to_paid_amount():
+            documents = (await house.organizer.get(f"/v1/registrations/{partly_paid}/invoices")).json()[
+                "items"
+            ]
+            return [registration_id["total_minor"] for registration_id in documents] == [11900, 11900, 5000]
 
-        await eventually(has_rest)
+        await eventually(is_reduced_to_paid_amount)
         sums = {row[0]: row[-1] for row in (await sheets_of_month(house))[2]}
         assert sums["Invoices"] + sums["Cancellations"] == sums["Payments"] == 169.0
         assert not any(value for name, value in sums.items() if "paid" in name.lower())
 
 
-async def test_a_person_s_own_data_has_their_invoices():
-    """Also those from before the registration was passed on, and one that is only wished for. Others do not
-    see them."""
+async def test_data_export_has_issued_and_requested_invoices_even_after_transfer():
     async with a_business() as (house, event):
         _, link = await registered(house, event)
         await invoiced(house, link)
         free = await house.open_event(slug="free", categories=[{"key": "std", "title": "Standard"}])
-        wished = person("Ada") | {"invoice": {"name": "Example Engines Ltd"}}
-        assert (await house.register(free, wished)).status_code == 201
+        body = person("Ada") | {"invoice": {"name": "Example Engines Ltd"}}
+        assert (await house.register(free, body)).status_code == 201
 
         async def invoices_of(name):
             query = {"email": f"{name}@example.org"}
-            kept = (await house.organizer.get("/v1/people/export", params=query)).json()["events"]
-            return [(each["number"], each["buyer"]["name"]) for one in kept for each in one["invoices"]]
+            events = (await house.organizer.get("/v1/people/export", params=query)).json()["events"]
+            return [
+                (document["number"], document["buyer"]["name"])
+                for event_data in events
+                for document in event_data["invoices"]
+            ]
 
-        theirs = [(None, COMPANY["name"]), ("PARTY-0001", COMPANY["name"])]
-        assert sorted(await invoices_of("ada"), key=str) == sorted(theirs, key=str)
+        expected = [(None, COMPANY["name"]), ("PARTY-0001", COMPANY["name"])]
+        assert sorted(await invoices_of("ada"), key=str) == sorted(expected, key=str)
         by_link = (await house.public.get(f"/v1/registrations/{link}/export")).json()["events"][0]
-        assert [each["attendees"] for each in by_link["invoices"]] == [["Ada"]]
+        assert [document["attendees"] for document in by_link["invoices"]] == [["Ada"]]
         contact = {"contact": {"name": "Bo", "email": "bo@example.org"}}
         await house.public.post(
             f"/v1/registrations/{link}/transfer", json=contact, headers={"idempotency-key": strong_key()}
         )
-        assert sorted(await invoices_of("ada"), key=str) == sorted(theirs, key=str)
+        assert sorted(await invoices_of("ada"), key=str) == sorted(expected, key=str)
         assert await invoices_of("bo") == []
 
 
 async def test_an_address_for_an_invoice_that_was_never_written_is_erased():
-    """No law wants it."""
+    """No legal retention period applies without an invoice."""
     async with a_business() as (house, _):
         free = await house.open_event(slug="free", categories=[{"key": "std", "title": "Standard"}])
-        made = (await house.register(free, person("Ada") | {"invoice": COMPANY})).json()
-        registration = await house.service.base.ports.queries.registration(made["registration"]["id"])
+        created = (await house.register(free, person("Ada") | {"invoice": COMPANY})).json()
+        registration = await house.service.base.ports.queries.registration(created["registration"]["id"])
         assert (await read_wish(house.service.base.ports.vault, registration)).buyer.name == COMPANY["name"]
         erased = await house.organizer.post(
             f"/v1/events/{free}/erasures",
@@ -494,8 +497,7 @@ async def test_an_address_for_an_invoice_that_was_never_written_is_erased():
         await eventually(is_gone)
 
 
-async def test_the_form_has_the_company_of_the_order():
-    """Whoever wants the invoice before they pay online would else get one in their own name."""
+async def test_invoice_form_is_prefilled_with_the_company_from_the_order():
     async with a_shop() as (house, _, event):
         await house.organizer.put("/v1/invoice-details", json=SELLER)
         link = (await house.register(event, person("Ada") | {"invoice": COMPANY})).json()["link"]
@@ -504,13 +506,12 @@ async def test_the_form_has_the_company_of_the_order():
         assert "comes with the confirmation" in page and "Create invoice" in page
 
 
-async def test_practice_makes_no_invoice_and_no_money_for_the_books():
-    """Nobody has paid. The page says so instead of promising an invoice, and the books do not know it."""
+async def test_order_in_test_mode_offers_no_invoice_and_is_not_in_the_books():
     async with a_business(payment={"online": {}}) as (house, event):
         await house.organizer.put("/v1/payment-account", json={"provider": "practice"})
-        wished = person("Ada") | {"invoice": COMPANY}
-        made = (await house.register(event, wished)).json()
-        link = made["link"]
+        body = person("Ada") | {"invoice": COMPANY}
+        created = (await house.register(event, body)).json()
+        link = created["link"]
         assert 'id="invoice"' not in (await house.public.get(f"/r/{link}")).text
         assert (await invoiced(house, link, status=409))["type"].endswith("practice_invoice")
         path = f"/practice-payments/{(await begun(house, link))['id']}"
@@ -521,18 +522,17 @@ async def test_practice_makes_no_invoice_and_no_money_for_the_books():
         assert ("comes with the confirmation" in dialog, "Create invoice" in dialog) == (False, False)
         assert (await house.public.get(f"/v1/registrations/{link}/invoices")).json()["may_ask"] is False
         assert (await invoiced(house, link, status=409))["type"].endswith("practice_invoice")
-        _, money, sums, _ = await sheets_of_month(house)
-        assert (money, sums) == ([], [])
+        _, payments, sums, _ = await sheets_of_month(house)
+        assert (payments, sums) == ([], [])
 
 
 @pytest.mark.parametrize("with_order", [True, False])
-async def test_a_practice_invoice_is_a_marked_sample_that_takes_no_number(with_order):
-    """It follows a refund, is in no books, and the first real invoice is still number 1."""
+async def test_invoice_in_test_mode_is_a_marked_sample_and_uses_no_number(with_order):
     async with a_business(payment={"online": {}, "transfer": BANK}) as (house, event):
         await house.organizer.put("/v1/payment-account", json={"provider": "practice"})
         body = person("Ada") | {"payment": "online"} | ({"invoice": COMPANY} if with_order else {})
-        made = (await house.register(event, body)).json()
-        registration, link = made["registration"]["id"], made["link"]
+        created = (await house.register(event, body)).json()
+        registration, link = created["registration"]["id"], created["link"]
         path, payment = f"/v1/registrations/{registration}", (await begun(house, link))["id"]
         assert (await house.organizer.get(f"{path}/invoices")).json()["items"] == []
         await house.public.post(f"/practice-payments/{payment}", data={"do": "pay"}, follow_redirects=True)
@@ -553,20 +553,18 @@ async def test_a_practice_invoice_is_a_marked_sample_that_takes_no_number(with_o
         assert (invoice["id"], invoice["practice"]) == (1, False)
 
 
-async def test_an_order_with_an_invoice_is_not_paid_in_practice():
-    """Its page offers only the bank transfer."""
+async def test_invoiced_order_is_not_offered_online_payment_in_test_mode():
     async with a_business(payment={"online": {}, "transfer": BANK}) as (house, event):
         await house.organizer.put("/v1/payment-account", json={"provider": "practice"})
-        made = (await house.register(event, person("Ada") | {"payment": "transfer"})).json()
-        assert "Pay online" in (await house.public.get(f"/r/{made['link']}")).text
-        await invoiced(house, made["link"])
-        page = (await house.public.get(f"/r/{made['link']}")).text
+        created = (await house.register(event, person("Ada") | {"payment": "transfer"})).json()
+        assert "Pay online" in (await house.public.get(f"/r/{created['link']}")).text
+        await invoiced(house, created["link"])
+        page = (await house.public.get(f"/r/{created['link']}")).text
         assert "Please transfer" in page
         assert "Pay online" not in page
 
 
-async def test_the_sums_say_what_was_paid_without_an_invoice():
-    """Not everybody asks for one, and the treasurer has to know why both sides differ."""
+async def test_monthly_totals_explain_the_gap_between_invoices_and_payments():
     async with a_business(payment={"transfer": BANK}, pools=[{"key": "main", "capacity": 9}]) as (
         house,
         event,
@@ -575,14 +573,14 @@ async def test_the_sums_say_what_was_paid_without_an_invoice():
             registration, _ = await registered(house, event, name)
             await paid(house, registration, 11900)
         await invoiced(house, registration)
-        _, money, *_ = await sheets_of_month(house)
+        _, payments, *_ = await sheets_of_month(house)
         view = (await house.organizer.get(f"/v1/registrations/{registration}")).json()["registration"]
-        assert money[-1][5] == view["payment"]["reference"], "as on the invoice and the bank statement"
+        assert payments[-1][5] == view["payment"]["reference"], "as on the invoice and the bank statement"
         await paid(house, registration, 2000)  # too much
-        giver, link = await registered(house, event, "Cleo", 2)
-        await paid(house, giver, 23800)
-        await invoiced(house, giver)
-        seat = (await house.organizer.get(f"/v1/registrations/{giver}")).json()["registration"]["seats"][1]
+        cleo, link = await registered(house, event, "Cleo", 2)
+        await paid(house, cleo, 23800)
+        await invoiced(house, cleo)
+        seat = (await house.organizer.get(f"/v1/registrations/{cleo}")).json()["registration"]["seats"][1]
         contact = {"name": "Dan", "email": "dan@example.org"}
         await house.public.post(
             f"/v1/registrations/{link}/transfer",
@@ -605,8 +603,7 @@ async def test_the_sums_say_what_was_paid_without_an_invoice():
         ]
 
 
-async def test_a_month_has_the_vat_of_all_sales():
-    """Also of those without an invoice: by what each ticket costs, less what went back for it."""
+async def test_monthly_vat_includes_uninvoiced_sales_less_refunds():
     dinner = {
         "key": "dinner",
         "title": "Dinner",
@@ -616,8 +613,8 @@ async def test_a_month_has_the_vat_of_all_sales():
     categories = [*TAXED["categories"], dinner]
     async with a_business(payment={"transfer": BANK}, categories=categories) as (house, event):
         seats = [{"category": "std"}, {"category": "dinner"}]
-        made = (await house.register(event, person("Ada") | {"seats": seats})).json()["registration"]
-        await paid(house, made["id"], 22600)
+        registration = (await house.register(event, person("Ada") | {"seats": seats})).json()["registration"]
+        await paid(house, registration["id"], 22600)
         await invoiced(house, (await registered(house, event, "Bo"))[0])
         month = local_today().strftime("%Y-%m")
 
@@ -635,11 +632,11 @@ async def test_a_month_has_the_vat_of_all_sales():
             ("Together", *taxed),
         ]
         await house.organizer.post(
-            f"/v1/registrations/{made['id']}/cancel",
-            json={"seat": made["seats"][1]["number"]},
+            f"/v1/registrations/{registration['id']}/cancel",
+            json={"seat": registration["seats"][1]["number"]},
             headers={"idempotency-key": strong_key()},
         )
-        await paid(house, made["id"], -10700)
+        await paid(house, registration["id"], -10700)
         assert [row for row in await taxes() if row[-1]] == [
             with_invoice,
             ("Without", 19.0, 100.0, 19.0, 119.0),
@@ -647,8 +644,7 @@ async def test_a_month_has_the_vat_of_all_sales():
         ]
 
 
-async def test_what_is_owed_back_is_not_a_sale():
-    """With and without an invoice, before and after it goes back. A lower price is less of a sale."""
+async def test_overpayments_are_not_sales_and_price_reductions_lower_sales():
     async with a_business(payment={"transfer": BANK}, pools=[{"key": "main", "capacity": 9}]) as (
         house,
         event,
@@ -656,51 +652,52 @@ async def test_what_is_owed_back_is_not_a_sale():
         ids = [(await registered(house, event, name))[0] for name in ("Ada", "Bo", "Cleo", "Dan")]
         await invoiced(house, ids[0])
 
-        async def sold():
+        async def gross_sales():
             month = local_today().strftime("%Y-%m")
             with zipfile.ZipFile(io.BytesIO(await books(house, month))) as archive:
                 sheets = CalamineWorkbook.from_filelike(io.BytesIO(archive.read(f"{month}.xlsx")))
-            taxes, sums = (sheets.get_sheet_by_index(at).to_python()[1:] for at in (2, 3))
-            invoices, cancelled, came, went, uninvoiced, unpaid, beyond, _ = (row[-1] for row in sums)
-            assert round(invoices + cancelled + uninvoiced - came - went - unpaid + beyond, 2) == 0
+            taxes, sums = (sheets.get_sheet_by_index(index).to_python()[1:] for index in (2, 3))
+            invoices, cancelled, received, refunded, uninvoiced, unpaid, overpaid, _ = (
+                row[-1] for row in sums
+            )
+            assert round(invoices + cancelled + uninvoiced - received - refunded - unpaid + overpaid, 2) == 0
             return [row[-1] for row in taxes[:2]]
 
-        for each in ids[:2]:
-            await paid(house, each, 21900)
-        assert await sold() == [119.0, 119.0]
-        for each in ids[:2]:
-            await paid(house, each, -10000)
-        assert await sold() == [119.0, 119.0]
+        for registration in ids[:2]:
+            await paid(house, registration, 21900)
+        assert await gross_sales() == [119.0, 119.0]
+        for registration in ids[:2]:
+            await paid(house, registration, -10000)
+        assert await gross_sales() == [119.0, 119.0]
         await house.organizer.post(
             f"/v1/registrations/{ids[2]}/cancel", json={}, headers={"idempotency-key": strong_key()}
         )
         await paid(house, ids[2], 11900)  # nobody has a ticket for it
-        assert await sold() == [119.0, 119.0]
+        assert await gross_sales() == [119.0, 119.0]
         await paid(house, ids[3], 11900)
         for path, body in (
             ("money-returns", {"percent": 10}),
             ("payments", {"amount_minor": -1190}),
         ):
-            answer = await house.organizer.post(
+            response = await house.organizer.post(
                 f"/v1/registrations/{ids[3]}/{path}", json=body, headers={"idempotency-key": strong_key()}
             )
-            assert answer.status_code == 200, answer.text
-        assert await sold() == [119.0, 226.1]
+            assert response.status_code == 200, response.text
+        assert await gross_sales() == [119.0, 226.1]
 
 
-async def test_money_after_a_ticket_was_given_back_is_a_sale_only_if_it_is_kept():
-    """Whether the rest of the order stays or not, and at the rate of what it is for."""
+async def test_payment_for_a_cancelled_ticket_is_a_sale_only_if_kept():
     price = {"amount_minor": 10700, "currency": "EUR"}
     dinner = {"key": "dinner", "title": "Dinner", "price": price, "tax_percent": 7, "addon_to": ["std"]}
     offer = {"payment": {"transfer": BANK}, "categories": [*TAXED["categories"], dinner]}
     async with a_business(**offer, pools=[{"key": "main", "capacity": 9}]) as (house, event):
 
         async def post(path, **body):
-            answer = await house.organizer.post(path, json=body, headers={"idempotency-key": strong_key()})
-            assert answer.status_code == 200, answer.text
-            return answer.json()
+            response = await house.organizer.post(path, json=body, headers={"idempotency-key": strong_key()})
+            assert response.status_code == 200, response.text
+            return response.json()
 
-        async def sold():
+        async def uninvoiced_sales():
             month = local_today().strftime("%Y-%m")
             with zipfile.ZipFile(io.BytesIO(await books(house, month))) as archive:
                 sheets = CalamineWorkbook.from_filelike(io.BytesIO(archive.read(f"{month}.xlsx")))
@@ -711,14 +708,14 @@ async def test_money_after_a_ticket_was_given_back_is_a_sale_only_if_it_is_kept(
         ada = (await house.register(event, order)).json()["registration"]
         await post(f"/v1/registrations/{ada['id']}/cancel", seat=ada["seats"][1]["number"])
         await paid(house, ada["id"], 22600)
-        assert await sold() == {19: 119.0}
+        assert await uninvoiced_sales() == {19: 119.0}
         await paid(house, ada["id"], -10700)
         bo, _ = await registered(house, event, "Bo")
         await paid(house, bo, 11900)
         await post(f"/v1/registrations/{bo}/cancel")
         await paid(house, bo, -11900)
         await paid(house, bo, 11900)  # once more
-        assert await sold() == {19: 119.0}
+        assert await uninvoiced_sales() == {19: 119.0}
         cleo, _ = await registered(house, event, "Cleo")
         await paid(house, cleo, 11900)
         ticket = (await house.ledger.registration(cleo)).seats[0].number
@@ -726,15 +723,14 @@ async def test_money_after_a_ticket_was_given_back_is_a_sale_only_if_it_is_kept(
         await post(f"/v1/registrations/{cleo}/cancel", seat=chosen["registration"]["seats"][1]["number"])
         await paid(house, cleo, 10700)
         await post(f"/v1/registrations/{cleo}/money-returns", keep=True)
-        assert await sold() == {7: 107.0, 19: 238.0}
+        assert await uninvoiced_sales() == {7: 107.0, 19: 238.0}
         dan, _ = await registered(house, event, "Dan")
         await post(f"/v1/events/{event}/cancel")
         await paid(house, dan, 11900)
-        assert await sold() == {7: 107.0, 19: 238.0}
+        assert await uninvoiced_sales() == {7: 107.0, 19: 238.0}
 
 
-async def test_people_correct_a_part_of_an_address():
-    """The form has what the invoice says, so that nothing is lost."""
+async def test_edit_form_is_prefilled_and_the_replaced_invoice_is_marked_cancelled():
     async with a_business() as (house, event):
         _, link = await registered(house, event)
         assert re.search('name="city"[^>]* value=""', (await house.public.get(f"/r/{link}/invoice")).text)
@@ -746,85 +742,80 @@ async def test_people_correct_a_part_of_an_address():
         assert "cancelled" not in await read(house, f"/r/{link}/invoice")
         await invoiced(house, link, COMPANY | {"city": "Leeds"})
         page = (await house.public.get(f"/r/{link}/invoice")).text
-        assert page.count(">cancelled<") == 1, "people see which invoice holds"
+        assert page.count(">cancelled<") == 1, "only the replaced invoice is marked"
 
 
 async def test_an_invoice_over_a_large_sum_needs_the_buyers_address():
-    """Wherever somebody asks for it: with the order, on their page, and the organizer. Others need none."""
-    wanted = "is missing, and an invoice over €250.00 needs it"
+    message = "is missing, and an invoice over €250.00 needs it"
     async with a_business() as (house, event):
         registration, link = await registered(house, event, seats=3)
         for ref in (registration, link):
             refused = await invoiced(house, ref, {"name": "Example Engines Ltd"}, 422)
-            assert [(each["field"], each["fault"]) for each in refused["errors"]] == [
-                ("/buyer/street", wanted),
-                ("/buyer/postal_code", wanted),
-                ("/buyer/city", wanted),
+            assert [(error["field"], error["fault"]) for error in refused["errors"]] == [
+                ("/buyer/street", message),
+                ("/buyer/postal_code", message),
+                ("/buyer/city", message),
             ]
-        shown = (await house.public.get(f"/v1/registrations/{link}/invoices")).json()
-        assert (shown["total_minor"], shown["needs_address"]) == (35700, True)
+        listing = (await house.public.get(f"/v1/registrations/{link}/invoices")).json()
+        assert (listing["total_minor"], listing["needs_address"]) == (35700, True)
         form = {"key": strong_key(), "name": "Example Engines Ltd", "city": "London", "country": "GB"}
         page = await house.public.post(f"/r/{link}/invoice?lang=en", data=form)
         assert page.status_code == 422
-        assert wanted in page.text
-        assert 'value="Example Engines Ltd"' in page.text, "nobody types it again"
+        assert message in page.text
+        assert 'value="Example Engines Ltd"' in page.text, "the form keeps the input"
         order = person("Bob", 3) | {"invoice": {"city": "London"}}
         refused = await house.register(event, order)
-        assert [each["field"] for each in refused.json()["errors"]] == [
+        assert [error["field"] for error in refused.json()["errors"]] == [
             "/invoice/street",
             "/invoice/postal_code",
         ]
         order = person("Bob") | {"invoice": {"vat_id": "none"}}
         refused = await house.register(event, order)
-        assert [each["field"] for each in refused.json()["errors"]] == ["/invoice/vat_id"]
+        assert [error["field"] for error in refused.json()["errors"]] == ["/invoice/vat_id"]
         assert (await house.register(event, person("Cleo", 2) | {"invoice": {}})).status_code == 201
-        without = {"street": "1 Example Road", "city": "Dubai", "country": "AE"}
-        (made,) = (await invoiced(house, link, without))["items"]
-        assert not made["lacks_address"], "there are no postcodes"
+        without_postcode = {"street": "1 Example Road", "city": "Dubai", "country": "AE"}
+        (invoice,) = (await invoiced(house, link, without_postcode))["items"]
+        assert not invoice["lacks_address"], "there are no postcodes"
 
 
-async def test_an_invoice_that_grows_asks_for_the_address():
-    """Another ticket makes it larger than the law allows without one. Everybody reads what is missing,
-    and the form for it is open."""
+async def test_order_page_asks_for_the_address_once_the_invoice_exceeds_the_threshold():
     async with a_business() as (house, event):
         registration, link = await registered(house, event, seats=2)
         await invoiced(house, link, ADDRESS | {"postal_code": ""})
-        wanted = "needs your full address"
-        assert wanted not in (await house.public.get(f"/r/{link}?lang=en")).text
+        message = "needs your full address"
+        assert message not in (await house.public.get(f"/r/{link}?lang=en")).text
         added = await house.organizer.post(
             f"/v1/registrations/{registration}/seats",
             json={"category": "std"},
             headers={"idempotency-key": strong_key()},
         )
         assert added.status_code == 200, added.text
-        shown = (await house.public.get(f"/v1/registrations/{link}/invoices")).json()["items"]
-        assert [each["lacks_address"] for each in shown] == [False, False, True]
+        documents = (await house.public.get(f"/v1/registrations/{link}/invoices")).json()["items"]
+        assert [document["lacks_address"] for document in documents] == [False, False, True]
         page = (await house.public.get(f"/r/{link}?lang=en")).text
-        assert f"Your invoice {wanted}" in page
+        assert f"Your invoice {message}" in page
         assert f"/r/{link}/invoice?lang=en&amp;edit=1" in page
-        shown = (await invoiced(house, link, ADDRESS))["items"]
-        assert not any(each["lacks_address"] for each in shown)
+        documents = (await invoiced(house, link, ADDRESS))["items"]
+        assert not any(document["lacks_address"] for document in documents)
         await paid(house, registration, 35700)
         page = (await house.public.get(f"/r/{link}?lang=en")).text
-        assert wanted not in page
+        assert message not in page
         page = (await house.public.get(f"/r/{link}/invoice")).text
         assert ">paid<" in page, "although the document still asks for money"
 
 
-async def test_an_invoice_has_no_tax_on_nothing():
-    """A free ticket needs no line among the sums."""
+async def test_free_ticket_adds_no_vat_line():
     free = {"key": "child", "title": "Child"}
     async with a_business(categories=[*TAXED["categories"], free]) as (house, event):
         body = person("Ada") | {"seats": [{"category": "std"}, {"category": "child"}]}
         link = (await house.register(event, body)).json()["link"]
         await invoiced(house, link)
-        shown = words((await house.public.get(f"/v1/registrations/{link}/invoices/1/pdf")).content)
-        assert "19% VAT on €100.00" in shown
-        assert "0% VAT on" not in shown.replace("19%", "")
+        pdf_text = words((await house.public.get(f"/v1/registrations/{link}/invoices/1/pdf")).content)
+        assert "19% VAT on €100.00" in pdf_text
+        assert "0% VAT on" not in pdf_text.replace("19%", "")
 
 
-async def test_after_a_move_an_invoice_has_the_new_date():
-    """Whoever asks again gets one with the right date of service, for the same buyer."""
+async def test_invoice_is_reissued_on_request_after_the_event_is_rescheduled():
     async with a_business() as (house, event):
         _, link = await registered(house, event)
         await invoiced(house, link)
@@ -832,13 +823,12 @@ async def test_after_a_move_an_invoice_has_the_new_date():
         later = {name: f"{int(spec[name][:4]) + 1}{spec[name][4:]}" for name in ("starts_at", "ends_at")}
         changed = await house.organizer.patch(f"/v1/events/{event}", json=later)
         assert changed.status_code == 200, changed.text
-        shown = (await invoiced(house, link))["items"]
-        assert [each["cancels"] for each in shown] == [False, True, False]
+        documents = (await invoiced(house, link))["items"]
+        assert [document["cancels"] for document in documents] == [False, True, False]
         assert len((await invoiced(house, link))["items"]) == 3
 
 
-async def test_an_organizer_writes_in_the_language_of_the_buyer():
-    """Whatever language the organizer reads."""
+async def test_invoice_issued_by_the_organizer_uses_the_buyers_language():
     async with a_business() as (house, event):
         ada = person("Ada") | {"contact": {"name": "Ada", "email": "ada@example.org", "locale": "de"}}
         registration = (await house.register(event, ada)).json()["registration"]["id"]
@@ -859,21 +849,19 @@ async def test_no_invoice_is_issued_in_a_language_that_may_be_unfinished(monkeyp
         assert f"Rechnung {invoice['number']}" in words((await house.organizer.get(path)).content)
 
 
-async def test_nobody_pays_a_cancellation():
-    """It says at a glance that nothing is to be paid, and how much it takes back."""
+async def test_cancellation_document_states_that_nothing_is_due():
     async with a_business(payment={"transfer": BANK}) as (house, event):
         registration, link = await registered(house, event)
         await invoiced(house, link)
         await house.organizer.post(
             f"/v1/registrations/{registration}/cancel", json={}, headers={"idempotency-key": strong_key()}
         )
-        shown = words((await house.public.get(f"/v1/registrations/{link}/invoices/2/pdf")).content)
-        assert "Nothing is to be paid on this document. It cancels an invoice over €119.00." in shown
-        assert "IBAN" not in shown
+        pdf_text = words((await house.public.get(f"/v1/registrations/{link}/invoices/2/pdf")).content)
+        assert "Nothing is to be paid on this document. It cancels an invoice over €119.00." in pdf_text
+        assert "IBAN" not in pdf_text
 
 
-async def test_a_cancelled_order_gets_no_other_invoice():
-    """Its page does not offer one, and neither does the organizer's."""
+async def test_cancelled_order_offers_no_new_invoice():
     async with a_business() as (house, event):
         registration, link = await registered(house, event)
         await invoiced(house, link)
@@ -882,18 +870,18 @@ async def test_a_cancelled_order_gets_no_other_invoice():
             f"/v1/registrations/{registration}/cancel", json={}, headers={"idempotency-key": strong_key()}
         )
         assert "Change name or address" not in (await house.public.get(f"/r/{link}/invoice?lang=en")).text
-        shown = (await house.organizer.get(f"/v1/registrations/{registration}/invoices")).json()
-        assert (len(shown["items"]), shown["total_minor"], shown["may_ask"]) == (2, 0, False)
+        listing = (await house.organizer.get(f"/v1/registrations/{registration}/invoices")).json()
+        assert (len(listing["items"]), listing["total_minor"], listing["may_ask"]) == (2, 0, False)
 
 
-async def test_every_date_of_a_long_series_has_numbers_of_its_own(monkeypatch):
-    """Their addresses differ only at the end. After many tries, the event's id is taken."""
+async def test_events_with_similar_long_slugs_get_distinct_prefixes(monkeypatch):
+    """After too many collisions, the prefix falls back to the event id."""
     async with a_business() as (house, _):
         prefixes = set()
         for number in range(1, 5):
             event = await house.open_event(**(TAXED | {"slug": f"pottery-for-beginners-2031-03-0{number}"}))
-            answer = await house.organizer.get(f"/v1/events/{event}/invoice-prefix")
-            prefixes.add(answer.json()["prefix"])
+            response = await house.organizer.get(f"/v1/events/{event}/invoice-prefix")
+            prefixes.add(response.json()["prefix"])
         assert prefixes == {f"PFB-31030{number}-" for number in range(1, 5)}
         monkeypatch.setattr(number_prefixes, "_TRIES", 2)
         for slug in ("a-very-long-address-here", "a-very-long-address-there"):
@@ -902,17 +890,16 @@ async def test_every_date_of_a_long_series_has_numbers_of_its_own(monkeypatch):
         assert prefix == f"{event[-19:].upper()}-"
 
 
-async def test_the_organizer_corrects_a_wrong_tax_rate():
-    """By writing the invoice again. People who ask again get the one that they have."""
+async def test_only_the_organizer_can_reissue_an_invoice_with_a_new_tax_rate():
     async with a_business() as (house, event):
-        made = (await house.register(event, person("Ada"))).json()
-        link, registration = made["link"], made["registration"]["id"]
+        created = (await house.register(event, person("Ada"))).json()
+        link, registration = created["link"], created["registration"]["id"]
         await invoiced(house, link)
         category = TAXED["categories"][0] | {"tax_percent": 7}
         changed = await house.organizer.patch(f"/v1/events/{event}", json={"categories": [category]})
         assert changed.status_code == 200, changed.text
         assert len((await invoiced(house, link))["items"]) == 1
-        assert [each["cancels"] for each in (await invoiced(house, registration))["items"]] == [
+        assert [document["cancels"] for document in (await invoiced(house, registration))["items"]] == [
             False,
             True,
             False,
@@ -920,8 +907,7 @@ async def test_the_organizer_corrects_a_wrong_tax_rate():
         assert len((await invoiced(house, registration))["items"]) == 3
 
 
-async def test_people_ask_until_six_months_after_the_event(monkeypatch):
-    """To the end of that day where it took place. Then the page says whom to ask."""
+async def test_buyer_can_request_an_invoice_until_six_months_after_the_event(monkeypatch):
     async with a_business() as (house, event):
         _, link = await registered(house, event)
         ends = datetime(2031, 11, 2, tzinfo=ZoneInfo("Europe/Berlin"))
@@ -932,8 +918,7 @@ async def test_people_ask_until_six_months_after_the_event(monkeypatch):
             assert ("Create invoice" not in page, "please ask the organizer" in page) == (is_over, is_over)
 
 
-async def test_money_of_one_millisecond_is_booked_in_its_order():
-    """A payment that follows a refund is no second sale, even if both have the same timestamp."""
+async def test_payments_and_refunds_with_equal_timestamps_keep_their_order():
     async with a_business(payment={"transfer": BANK}) as (house, event):
         registration, _ = await registered(house, event, "Bo")
         wall_clock.freeze()

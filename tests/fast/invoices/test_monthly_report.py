@@ -1,4 +1,4 @@
-"""A month as a treasurer closes it: documents, spreadsheet and payments agree to the cent."""
+"""Tests that the documents, workbook and payments of a monthly accounting export agree to the cent."""
 
 import io
 import zipfile
@@ -41,114 +41,116 @@ OFFER = {
 
 
 class Month:
-    """What a treasurer does, with the money that moves."""
+    """A helper that places orders and keeps its own list of all payments and refunds."""
 
     def __init__(self, house):
         self.house = house
         self.money = []
 
-    async def order(self, event, name, seats=1, invoice=ADDRESS, dinner=False, **rest):
-        """Somebody orders; the id and what is to be paid."""
+    async def order(self, event, name, seats=1, invoice=ADDRESS, dinner=False, **fields):
+        """Place an order, and return its registration id and the amount due."""
         seat = {"category": "std"} | ({"addons": ["dinner"]} if dinner else {})
-        body = person(name) | {"seats": [seat] * seats} | rest
-        made = await self.house.register(event, body | ({} if invoice is None else {"invoice": invoice}))
-        assert made.status_code == 201, made.text
-        found = made.json()["registration"]
-        return found["id"], found["payment"]["due_minor"]
+        body = person(name) | {"seats": [seat] * seats} | fields
+        response = await self.house.register(event, body | ({} if invoice is None else {"invoice": invoice}))
+        assert response.status_code == 201, response.text
+        registration = response.json()["registration"]
+        return registration["id"], registration["payment"]["due_minor"]
 
     async def move(self, registration, amount_minor):
-        """Money comes or goes back."""
+        """Record a payment, or a refund if the amount is negative."""
         await paid(self.house, registration, amount_minor)
         self.money.append(amount_minor)
 
     async def post(self, path, **body):
-        """Change something."""
-        answer = await self.house.organizer.post(path, json=body, headers={"idempotency-key": strong_key()})
-        assert answer.status_code < 300, answer.text
+        response = await self.house.organizer.post(path, json=body, headers={"idempotency-key": strong_key()})
+        assert response.status_code < 300, response.text
 
 
-async def fifteen_orders(month, event, other):
-    """Two rates, a discount, add-ons, refunds, a receipt, a corrected name, and a cancelled event."""
-    house = month.house
+async def fifteen_orders(bookkeeper, event, other):
+    """Place orders that cover two VAT rates, a discount, add-ons, refunds, a receipt, a corrected name and
+    a cancelled event.
+    """
+    house = bookkeeper.house
     for name in ("Ada", "Bo"):
-        await month.move(*await month.order(event, name))
-    await month.move(*await month.order(event, "Cleo", 2, dinner=True))
-    await month.move(*await month.order(event, "Dan", access_code="third", dinner=True))
-    await month.move(*await month.order(event, "Eve", invoice=None, dinner=True))
-    fay, due = await month.order(event, "Fay", 3, dinner=True)
-    await month.move(fay, due)
+        await bookkeeper.move(*await bookkeeper.order(event, name))
+    await bookkeeper.move(*await bookkeeper.order(event, "Cleo", 2, dinner=True))
+    await bookkeeper.move(*await bookkeeper.order(event, "Dan", access_code="third", dinner=True))
+    await bookkeeper.move(*await bookkeeper.order(event, "Eve", invoice=None, dinner=True))
+    fay, due = await bookkeeper.order(event, "Fay", 3, dinner=True)
+    await bookkeeper.move(fay, due)
     seats = (await house.organizer.get(f"/v1/registrations/{fay}")).json()["registration"]["seats"]
-    await month.post(f"/v1/registrations/{fay}/cancel", seat=seats[0]["number"])
-    await month.move(fay, -7777)
-    gus, due = await month.order(event, "Gus")
-    await month.move(gus, due)
+    await bookkeeper.post(f"/v1/registrations/{fay}/cancel", seat=seats[0]["number"])
+    await bookkeeper.move(fay, -7777)
+    gus, due = await bookkeeper.order(event, "Gus")
+    await bookkeeper.move(gus, due)
     await invoiced(house, gus, ADDRESS | {"name": "Example Motors Ltd"})
-    await month.order(event, "Hal")  # pays next month
-    ida, due = await month.order(event, "Ida", 2)
-    await month.move(ida, due - 1234)
-    jo, _ = await month.order(event, "Jo")
-    await month.post(f"/v1/registrations/{jo}/cancel")
+    await bookkeeper.order(event, "Hal")  # pays next month
+    ida, due = await bookkeeper.order(event, "Ida", 2)
+    await bookkeeper.move(ida, due - 1234)
+    jo, _ = await bookkeeper.order(event, "Jo")
+    await bookkeeper.post(f"/v1/registrations/{jo}/cancel")
     await house.organizer.put("/v1/invoice-details", json=SELLER | {"receipts": True})
-    kim, due = await month.order(event, "Kim", invoice=None)
-    await month.move(kim, due)
+    kim, due = await bookkeeper.order(event, "Kim", invoice=None)
+    await bookkeeper.move(kim, due)
     await invoiced(house, kim, {})
     await house.organizer.put("/v1/invoice-details", json=SELLER)
-    orders = [await month.order(other, name, 2, dinner=True) for name in ("Lea", "Max", "Noa", "Oto")]
+    orders = [await bookkeeper.order(other, name, 2, dinner=True) for name in ("Lea", "Max", "Noa", "Oto")]
     (lea, lea_due), (max_, _), (noa, noa_due), _ = orders
-    await month.move(lea, lea_due)
-    await month.move(max_, 12345)
-    await month.move(noa, noa_due)
+    await bookkeeper.move(lea, lea_due)
+    await bookkeeper.move(max_, 12345)
+    await bookkeeper.move(noa, noa_due)
     await house.organizer.post(f"/v1/events/{other}/cancel")
 
-    async def documents_of_max():
-        found = (await house.organizer.get(f"/v1/registrations/{max_}/invoices")).json()["items"]
-        return [each["total_minor"] for each in found][2:] == [12345]
+    async def max_invoice_is_corrected():
+        documents = (await house.organizer.get(f"/v1/registrations/{max_}/invoices")).json()["items"]
+        return [document["total_minor"] for document in documents][2:] == [12345]
 
     async def oto_owes_nothing():
-        found = (await house.organizer.get(f"/v1/registrations/{orders[3][0]}/invoices")).json()["items"]
-        return len(found) == 2
+        documents = (await house.organizer.get(f"/v1/registrations/{orders[3][0]}/invoices")).json()["items"]
+        return len(documents) == 2
 
-    await eventually(documents_of_max)
+    await eventually(max_invoice_is_corrected)
     await eventually(oto_owes_nothing)
-    await month.move(lea, -lea_due)
-    await month.move(max_, -2345)
+    await bookkeeper.move(lea, -lea_due)
+    await bookkeeper.move(max_, -2345)
 
 
-async def test_a_month_closes_to_the_cent():
-    """Every PDF and XML says what the spreadsheet says, and that adds up to the money that moved."""
+async def test_pdfs_xml_workbook_and_payments_agree_to_the_cent():
     async with a_business(**OFFER) as (house, event):
-        month, name = Month(house), local_today().strftime("%Y-%m")
+        bookkeeper, name = Month(house), local_today().strftime("%Y-%m")
         other = await house.open_event(**(TAXED | OFFER | {"slug": "ball"}))
-        await fifteen_orders(month, event, other)
+        await fifteen_orders(bookkeeper, event, other)
         with zipfile.ZipFile(io.BytesIO(await books(house, name))) as archive:
-            files = {each: archive.read(each) for each in archive.namelist()}
-        book = CalamineWorkbook.from_filelike(io.BytesIO(files.pop(f"{name}.xlsx")))
+            files = {filename: archive.read(filename) for filename in archive.namelist()}
+        workbook = CalamineWorkbook.from_filelike(io.BytesIO(files.pop(f"{name}.xlsx")))
         documents, money, taxes, sums, unpaid = (
-            book.get_sheet_by_index(at).to_python()[1:] for at in range(5)
+            workbook.get_sheet_by_index(index).to_python()[1:] for index in range(5)
         )
         gross, tax = Counter(), Counter()
         for row in documents:
             gross[row[0]] += round(row[-1] * 100)
             tax[row[0]] += round(row[-2] * 100)
-        assert {f"{each}.pdf" for each in gross} == {each for each in files if each.endswith(".pdf")}
-        for each, minor in gross.items():
+        assert {f"{number}.pdf" for number in gross} == {
+            filename for filename in files if filename.endswith(".pdf")
+        }
+        for number, minor in gross.items():
             total = f"€{abs(minor) / 100:,.2f}"
-            assert total in words(files[f"{each}.pdf"]), each
-            if f"{each}.xml" in files:
-                root = ElementTree.fromstring(files[f"{each}.xml"])
-                said = [root.findtext(f".//{{*}}{part}") for part in ("GrandTotalAmount", "TaxTotalAmount")]
-                assert said == [f"{abs(of) / 100:.2f}" for of in (minor, tax[each])], each
-        assert sorted(round(row[-1] * 100) for row in money) == sorted(month.money)
+            assert total in words(files[f"{number}.pdf"]), number
+            if f"{number}.xml" in files:
+                root = ElementTree.fromstring(files[f"{number}.xml"])
+                totals = [root.findtext(f".//{{*}}{part}") for part in ("GrandTotalAmount", "TaxTotalAmount")]
+                assert totals == [f"{abs(amount) / 100:.2f}" for amount in (minor, tax[number])], number
+        assert sorted(round(row[-1] * 100) for row in money) == sorted(bookkeeper.money)
 
-        said = {row[0]: round(row[-1] * 100) for row in sums}
-        invoices, cancelled, came, went, uninvoiced, open_, beyond, still = said.values()
-        assert (came, went) == tuple(
-            sum(each for each in month.money if (each > 0) == sign) for sign in (True, False)
+        totals = {row[0]: round(row[-1] * 100) for row in sums}
+        invoices, cancelled, received, refunded, uninvoiced, open_, overpaid, still_open = totals.values()
+        assert (received, refunded) == tuple(
+            sum(amount for amount in bookkeeper.money if (amount > 0) == sign) for sign in (True, False)
         )
-        assert invoices + cancelled + uninvoiced == came + went + open_ - beyond
+        assert invoices + cancelled + uninvoiced == received + refunded + open_ - overpaid
         assert invoices + cancelled == sum(gross.values())
-        assert still == open_ == 9999 + 1234 == round(sum(row[-1] for row in unpaid) * 100)
-        assert beyond == 0
+        assert still_open == open_ == 9999 + 1234 == round(sum(row[-1] for row in unpaid) * 100)
+        assert overpaid == 0
         together = [row for row in taxes if row[0] == "Together"]
         assert [row[2] for row in together] == [7, 19]
         assert round(sum(row[-1] for row in together) * 100) == invoices + cancelled + uninvoiced
@@ -156,19 +158,24 @@ async def test_a_month_closes_to_the_cent():
 
 
 async def test_an_invoice_that_is_written_later_changes_no_closed_month():
-    """The sale stays in the month of its money. That of the invoice takes it back, so it is taxed once."""
+    """The sale stays in the month of the payment.
+
+    The month of the invoice offsets it, so it is taxed once.
+    """
     async with a_business(**OFFER) as (house, event):
-        month, today = Month(house), local_today()
+        bookkeeper, today = Month(house), local_today()
         before = today.replace(day=1) - timedelta(days=1)
 
         async def taxes_and_sums(day):
             name = day.strftime("%Y-%m")
             with zipfile.ZipFile(io.BytesIO(await books(house, name))) as archive:
-                book = CalamineWorkbook.from_filelike(io.BytesIO(archive.read(f"{name}.xlsx")))
-            return [[row[-1] for row in book.get_sheet_by_index(at).to_python()[1:]] for at in (2, 3)]
+                workbook = CalamineWorkbook.from_filelike(io.BytesIO(archive.read(f"{name}.xlsx")))
+            return [
+                [row[-1] for row in workbook.get_sheet_by_index(index).to_python()[1:]] for index in (2, 3)
+            ]
 
-        ada, due = await month.order(event, "Ada", invoice=None)
-        await month.post(f"/v1/registrations/{ada}/payments", amount_minor=due, day=before.isoformat())
+        ada, due = await bookkeeper.order(event, "Ada", invoice=None)
+        await bookkeeper.post(f"/v1/registrations/{ada}/payments", amount_minor=due, day=before.isoformat())
         closed = await taxes_and_sums(before)
         await invoiced(house, ada, ADDRESS)
         assert await taxes_and_sums(before) == closed

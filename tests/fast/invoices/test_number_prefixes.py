@@ -19,13 +19,11 @@ from veltrix.invoices.number_prefixes import default_stem
         ("pottery-for-beginners-2027-05-20-2", "PFB-270520"),
     ],
 )
-def test_the_default_is_short(slug, expected):
-    """A name that fits stays as in release 0.7. No word is cut off in the middle of a long one."""
+def test_default_prefix_keeps_short_slugs_and_abbreviates_long_ones(slug, expected):
     assert default_stem(slug, "2027-05-20T09:00") == expected
 
 
 async def test_events_with_the_same_initials_get_different_prefixes():
-    """Each keeps its own."""
     async with a_house() as house:
         events = [
             await house.open_event(slug=slug) for slug in ("harbour-conference", "harbour-concert-2031")

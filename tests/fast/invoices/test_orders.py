@@ -1,4 +1,6 @@
-"""Invoices belong to orders: ticket transfers and rebookings change neither their sum nor their recipient."""
+"""Tests that invoices belong to orders: ticket transfers and rebookings change neither an invoice's total
+nor its recipient.
+"""
 
 from contextlib import asynccontextmanager
 from dataclasses import replace
@@ -32,9 +34,9 @@ def _without_quiet_time(monkeypatch):
 
 
 @asynccontextmanager
-async def occurrences(details=SELLER, **house_options):
-    """An organizer who issues invoices, and the events of a series."""
-    async with a_house(**house_options) as house:
+async def occurrences(details=SELLER, **platform_options):
+    """Yield a platform with invoicing set up, and the event ids of a series."""
+    async with a_house(**platform_options) as house:
         await house.adopted()
         await house.organizer.put("/v1/invoice-details", json=details)
         series = await a_series(house, event=await house.open_event(**TIMES, **PRICED), changeable_until=24)
@@ -49,7 +51,7 @@ async def post(house, registration, action, **body):
 
 
 async def ordered(house, event, seats=1, *, pays=True):
-    """The id of a registration with an invoice to a company."""
+    """Create a registration that is invoiced to a company, and return its id."""
     body = person("Ada", seats, payment="at_door", invoice=ADDRESS)
     registration = (await house.register(event, body)).json()["registration"]["id"]
     if pays:
@@ -58,7 +60,7 @@ async def ordered(house, event, seats=1, *, pays=True):
 
 
 async def booked(house, events):
-    """The ids of a booking's registrations, once it has its invoice."""
+    """Book the events, wait for the invoice, and return the registration ids."""
     links = [
         entry["link"]
         for entry in (await book(house, booking(events, payment="at_door", invoice=ADDRESS))).json()["dates"]
@@ -90,7 +92,7 @@ async def link_of(house, registration):
 
 
 async def documents(house, registration):
-    """Recipient and signed total of each document that the organizer sees, once none needs a correction."""
+    """Wait for pending corrections, and return each document's recipient and signed total."""
 
     async def are_correct():
         stored, bills = await house.ledger.registration(registration), house.service.base.billing.bills
@@ -104,8 +106,9 @@ async def documents(house, registration):
     ]
 
 
-def to_company(*totals):
-    return [(ADDRESS["name"], total * PRICE) for total in totals]
+def to_company(*ticket_counts):
+    """Return the expected `documents()` for these ticket counts. A negative count is a credit note."""
+    return [(ADDRESS["name"], count * PRICE) for count in ticket_counts]
 
 
 async def adopt_newest_rules(house):
@@ -117,7 +120,6 @@ async def adopt_newest_rules(house):
 
 @pytest.mark.parametrize("rules_version", [10, NEWEST_RULES])
 async def test_a_new_holder_cannot_replace_the_buyers_invoice(rules_version):
-    """After a transfer of all tickets, they neither see it nor get one for what the buyer paid."""
     async with occurrences(rules_version=rules_version) as (house, events):
         registration = await ordered(house, events[0])
         await post(house, registration, "transfer", contact=BOB)
@@ -128,15 +130,14 @@ async def test_a_new_holder_cannot_replace_the_buyers_invoice(rules_version):
 
 
 async def test_buyer_and_new_holder_each_have_their_own_invoice():
-    """The buyer reaches theirs with the order link, and the organizer chooses by order."""
     async with occurrences() as (house, events):
         registration = await ordered(house, events[0])
         order = order_of(await house.ledger.registration(registration))
         await post(house, registration, "transfer", contact=BOB)
         await post(house, registration, "seats", category="std")
         link, order_link = await link_of(house, registration), house.signer.order_link(registration, 1)
-        [own] = (await invoiced(house, link, {}))["items"]
-        assert (own["buyer"]["name"], own["total_minor"]) == ("Bob", PRICE)
+        [holder_invoice] = (await invoiced(house, link, {}))["items"]
+        assert (holder_invoice["buyer"]["name"], holder_invoice["total_minor"]) == ("Bob", PRICE)
         for reader, statuses in ((link, [404, 200]), (order_link, [200, 404])):
             path = f"/v1/registrations/{reader}/invoices"
             assert [
@@ -150,15 +151,14 @@ async def test_buyer_and_new_holder_each_have_their_own_invoice():
 
 
 async def test_a_new_holder_who_rebooks_leaves_the_invoice_with_its_buyer(monkeypatch):
-    """The transfer causes no document, and the rebooking one with the new day and the buyer's attendee."""
     monkeypatch.setattr(limits, "INVOICE_QUIET_S", 3_600.0)
     async with occurrences() as (house, events):
         registration = await ordered(house, events[0])
-        received = await split_off(house, registration)
-        assert await documents(house, received) == to_company(1)
-        new = await rebooked(house, received, events[1])
-        assert await documents(house, new) == to_company(1, -1, 1)
-        assert await invoices(house, await link_of(house, new)) == []
+        transferred = await split_off(house, registration)
+        assert await documents(house, transferred) == to_company(1)
+        new_registration = await rebooked(house, transferred, events[1])
+        assert await documents(house, new_registration) == to_company(1, -1, 1)
+        assert await invoices(house, await link_of(house, new_registration)) == []
         assert len(await invoices(house, await link_of(house, registration))) == 3
         *_, (invoice, texts) = await house.service.features.invoices.read(
             await house.ledger.registration(registration)
@@ -169,39 +169,43 @@ async def test_a_new_holder_who_rebooks_leaves_the_invoice_with_its_buyer(monkey
 
 
 async def test_a_corrected_address_reaches_the_registration_that_issues_the_invoices():
-    """After a rebooking that is the one that was left, and corrections are mailed to its contact."""
+    """After a rebooking, the original registration still issues the invoices and its contact gets the
+    corrections.
+    """
     async with occurrences() as (house, events):
         registration = await ordered(house, events[0])
-        new = await rebooked(house, registration, events[1])
-        await house.organizer.patch(f"/v1/registrations/{new}", json={"contact": {"email": "a@example.com"}})
-        left = (await house.organizer.get(f"/v1/registrations/{registration}")).json()
-        assert left["contact"]["email"] == "a@example.com"
-        for ref in (registration, new):
+        new_registration = await rebooked(house, registration, events[1])
+        await house.organizer.patch(
+            f"/v1/registrations/{new_registration}", json={"contact": {"email": "a@example.com"}}
+        )
+        original = (await house.organizer.get(f"/v1/registrations/{registration}")).json()
+        assert original["contact"]["email"] == "a@example.com"
+        for ref in (registration, new_registration):
             assert await invoices(house, await link_of(house, ref))
 
 
 async def test_a_date_of_a_booking_that_is_transferred_and_rebooked_stays_invoiced(monkeypatch):
-    """Without waiting for the booking's quiet time. It is unpaid, and still does not become the holder's."""
     async with occurrences(partitions=3) as (house, events):
         first, second = await booked(house, events[:2])
         monkeypatch.setattr(limits, "INVOICE_QUIET_S", 3_600.0)
-        new = await rebooked(house, await split_off(house, second), events[2])
-        assert await documents(house, first) == await documents(house, new) == to_company(2, -2, 2)
-        assert await invoices(house, await link_of(house, new)) == []
+        new_registration = await rebooked(house, await split_off(house, second), events[2])
+        assert (
+            await documents(house, first) == await documents(house, new_registration) == to_company(2, -2, 2)
+        )
+        assert await invoices(house, await link_of(house, new_registration)) == []
 
 
 async def test_a_receipt_that_was_asked_for_is_issued_after_a_rebooking():
-    """It waits for the money, which arrives at the new occurrence."""
     async with occurrences(SELLER | {"receipts": True}) as (house, events):
-        new = await rebooked(house, await ordered(house, events[0], pays=False), events[1])
-        link = await link_of(house, new)
+        new_registration = await rebooked(house, await ordered(house, events[0], pays=False), events[1])
+        link = await link_of(house, new_registration)
         assert await invoices(house, link) == []
-        await paid(house, new, PRICE)
+        await paid(house, new_registration, PRICE)
         assert await eventually(lambda: invoices(house, link)) == [(False, PRICE)]
 
 
-async def test_a_former_primary_does_not_hide_a_needed_credit_note():
-    """It shows a transferred ticket as it was before its cancellation, until a barrier leads away from it."""
+async def test_stale_read_from_a_former_primary_does_not_suppress_a_credit_note():
+    """The fake ledger returns the ticket's state from before its cancellation until a read barrier runs."""
     async with occurrences() as (house, events):
         order = await ordered(house, events[0], pays=False)
         ticket = await split_off(house, order)
@@ -226,12 +230,11 @@ async def test_a_former_primary_does_not_hide_a_needed_credit_note():
 
 
 async def test_each_credit_note_names_the_invoice_that_was_open():
-    """Also for a transferred ticket that ends after the buyer has changed the name."""
     async with occurrences() as (house, events):
         registration = await ordered(house, events[0], 2)
-        received = await split_off(house, registration)
+        transferred = await split_off(house, registration)
         await invoiced(house, await link_of(house, registration), OTHER)
-        await refunded(house, received)
+        await refunded(house, transferred)
         renamed = [(OTHER["name"], count * PRICE) for count in (2, -2, 1)]
         assert await documents(house, registration) == [*to_company(2, -2), *renamed]
         stored = (await house.ledger.registration(registration)).invoices
@@ -239,12 +242,11 @@ async def test_each_credit_note_names_the_invoice_that_was_open():
 
 
 async def test_the_invoice_of_a_booking_that_is_still_held_is_corrected():
-    """It does not stay open for a date that was cancelled."""
     async with a_shop() as (house, _, _event):
         await house.organizer.put("/v1/invoice-details", json=SELLER)
-        made = (await book(house, booking(await paid_dates(house, [3, 3, 3])))).json()
-        await invoiced(house, made["dates"][0]["link"], ADDRESS)
-        last = (await house.public.get(f"/v1/registrations/{made['dates'][2]['link']}")).json()[
+        created = (await book(house, booking(await paid_dates(house, [3, 3, 3])))).json()
+        await invoiced(house, created["dates"][0]["link"], ADDRESS)
+        last = (await house.public.get(f"/v1/registrations/{created['dates'][2]['link']}")).json()[
             "registration"
         ]
         assert last["status"] == "held"
@@ -252,27 +254,26 @@ async def test_the_invoice_of_a_booking_that_is_still_held_is_corrected():
         assert await documents(house, last["id"]) == to_company(3, -3, 2)
 
 
-async def test_a_correction_needs_no_published_fact():
-    """The journal reports the changed charge, even if every process has missed the fact."""
+async def test_invoice_is_corrected_even_if_the_published_fact_was_missed():
+    """The journal also reports the changed charge."""
     async with occurrences() as (house, events):
         first, second = await booked(house, events[:2])
 
-        async def forget():
+        async def drop_received_facts():
             house.service.base.billing.reconciler._heard.clear()
 
-        house.service.base.billing.reconciler._review_heard = forget
+        house.service.base.billing.reconciler._review_heard = drop_received_facts
         await post(house, second, "cancel")
         assert await documents(house, first) == to_company(2, -2, 1)
 
 
-async def test_the_update_causes_no_document_and_old_invoices_are_corrected_afterwards():
-    """Under rules 10, a paid date of a booking is cancelled, and a ticket takes its lines along."""
+async def test_rules_upgrade_issues_no_documents_and_old_invoices_stay_correctable():
     async with occurrences(rules_version=10) as (house, events):
         first, second, third = await booked(house, events[:3])
         await paid(house, third, PRICE)
         await post(house, third, "cancel")
         buyer = await ordered(house, events[3], 2)
-        received = await split_off(house, buyer)
+        transferred = await split_off(house, buyer)
         await adopt_newest_rules(house)
         assert await documents(house, first) == to_company(3)
         assert await documents(house, buyer) == to_company(2)
@@ -280,19 +281,19 @@ async def test_the_update_causes_no_document_and_old_invoices_are_corrected_afte
         assert await documents(house, first) == to_company(3, -3, 2)
         await refunded(house, buyer)
         assert await documents(house, buyer) == to_company(2, -1)
-        await rebooked(house, received, events[1])
-        assert await documents(house, received) == to_company(1, -1, 1)
+        await rebooked(house, transferred, events[1])
+        assert await documents(house, transferred) == to_company(1, -1, 1)
         assert await documents(house, buyer) == to_company(2, -1, -1, 1)
 
 
 @pytest.mark.parametrize("rules_version", [10, NEWEST_RULES])
 async def test_a_cancelled_event_charges_nothing_that_is_unpaid(rules_version):
-    """Its invoices are credited at once. Under old rules, its accounts wait for the new ones."""
+    """Invoices are credited immediately. Under old rules, accounts are settled only after the upgrade."""
     async with occurrences(rules_version=rules_version) as (house, events):
         with_invoice = await ordered(house, events[0], pays=False)
-        without = (await house.register(events[0], person("Bo", payment="at_door"))).json()["registration"][
-            "id"
-        ]
+        without_invoice = (await house.register(events[0], person("Bo", payment="at_door"))).json()[
+            "registration"
+        ]["id"]
         await house.organizer.post(f"/v1/events/{events[0]}/cancel")
         assert await documents(house, with_invoice) == to_company(1, -1)
         await adopt_newest_rules(house)
@@ -302,7 +303,7 @@ async def test_a_cancelled_event_charges_nothing_that_is_unpaid(rules_version):
                 if record.due_ms > house.clock.now_ms() + 60_000:
                     await house.documents.change(replace(record, due_ms=1))
                     house.service.base.billing.cancelled_events._work.wake()
-            account = (await house.ledger.registration(without)).account
+            account = (await house.ledger.registration(without_invoice)).account
             return bool(account) and not account.charges
 
         await eventually(is_settled)
@@ -310,7 +311,7 @@ async def test_a_cancelled_event_charges_nothing_that_is_unpaid(rules_version):
 
 @pytest.mark.parametrize(("stage", "waits"), [(BookingStage.RELEASING, True), (BookingStage.RELEASED, False)])
 async def test_a_released_booking_does_not_wait_for_a_hold_that_was_never_decided(stage, waits):
-    """Otherwise its invoice is checked again for months."""
+    """Otherwise the booking's invoice would be rechecked for months."""
     async with occurrences() as (house, events):
         booked = (await book(house, booking(events[:2], payment="at_door"))).json()
         base, link = house.service.base, booked["dates"][0]["link"]
@@ -326,7 +327,6 @@ async def test_a_released_booking_does_not_wait_for_a_hold_that_was_never_decide
 
 
 async def test_a_requested_invoice_covers_a_ticket_that_is_transferred_before_it_is_issued():
-    """A receipt waits for the payment, and is then for both tickets."""
     async with occurrences(SELLER | {"receipts": True}) as (house, events):
         registration = await ordered(house, events[0], 2, pays=False)
         await split_off(house, registration)
@@ -336,7 +336,6 @@ async def test_a_requested_invoice_covers_a_ticket_that_is_transferred_before_it
 
 
 async def test_the_buyer_is_invoiced_for_a_transferred_ticket_that_replaces_a_cancelled_one():
-    """For its whole price, of which only a part was paid."""
     async with occurrences() as (house, events):
         registration = await ordered(house, events[0], pays=False)
         await paid(house, registration, 1000)
@@ -348,24 +347,24 @@ async def test_the_buyer_is_invoiced_for_a_transferred_ticket_that_replaces_a_ca
 
 @pytest.mark.parametrize("rules_version", [10, NEWEST_RULES])
 @pytest.mark.parametrize("is_cancelled", [False, True])
-async def test_a_buyer_rebooks_the_ticket_that_they_have_kept(rules_version, is_cancelled):
-    """The transferred one stays where it is, and on the invoice. Rules 10 cannot move only some seats."""
+async def test_buyer_can_rebook_the_remaining_ticket_after_transferring_another(rules_version, is_cancelled):
+    """Rules version 10 cannot rebook part of a registration, so that case upgrades first."""
     async with occurrences(rules_version=rules_version) as (house, events):
         registration = await ordered(house, events[0], 2)
-        received = await split_off(house, registration, 0)
+        transferred = await split_off(house, registration, 0)
         if is_cancelled:
             await house.organizer.post(f"/v1/events/{events[0]}/cancel")
         if rules_version == 10:
             offers = await house.organizer.get(f"/v1/registrations/{registration}/other-dates")
             assert offers.json()["items"] == []
             await adopt_newest_rules(house)
-        new = await rebooked(house, registration, events[1])
-        for ref, expected_minor in ((registration, 0), (received, PRICE), (new, PRICE)):
-            shown = (await house.organizer.get(f"/v1/registrations/{ref}")).json()["registration"]
-            assert shown["payment"]["paid_minor"] == expected_minor
+        new_registration = await rebooked(house, registration, events[1])
+        for ref, expected_minor in ((registration, 0), (transferred, PRICE), (new_registration, PRICE)):
+            view = (await house.organizer.get(f"/v1/registrations/{ref}")).json()["registration"]
+            assert view["payment"]["paid_minor"] == expected_minor
         if is_cancelled:
-            await rebooked(house, received, events[2])
-        assert sum(total for _, total in await documents(house, new)) == 2 * PRICE
+            await rebooked(house, transferred, events[2])
+        assert sum(total for _, total in await documents(house, new_registration)) == 2 * PRICE
         *_, (invoice, _) = await house.service.features.invoices.read(
             await house.ledger.registration(registration)
         )
@@ -378,10 +377,13 @@ async def test_a_buyer_rebooks_the_ticket_that_they_have_kept(rules_version, is_
 
 @pytest.mark.parametrize("is_updated", [False, True])
 async def test_a_new_address_reissues_an_old_invoice_with_its_transferred_tickets(is_updated):
-    """Rules 10 gave them their lines. Each is reissued until it is credited, and is credited only once."""
+    """Under rules version 10, a transferred ticket takes its invoice lines along.
+
+    Each ticket must still be credited only once.
+    """
     async with occurrences(rules_version=10) as (house, events):
         buyer = await ordered(house, events[0], 3)
-        received = await split_off(house, buyer)
+        transferred = await split_off(house, buyer)
         await split_off(house, buyer, 1)
         if is_updated:
             await adopt_newest_rules(house)
@@ -391,7 +393,7 @@ async def test_a_new_address_reissues_an_old_invoice_with_its_transferred_ticket
         assert await documents(house, buyer) == to_company(3, -3, 3)
         invoice = (await house.ledger.registration(buyer)).invoices[-1]
         assert invoice.paid_minor == 3 * PRICE and not invoice.partly
-        await refunded(house, received)
+        await refunded(house, transferred)
         await invoiced(house, link, ADDRESS | {"street": "3 Road"})
         assert await documents(house, buyer) == to_company(3, -3, 3, -1, -2, 2)
         await refunded(house, buyer)

@@ -1,4 +1,8 @@
-"""Which national profile an invoice follows, and what sellers and buyers enter for it."""
+"""Tests for national e-invoice profiles.
+
+German public bodies get an XRechnung, routed by their Leitweg-ID; French invoices identify companies by their
+SIREN.
+"""
 
 import msgspec
 import pytest
@@ -33,8 +37,7 @@ DETAILS = "/v1/invoice-details"
         "0204:04011000-AB12-08",
     ],
 )
-def test_a_pasted_leitweg_id_is_understood(pasted):
-    """With its label, other dashes, and invisible characters."""
+def test_pasted_leitweg_id_is_normalized(pasted):
     assert parse_leitweg_id(pasted) == "04011000-AB12-08"
 
 
@@ -50,13 +53,12 @@ def test_a_pasted_leitweg_id_is_understood(pasted):
         ("vat_id", "FR53000004605", ""),
     ],
 )
-def test_the_siren_is_taken_from_what_was_entered(field, text, siren):
-    """Neither from a number with a wrong check digit, nor an association's, nor a VAT ID of Monaco."""
+def test_siren_is_extracted_from_valid_company_identifiers(field, text, siren):
+    """The invalid cases are a wrong check digit, an association's number and a VAT ID from Monaco."""
     assert siren_of(InvoiceParty("Société", **{field: text})) == siren
 
 
 async def test_a_leitweg_id_needs_its_check_digits_and_an_address():
-    """When registering, and later."""
     async with a_business(GERMAN_SELLER) as (house, event):
         wrong = {"name": "Stadt Beispiel", "leitweg_id": "991-12354-73"}
         refused = (await house.register(event, person() | {"invoice": wrong})).json()
@@ -72,13 +74,12 @@ async def test_a_leitweg_id_needs_its_check_digits_and_an_address():
         assert values(xml, "BuyerReference") == ["991-12345-73"]
 
 
-def test_a_buyer_without_a_leitweg_id_is_encoded_as_released():
-    """Otherwise a request that is repeated after the update has another fingerprint."""
+def test_empty_leitweg_id_is_omitted_from_the_encoded_buyer():
+    """Otherwise a request retried after an upgrade would have a different fingerprint."""
     assert b"leitweg" not in msgspec.json.encode(Buyer())
 
 
-async def test_an_invoice_stays_as_it_is_when_the_seller_adds_details():
-    """The organizer writes it again to get an XRechnung. Private buyers never get one."""
+async def test_invoice_becomes_an_xrechnung_only_when_reissued_to_a_public_body():
     async with a_business() as (house, event):
         registration, _ = await registered(house, event)
         assert not (await invoiced(house, registration, PUBLIC_BODY))["xrechnung"]
@@ -96,7 +97,7 @@ async def test_an_invoice_stays_as_it_is_when_the_seller_adds_details():
 
 
 async def test_the_stored_details_have_only_the_released_fields():
-    """Release 0.7.0 refuses others. Invoices follow their profile under its rules too."""
+    """Release 0.7.0 rejects unknown fields."""
     async with a_business(GERMAN_SELLER, rules_version=10) as (house, event):
         records = RecordStore(
             house.service.base.ports.documents, house.signer, house.entropy, "invoice_details", dict
@@ -110,7 +111,7 @@ async def test_the_stored_details_have_only_the_released_fields():
 
 
 async def test_a_french_invoice_stores_the_email_address_only_without_a_siren():
-    """It outlives an erasure, so the person's export has it."""
+    """The stored address survives an erasure, so the person's data export must include it."""
     async with a_business(FRENCH_SELLER | {"late_penalty": "12 % par an."}) as (house, event):
         registration, _ = await registered(house, event)
         await invoiced(house, registration, {})
@@ -137,13 +138,12 @@ async def test_a_french_invoice_stores_the_email_address_only_without_a_siren():
 
 
 async def test_settings_say_what_is_missing_and_forms_then_ask_for_the_leitweg_id():
-    """Sellers see only the fields of their country."""
     async with a_console() as (house, _, browser):
         await house.adopted()
         event = await house.open_event(**TAXED)
         registration, link = await registered(house, event)
         owner, guest = await browser(), await browser()
-        write = f"/console/events/{event}/people/{registration}/invoices"
+        issue_path = f"/console/events/{event}/people/{registration}/invoices"
 
         async def save(details):
             await owner.open("/console/invoices?part=seller")
@@ -151,10 +151,10 @@ async def test_settings_say_what_is_missing_and_forms_then_ask_for_the_leitweg_i
 
         dialog = f"/r/{link}/invoice?edit=1"
 
-        async def forms_ask():
+        async def forms_with_leitweg_field():
             return [
                 'leitweg_id"' in await guest.open(path)
-                for path in (f"/e/{event}?step=details", dialog, write)
+                for path in (f"/e/{event}?step=details", dialog, issue_path)
             ]
 
         page = await save(FRENCH_SELLER | {"vat_id": "", "tax_number": "1", "email": ""})
@@ -166,9 +166,9 @@ async def test_settings_say_what_is_missing_and_forms_then_ask_for_the_leitweg_i
         page = await save(GERMAN_SELLER | {"phone": ""})
         assert "until you add: Phone" in page
         assert "Late payment" not in page
-        assert await forms_ask() == [False] * 3
+        assert await forms_with_leitweg_field() == [False] * 3
         assert "until you add" not in await save(GERMAN_SELLER)
-        assert await forms_ask() == [True] * 3
+        assert await forms_with_leitweg_field() == [True] * 3
 
         await guest.open(dialog)
         form = PUBLIC_BODY | {"country": "DE"}
@@ -178,8 +178,8 @@ async def test_settings_say_what_is_missing_and_forms_then_ask_for_the_leitweg_i
         await guest.send(form, f"/r/{link}/invoice")
         assert 'value="991-12345-73"' in await guest.open(dialog)
         assert "XRechnung" not in await save(SELLER | {"country": "AT", "vat_id": "ATU12345675"})
-        assert await forms_ask() == [False, True, True], "an ID that was entered is kept"
-        await owner.open(write)
+        assert await forms_with_leitweg_field() == [False, True, True], "an ID that was entered is kept"
+        await owner.open(issue_path)
         await owner.send(form | {"leitweg_id": "04011000-ab12-08"})
         assert values((await xml_documents(house, registration))[-1], "BuyerReference") == [
             "04011000-AB12-08"

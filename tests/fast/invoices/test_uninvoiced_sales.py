@@ -1,4 +1,7 @@
-"""Sales by VAT rate follow from the rows of the journal."""
+"""Tests for `SalesFold`, which derives sales by VAT rate from journal rows.
+
+Charges record what is owed, and entries move money between pots such as a ticket's price or fee.
+"""
 
 from veltrix.domain.account import MoneySource, Pot
 from veltrix.domain.journal import Charge, Entry, EntryKind
@@ -17,7 +20,7 @@ def entry(amount_minor, origin, target, kind=EntryKind.ALLOCATION):
 
 
 def sales(*facts):
-    """What each fact sells, by rate."""
+    """Return the change in sales that each fact's rows cause, keyed by VAT rate in basis points."""
     fold, changes = SalesFold(), []
     for rows in facts:
         charges, entries = ([row for row in rows if isinstance(row, kind)] for kind in (Charge, Entry))
@@ -25,8 +28,7 @@ def sales(*facts):
     return changes
 
 
-def test_a_sale_lasts_until_its_refund_is_sent():
-    """It is reversed at the rates at which it was sold, and is a sale again if the refund fails."""
+def test_refund_reverses_a_sale_and_a_failed_refund_restores_it():
     assert sales(
         [charge(3000, 1900), charge(1000, 700)],
         [entry(4000, OUTSIDE, PRICE, EntryKind.PAYMENT)],
@@ -36,8 +38,7 @@ def test_a_sale_lasts_until_its_refund_is_sent():
     ) == [{}, {700: 1000, 1900: 3000}, {}, {700: -1000, 1900: -3000}, {700: 1000, 1900: 3000}]
 
 
-def test_another_category_changes_the_rate_of_all_money_on_the_seat():
-    """The refund of the difference then has the new rate."""
+def test_changing_ticket_type_moves_the_paid_amount_to_the_new_rate():
     assert sales(
         [charge(4000, 1900), entry(4000, OUTSIDE, PRICE, EntryKind.PAYMENT)],
         [charge(-4000, 1900), charge(2500, 700), entry(1500, PRICE, OWED)],
@@ -46,7 +47,7 @@ def test_another_category_changes_the_rate_of_all_money_on_the_seat():
 
 
 def test_the_rounding_of_a_fee_changes_no_rate():
-    """A fee of one cent has only one of the seat's rates."""
+    """A fee of one cent can carry only one of the ticket's two VAT rates."""
     cancellation = [charge(-3000, 1900), charge(-1000, 700), charge(1, 1900, Pot.FEE)]
     assert sales(
         [charge(3000, 1900), charge(1000, 700), entry(4000, OUTSIDE, PRICE, EntryKind.PAYMENT)],
@@ -54,8 +55,8 @@ def test_the_rounding_of_a_fee_changes_no_rate():
     ) == [{700: 1000, 1900: 3000}, {}]
 
 
-def test_money_for_a_cancelled_seat_is_a_sale_only_if_it_is_retained():
-    """Rows that are converted from old rules put it on the seat."""
+def test_payment_for_a_cancelled_ticket_is_a_sale_only_if_retained():
+    """Rows converted from old rules allocate such a payment to the ticket."""
     undecided = Pot.UNDECIDED, 1
     assert sales(
         [charge(4000, 1900)],

@@ -1,4 +1,6 @@
-"""Due records are retried with backoff, each on its own, and show as stalled meanwhile."""
+"""Tests for `DueWork`, which processes records when they are due, retries each with its own backoff, and
+reports failing records as stalled.
+"""
 
 import asyncio
 from itertools import pairwise
@@ -16,15 +18,14 @@ from veltrix.records.store import RecordStore
 
 
 @in_simulated_time
-async def test_a_record_with_a_defect_backs_off_and_does_not_block_the_others():
-    """It is tried less and less often, but never given up."""
+async def test_failing_record_is_retried_with_backoff_without_blocking_others():
     async with a_simulated_house() as house:
         records = RecordStore(house.documents, house.signer, house.entropy, "test", int)
-        tries_s, done = [], []
+        attempt_times_s, done = [], []
 
         async def step(record):
             if record.id == "bad":
-                tries_s.append(house.clock.monotonic_s())
+                attempt_times_s.append(house.clock.monotonic_s())
                 raise ValueError("a defect")
             done.append(record.id)
             await records.change(record, 0, due_ms=0)
@@ -35,25 +36,24 @@ async def test_a_record_with_a_defect_backs_off_and_does_not_block_the_others():
         work = DueWork(WorkKind.BOOKING, records, step, house.service.base.stores.retries, at_once=1)
         await house.service.stop()
         await house.pause()
-        running = asyncio.create_task(work.run())
+        worker = asyncio.create_task(work.run())
         await asyncio.sleep(1)
         assert done == ["good"]
         await asyncio.sleep(3600)
-        running.cancel()
-        pauses_s = [later - earlier for earlier, later in pairwise(tries_s)]
+        worker.cancel()
+        pauses_s = [later - earlier for earlier, later in pairwise(attempt_times_s)]
         assert pauses_s[0] <= limits.RETRY_MIN_S + limits.JOB_POLL_S
         assert limits.RETRY_MAX_S / 2 <= pauses_s[-1] <= limits.RETRY_MAX_S + limits.JOB_POLL_S
-        assert house.clock.monotonic_s() - tries_s[-1] <= limits.RETRY_MAX_S + limits.JOB_POLL_S
+        assert house.clock.monotonic_s() - attempt_times_s[-1] <= limits.RETRY_MAX_S + limits.JOB_POLL_S
 
 
 @pytest.mark.parametrize("error", [Unavailable, OutcomeUnknown])
 @in_simulated_time
-async def test_whoever_paid_during_an_outage_of_the_provider_gets_a_ticket_soon_after(error):
-    """Meanwhile the provider is asked a few times a minute. An open checkout and a refund wait as well."""
-    provider, refused = SimulatedProvider(), []
+async def test_payment_and_refund_complete_soon_after_a_provider_outage(error):
+    provider, failed_calls = SimulatedProvider(), []
 
     def refuse():
-        refused.append(error)
+        failed_calls.append(error)
         raise error("503")
 
     async with a_simulated_house(payment_providers={"stripe": provider}) as house:
@@ -73,7 +73,7 @@ async def test_whoever_paid_during_an_outage_of_the_provider_gets_a_ticket_soon_
         assert (await house.organizer.post(f"/v1/registrations/{bob}/money-returns", json={})).is_success
         await asyncio.sleep(300)
         assert await stalled_kinds(house) == {WorkKind.PAYMENT, WorkKind.REFUND}
-        assert len(refused) < 2 * 30
+        assert len(failed_calls) < 2 * 30
 
         del provider._before
         await asyncio.sleep(RESUMES_S)

@@ -1,4 +1,4 @@
-"""Work that has begun is finished after an outage of any length, without the client asking again."""
+"""Tests that started jobs finish after an outage of any length, without a retry by the client."""
 
 import asyncio
 from dataclasses import replace
@@ -29,30 +29,28 @@ EVENINGS = {
 
 
 async def a_weekly_series(house, *, series=None, **changes):
-    """Its id, and the events of its first four occurrences."""
+    """Create a series, and return its id and the event ids of its first four occurrences."""
     series_id = await a_series(house, event=await house.open_event(**EVENINGS | changes), **series or {})
     return series_id, [occurrence["event"] for occurrence in await dates(house, series_id)][:4]
 
 
 async def a_booking(house, events, method="at_door"):
-    """The link and the API path of its first registration."""
+    """Book the events, and return the link and API path of the first registration."""
     link = (await book(house, booking(events, payment=method))).json()["dates"][0]["link"]
     return link, f"/v1/registrations/{(await registration(house, link))['id']}"
 
 
 async def registrations(house, events):
-    """All registrations of these events."""
     pages = [(await house.organizer.get(f"/v1/events/{event}/registrations")).json() for event in events]
     return [row for page in pages for row in page["items"]]
 
 
 async def balances(house, events):
-    """The status and the amount paid of each registration."""
+    """Return the status and amount paid of each registration."""
     return [(row["status"], row["payment"]["paid_minor"]) for row in await registrations(house, events)]
 
 
 async def statuses(house, series):
-    """The status of each occurrence."""
     return [occurrence["status"] for occurrence in await dates(house, series)]
 
 
@@ -230,8 +228,11 @@ CASES = {
 @pytest.mark.parametrize("name", CASES)
 @in_simulated_time
 async def test_every_kind_of_job_outlasts_an_outage(name):
-    """Processing stops when the job begins. A job that needs no decision cannot save its last step instead.
-    The import's outage is longer than its upload is kept."""
+    """Command processing stops when the job starts.
+
+    The job's last step also fails, which covers jobs that send no commands. The import's outage lasts longer
+    than its upload is normally kept.
+    """
     rules_version = 10 if name == "series-date" else limits.NEWEST_RULES
     async with a_simulated_house(rules_version=rules_version) as house:
         jobs, case, job_ids = house.service.jobs, CASES[name](house), []
@@ -260,8 +261,7 @@ async def test_every_kind_of_job_outlasts_an_outage(name):
 
 
 async def through_an_outage(house, client, path, body=None, hours=6):
-    """Send a request while processing is down, wait until all is well, and return a function that repeats
-    it."""
+    """Send a request while processing is down, wait for recovery, and return a function that resends it."""
     headers = {"idempotency-key": strong_key()}
 
     def send():
@@ -278,9 +278,10 @@ async def through_an_outage(house, client, path, body=None, hours=6):
 
 @pytest.mark.parametrize("hours", [6, 21 * 24])
 @in_simulated_time
-async def test_a_paid_course_is_cancelled_as_a_whole(hours):
-    """64 of 80 euros are refunded, as promised at the time of the request, even if the time to cancel is
-    over when the outage ends."""
+async def test_paid_course_is_fully_cancelled_after_an_outage(hours):
+    """The refund is 64 of 80 euros, as at the time of the request, even if the cancellation deadline
+    passes during the outage.
+    """
     provider, steps = SimulatedProvider(), [{"hours": 24, "percent": 80}]
     async with a_simulated_house(partitions=3, payment_providers={"stripe": provider}) as house:
         await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"})
@@ -302,8 +303,7 @@ async def test_a_paid_course_is_cancelled_as_a_whole(hours):
 
 
 @in_simulated_time
-async def test_a_booking_is_cancelled_as_a_whole_if_the_log_fails_half_way_until_after_the_deadline():
-    """The holder could no longer cancel the second occurrence by then."""
+async def test_interrupted_booking_cancellation_completes_after_the_deadline():
     async with a_simulated_house() as house:
         _, events = await a_weekly_series(house, returning_until=24)
         link, path = await a_booking(house, events)
@@ -326,7 +326,6 @@ async def test_a_booking_is_cancelled_as_a_whole_if_the_log_fails_half_way_until
 
 @in_simulated_time
 async def test_one_bank_transfer_for_a_course_is_recorded_once():
-    """The same key gets the result afterwards."""
     async with a_simulated_house(partitions=3) as house:
         _, events = await a_weekly_series(house)
         _, path = await a_booking(house, events)
@@ -339,8 +338,7 @@ async def test_one_bank_transfer_for_a_course_is_recorded_once():
 
 @in_simulated_time
 async def test_a_payment_that_is_entered_again_during_the_outage_is_refused():
-    """At any of the booking's occurrences. The first job cannot be stopped half way, and does not fill the
-    log with its retries."""
+    """The first job also cannot be stopped halfway, and its retries append nothing to the log."""
     async with a_simulated_house() as house:
         _, events = await a_weekly_series(house)
         await a_booking(house, events)
@@ -367,7 +365,6 @@ async def test_a_payment_that_is_entered_again_during_the_outage_is_refused():
 
 @in_simulated_time
 async def test_a_repeated_rebooking_gets_the_new_registration():
-    """Its money has moved along."""
     async with a_simulated_house(partitions=3) as house:
         _, events = await a_weekly_series(house, series={"changeable_until": 24})
         created = (await house.register(events[0])).json()
@@ -381,8 +378,8 @@ async def test_a_repeated_rebooking_gets_the_new_registration():
 
 
 @in_simulated_time
-async def test_a_job_that_release_0_7_gave_up_goes_on_when_its_request_is_repeated():
-    """Not before: the organizer may have recorded the rest by hand."""
+async def test_job_abandoned_by_release_0_7_resumes_only_when_the_request_is_retried():
+    """The job must not resume by itself, because the organizer may have recorded the rest manually."""
     async with a_simulated_house() as house:
         _, events = await a_weekly_series(house)
         _, path = await a_booking(house, events)
@@ -401,8 +398,8 @@ async def test_a_job_that_release_0_7_gave_up_goes_on_when_its_request_is_repeat
 
 
 @in_simulated_time
-async def test_a_series_whose_process_dies_before_starting_its_job_gets_its_occurrences_soon():
-    """Another process takes it over when its lease ends."""
+async def test_series_is_completed_after_a_crash_before_its_job_starts():
+    """Another process takes over when the lease expires."""
     async with a_simulated_house() as house:
         jobs, body = (
             house.service.jobs,

@@ -1,4 +1,4 @@
-"""Steps that mostly wait do not wait for each other."""
+"""Tests for `DueWork.run_overlapping`, which processes a limited number of due records concurrently."""
 
 import asyncio
 
@@ -9,8 +9,8 @@ from veltrix.records.store import RecordStore
 
 
 @in_simulated_time
-async def test_neither_a_slow_step_nor_a_defect_stops_the_others():
-    """One free place serves the records in order, until slow steps fill all places."""
+async def test_slow_step_or_failed_poll_does_not_block_other_records():
+    """Record 5 never starts, because the slow records 0 and 4 occupy both slots."""
     async with a_simulated_house() as house:
         base, started = house.service.base, []
         records = RecordStore(base.ports.documents, base.signer, base.ports.entropy, "example", int)
@@ -36,8 +36,7 @@ async def test_neither_a_slow_step_nor_a_defect_stops_the_others():
 
 
 @in_simulated_time
-async def test_steps_that_start_at_once_are_bounded_and_leased():
-    """A record that cannot start keeps its due time."""
+async def test_start_now_respects_the_concurrency_limit_and_leases_started_records():
     async with a_simulated_house() as house:
         base = house.service.base
         records = RecordStore(base.ports.documents, base.signer, base.ports.entropy, "example", int)

@@ -1,4 +1,4 @@
-"""Background jobs: they survive their process, do nothing twice, and can be stopped."""
+"""Tests for the background job runner: crash recovery, retries, idempotency and stopping."""
 
 from __future__ import annotations
 
@@ -20,19 +20,16 @@ KEY = ApiKey("key_1", "acme", frozenset({Scope.WRITE}), "", 0)
 
 
 class Params(msgspec.Struct):
-    """The params of these tests' jobs."""
-
     size: int = 0
 
 
 class Progress(msgspec.Struct, omit_defaults=True):
-    """The number of the next step."""
+    """A job's progress: the number of its next step."""
 
     next: int = 0
 
 
 def kind_with(step):
-    """A kind of job with this step."""
     return JobKind("test", Params, Progress, step)
 
 
@@ -40,22 +37,21 @@ UNREGISTERED = kind_with(None)
 
 
 async def ended(jobs: JobRunner, job: str):
-    """The job, once it has ended."""
     async with asyncio.timeout(30):
         while True:
-            found = await jobs.records.get("acme", job)
-            if found.value.ended_ms:
-                return found.value
+            record = await jobs.records.get("acme", job)
+            if record.value.ended_ms:
+                return record.value
             await asyncio.sleep(0)
 
 
 async def test_another_process_continues_after_the_last_saved_step(monkeypatch):
-    """A process dies in its third step: the other repeats that one, and none before."""
+    """The first process dies in the third step, so only that step runs twice."""
     monkeypatch.setattr(limits, "JOB_POLL_S", 0.01)
     done: list[tuple[str, int]] = []
     hanging = asyncio.Event()
 
-    def steps(name, dies_at):
+    def make_step(name, dies_at):
         async def step(context):
             number = context.progress.next
             done.append((name, number))
@@ -89,29 +85,28 @@ async def test_another_process_continues_after_the_last_saved_step(monkeypatch):
                 house.service.base.meters,
             ),
         )
-        first.register(kind := kind_with(steps("first", 2)))
-        second.register(kind_with(steps("second", None)))
-        made = await first.start(KEY, kind, Params(), total=5)
-        dying = asyncio.create_task(first.run())
+        first.register(kind := kind_with(make_step("first", 2)))
+        second.register(kind_with(make_step("second", None)))
+        record = await first.start(KEY, kind, Params(), total=5)
+        first_task = asyncio.create_task(first.run())
         await hanging.wait()
-        dying.cancel()
-        left = await first.records.get("acme", made.id)
-        await first.records.change(left, left.value, due_ms=1)  # the claim has run out
-        living = asyncio.create_task(second.run())
-        job = await ended(second, made.id)
-        living.cancel()
+        first_task.cancel()
+        abandoned = await first.records.get("acme", record.id)
+        await first.records.change(abandoned, abandoned.value, due_ms=1)  # expire the lease
+        second_task = asyncio.create_task(second.run())
+        job = await ended(second, record.id)
+        second_task.cancel()
         await first.close()
     assert done == [("first", 0), ("first", 1), ("first", 2), ("second", 2), ("second", 3), ("second", 4)]
     assert (job.status, job.done, job.counts) == (JobStatus.DONE, 5, {"seen": 5})
 
 
 async def test_a_job_is_stopped_between_steps_and_keeps_its_progress():
-    """DELETE answers at once; the step in progress is finished and counted."""
-    inside, go_on = asyncio.Event(), asyncio.Event()
+    step_started, release_step = asyncio.Event(), asyncio.Event()
 
     async def step(context):
-        inside.set()
-        await go_on.wait()
+        step_started.set()
+        await release_step.wait()
         context.count("seen")
         return 0
 
@@ -119,10 +114,10 @@ async def test_a_job_is_stopped_between_steps_and_keeps_its_progress():
         jobs = house.service.jobs
         jobs.register(kind := kind_with(step))
         path = f"/v1/jobs/{(await jobs.start(KEY, kind, Params(), total=9)).id}"
-        await inside.wait()
+        await step_started.wait()
         stopped = (await house.organizer.delete(path)).json()
         assert (stopped["status"], stopped["stopping"]) == ("running", True)
-        go_on.set()
+        release_step.set()
         job = await ended(jobs, path.rpartition("/")[2])
         assert (job.status, job.done) == (JobStatus.STOPPED, 1)
         later = await jobs.start(KEY, kind, Params(), due_ms=house.clock.now_ms() + 60_000)
@@ -134,17 +129,15 @@ async def test_a_job_is_stopped_between_steps_and_keeps_its_progress():
         second = (
             await house.organizer.get("/v1/jobs", params={"limit": 1, "cursor": first["next_cursor"]})
         ).json()
-        assert {each["id"] for each in first["items"] + second["items"]} == {job_id(path), later.id}
+        assert {item["id"] for item in first["items"] + second["items"]} == {job_id(path), later.id}
         assert second["next_cursor"] is None
 
 
 def job_id(path: str) -> str:
-    """The id in a job's path."""
     return path.rpartition("/")[2]
 
 
-async def test_a_failed_step_is_repeated_and_a_refusal_ends_the_job(monkeypatch):
-    """A store that is away costs nothing but time; a problem of the request is shown."""
+async def test_transient_errors_are_retried_and_a_client_error_fails_the_job(monkeypatch):
     monkeypatch.setattr(limits, "RETRY_MIN_S", 0.0)
     monkeypatch.setattr(limits, "JOB_POLL_S", 0.01)
     errors = [Unavailable("away"), ValueError("a defect"), Problem("overloaded"), Problem("unknown_event")]
@@ -155,22 +148,22 @@ async def test_a_failed_step_is_repeated_and_a_refusal_ends_the_job(monkeypatch)
     async with a_house(deciding=False) as house:
         jobs = house.service.jobs
         jobs.register(kind := kind_with(step))
-        made = await jobs.start(KEY, kind, Params())
-        await ended(jobs, made.id)
+        record = await jobs.start(KEY, kind, Params())
+        await ended(jobs, record.id)
         assert not errors
-        job = (await house.organizer.get(f"/v1/jobs/{made.id}", headers={"accept-language": "de"})).json()
+        job = (await house.organizer.get(f"/v1/jobs/{record.id}", headers={"accept-language": "de"})).json()
         assert (job["status"], job["problem"]) == ("failed", "Diese Veranstaltung gibt es nicht")
 
 
 async def test_jobs_wait_while_many_requests_are_open():
-    """Their own requests do not count."""
+    """Requests made by the jobs themselves do not count."""
     async with a_house(deciding=False) as house:
         jobs, gateway = house.service.jobs, house.service.base.submitter.gateway
-        give_way = jobs.create_throttle()
+        throttle = jobs.create_throttle()
         jobs.open_requests = gateway.held = 5
-        await give_way()
+        await throttle()
         gateway.held += limits.CROWD_HELD
-        waiting = asyncio.create_task(give_way())
+        waiting = asyncio.create_task(throttle())
         for _ in range(100):
             await asyncio.sleep(0)
         assert not waiting.done()
@@ -178,18 +171,16 @@ async def test_jobs_wait_while_many_requests_are_open():
         await waiting
 
 
-async def test_the_same_key_starts_one_job():
-    """Repeating a request gives the same job; other params under its key are refused."""
+async def test_idempotency_key_returns_the_same_job_and_rejects_other_params():
     async with a_house(deciding=False) as house:
         jobs = house.service.jobs
-        made = [await jobs.start(KEY, UNREGISTERED, Params(1), once="one") for _ in range(2)]
-        assert made[0].id == made[1].id
+        records = [await jobs.start(KEY, UNREGISTERED, Params(1), once="one") for _ in range(2)]
+        assert records[0].id == records[1].id
         with pytest.raises(Problem, match="key_reused"):
             await jobs.start(KEY, UNREGISTERED, Params(2), once="one")
 
 
 async def test_expired_documents_are_deleted():
-    """The service deletes what has expired, of every kind."""
     async with a_house(deciding=False) as house:
         records = house.service.jobs.records
         job = (await house.service.jobs.start(KEY, UNREGISTERED, Params())).value
@@ -201,14 +192,14 @@ async def test_expired_documents_are_deleted():
 
 
 async def stored_by_another_release(jobs: JobRunner, **fields) -> str:
-    """The id of a due job with this stored `order` or `state`."""
+    """Store a due job with these raw fields, as another release might, and return its id."""
     record = await jobs.start(KEY, UNREGISTERED, Params())
     await jobs.records.change(record, msgspec.structs.replace(record.value, **fields), due_ms=1)
     return record.id
 
 
-async def test_progress_is_saved_with_a_refusal_and_keeps_unknown_fields(monkeypatch):
-    """What a newer release stored survives a step of this one. A field that is back at its default goes."""
+async def test_failed_job_saves_progress_and_keeps_fields_from_newer_releases(monkeypatch):
+    """`next` is omitted from the stored state because it is back at its default."""
     monkeypatch.setattr(limits, "JOB_POLL_S", 0.01)
 
     async def step(context):
@@ -225,7 +216,6 @@ async def test_progress_is_saved_with_a_refusal_and_keeps_unknown_fields(monkeyp
 
 @in_simulated_time
 async def test_a_job_with_unreadable_params_is_stalled_until_it_is_stopped():
-    """Its step never runs, and it does not stay claimed."""
     steps = []
 
     async def step(context):
@@ -245,8 +235,8 @@ async def test_a_job_with_unreadable_params_is_stalled_until_it_is_stopped():
 
 @pytest.mark.parametrize("error", [ValueError("a defect"), Problem("forbidden", params={"scope": "write"})])
 @in_simulated_time
-async def test_a_job_that_fails_half_way_is_stalled_and_goes_on_when_it_can(error):
-    """Only its organizer sees that. It never has as many attempts as make release 0.7.0 end a job."""
+async def test_job_failing_halfway_is_reported_as_stalled_and_later_resumes(error):
+    """`attempts` stays at 0, because release 0.7.0 would abandon a job with too many attempts."""
     errors = [error]
 
     async def step(context):
@@ -278,8 +268,7 @@ async def test_a_job_that_fails_half_way_is_stalled_and_goes_on_when_it_can(erro
 
 
 @in_simulated_time
-async def test_a_job_during_which_processes_keep_dying_backs_off():
-    """It shows as failing, and is tried again after the pause."""
+async def test_job_that_keeps_crashing_is_marked_failing_and_retried_after_backoff():
     steps = []
 
     async def step(context):

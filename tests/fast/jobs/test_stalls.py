@@ -1,4 +1,7 @@
-"""Work counts as stalled while it is overdue or failing, and not while it waits on purpose."""
+"""Tests for stall detection.
+
+Background work is stalled while it is overdue or failing, but not while it waits for its scheduled time.
+"""
 
 from __future__ import annotations
 
@@ -18,7 +21,7 @@ from veltrix.records.store import RecordStore
 
 
 class Store:
-    """Documents, their stalls, and the clock of both."""
+    """An in-memory document store with a stall tracker, which uses this object as its clock."""
 
     def __init__(self):
         self.time_ms = 1_000_000
@@ -46,7 +49,6 @@ def store():
 
 
 async def test_work_is_stalled_once_it_is_overdue(store):
-    """A payment that waits for its next poll is not stalled; one that nobody polls in time is."""
     await store.payment(due_in_s=3600)
     store.time_ms += 3_599_000
     assert await store.ages() == {}
@@ -59,8 +61,7 @@ async def test_work_is_stalled_once_it_is_overdue(store):
     assert await store.stalls.of_organizer("other") == []
 
 
-async def test_retries_do_not_hide_the_age_of_failing_work(store):
-    """The age counts from the first failure until a success."""
+async def test_stall_age_counts_from_the_first_failure_until_success(store):
     for count in range(1, 21):
         payment = await store.payment(due_in_s=20)
         assert await store.stalls.record(WorkKind.REFUND, payment, "unavailable") == count
@@ -73,7 +74,7 @@ async def test_retries_do_not_hide_the_age_of_failing_work(store):
 
 
 async def test_work_that_was_finished_elsewhere_is_not_stalled(store):
-    """Failures that nobody cleared do not count once the record waits on purpose or is gone."""
+    """Uncleared failures are ignored once the record is scheduled for much later or deleted."""
     await store.stalls.record(WorkKind.PAYMENT, await store.payment(due_in_s=20), "unavailable")
     await store.payment(due_in_s=24 * 3600)
     store.time_ms += 600_000
@@ -82,8 +83,8 @@ async def test_work_that_was_finished_elsewhere_is_not_stalled(store):
     assert await store.stalls.of_organizer("acme") == []
 
 
-async def test_failures_outlast_a_downtime(store):
-    """A server that starts deletes expired documents before it retries anything."""
+async def test_recorded_failures_survive_server_downtime(store):
+    """On startup, a server deletes expired documents before it retries anything."""
     await store.stalls.record(WorkKind.REFUND, await store.payment(due_in_s=20), "unavailable")
     store.time_ms += 5 * 3_600_000
     await store.documents.expire(store.time_ms, 100)
@@ -92,7 +93,6 @@ async def test_failures_outlast_a_downtime(store):
 
 
 async def test_old_failures_do_not_count_when_finished_work_is_due_again(store):
-    """A request finished it, and the payment is polled a day later."""
     await store.stalls.record(WorkKind.PAYMENT, await store.payment(due_in_s=20), "unavailable")
     await store.payment(due_in_s=24 * 3600)
     assert await store.ages() == {}
@@ -101,7 +101,6 @@ async def test_old_failures_do_not_count_when_finished_work_is_due_again(store):
 
 
 async def test_overdue_work_keeps_its_age_when_it_first_fails(store):
-    """Neither the lease nor the retry hides that it became due while the server was down."""
 
     async def fail(_):
         raise Unavailable("the provider is down")

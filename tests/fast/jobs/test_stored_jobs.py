@@ -1,4 +1,7 @@
-"""Every kind of job reads what releases stored, and stores what they read."""
+"""Tests that every job kind stays compatible with the JSON that released versions store.
+
+A stored job has its params in `order` and its progress in `state`.
+"""
 
 from __future__ import annotations
 
@@ -127,12 +130,12 @@ OLDER = [
 
 
 def stored(struct: msgspec.Struct) -> bytes:
-    """The JSON of params or progress, with sorted keys."""
+    """Return the canonical JSON of a job's params or progress."""
     return canonical_json(msgspec.to_builtins(struct))
 
 
-async def test_every_kind_reads_and_stores_the_json_of_releases():
-    """Params and progress keep their JSON, also where it has empty values, and so the params' hash."""
+async def test_every_job_kind_round_trips_the_json_of_released_versions():
+    """Empty values must be preserved too, because they affect the hash of the params."""
     async with a_house(deciding=False) as house:
         kinds = house.service.jobs.kinds
         assert kinds.keys() == STORED.keys()
@@ -148,8 +151,8 @@ async def test_every_kind_reads_and_stores_the_json_of_releases():
             assert stored(kinds[name].progress_of(job)) == canonical_json(state), name
 
 
-async def test_params_have_the_hash_that_releases_gave_them():
-    """So a request that is repeated after an update finds its job."""
+async def test_params_hash_matches_released_versions():
+    """A request retried after an upgrade must find its existing job."""
     async with a_house(deciding=False) as house:
         jobs = house.service.jobs
         kind = jobs.kinds["import"]

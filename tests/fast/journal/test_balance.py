@@ -1,4 +1,6 @@
-"""The continuous check of the journal finds wrong rows, and its lag is measured."""
+"""Tests for the continuous check that the money journal's rows match each registration's account, and for
+the journal's lag metric.
+"""
 
 import asyncio
 from dataclasses import replace
@@ -19,6 +21,8 @@ from veltrix.ports.errors import Unavailable
 
 
 class WatchedStore(MemoryJournal):
+    """A journal store that counts reads and can drop rows or be unavailable."""
+
     reads = 0
     loses_rows = False
     is_down = False
@@ -47,7 +51,7 @@ class CheckedSale(Sale):
         return registration
 
     async def checks(self):
-        """The numbers of balanced and unbalanced checks so far."""
+        """Run pending checks, and return the total numbers of balanced and unbalanced results."""
         await self.journal.catch_up()
         await self.balance.check_next()
         return [
@@ -58,7 +62,6 @@ class CheckedSale(Sale):
 
 @pytest.mark.parametrize("rules", [10, limits.NEWEST_RULES])
 async def test_only_registrations_with_new_rows_are_read(rules):
-    """Rows that are stored after a check was queued do not disturb it."""
     sale = CheckedSale(rules)
     first, *_ = [sale.sell() for _ in range(5)]
     await sale.journal.catch_up()
@@ -67,8 +70,7 @@ async def test_only_registrations_with_new_rows_are_read(rules):
     assert (await sale.checks(), sale.store.reads) == ([6, 0], 6)
 
 
-async def test_a_row_that_the_store_lost_is_found():
-    """The log names the registration."""
+async def test_lost_row_is_detected_and_logged_with_its_registration():
     sale = CheckedSale()
     sale.store.loses_rows, registration = True, sale.sell()
     with captured() as lines:
@@ -78,8 +80,7 @@ async def test_a_row_that_the_store_lost_is_found():
     ]
 
 
-async def test_a_fact_without_its_entry_is_found_with_the_next_row():
-    """The account then has money that no row explains."""
+async def test_missing_entry_is_detected_when_the_next_row_is_checked():
     sale = CheckedSale()
     registration = sale.sell()
     sale.ledger.all[-1].fact.entries = ()
@@ -95,8 +96,7 @@ async def test_money_in_transit_is_balanced():
     assert await sale.checks() == [2, 0]
 
 
-async def test_a_check_waits_for_the_store_and_ignores_a_rebuild():
-    """An outage loses no check, and an emptied partition is no finding."""
+async def test_check_is_retried_after_an_outage_and_skipped_after_a_journal_reset():
     sale = CheckedSale()
     sale.sell()
     sale.store.is_down = True
@@ -111,8 +111,7 @@ async def test_a_check_waits_for_the_store_and_ignores_a_rebuild():
     assert await sale.checks() == [3, 0]
 
 
-async def test_the_lag_lasts_until_the_rows_are_stored(monkeypatch):
-    """Retries do not reset it."""
+async def test_lag_persists_across_retries_until_rows_are_stored(monkeypatch):
     monkeypatch.setattr(limits, "JOURNAL_DELAY_S", 0.001)
     sale, clock, observer = Sale(), ManualClock(), Observer()
     sale.register("std")
@@ -123,11 +122,11 @@ async def test_the_lag_lasts_until_the_rows_are_stored(monkeypatch):
 
     observer.error = Unavailable("the disk")
     clock.ms += 200_000
-    following = asyncio.create_task(journal.run(lambda: count_attempt))
+    task = asyncio.create_task(journal.run(lambda: count_attempt))
     await until(lambda: len(attempts) > 2)
     assert journal.lag_s == pytest.approx(200)
     observer.error = None
     await until(lambda: journal.lag_s == 0)
     assert observer.orders
-    following.cancel()
-    await asyncio.gather(following, return_exceptions=True)
+    task.cancel()
+    await asyncio.gather(task, return_exceptions=True)

@@ -1,4 +1,6 @@
-"""Facts of rules 1 to 10 get rows that say what happened, and that add up to their accounts."""
+"""Tests for converting facts of rules versions 1 to 10, which predate the money journal, into journal
+rows.
+"""
 
 from collections import Counter
 from dataclasses import replace
@@ -17,7 +19,7 @@ DAY_S = 86_400
 
 
 def money(rows):
-    """What came and went, or moved between registrations."""
+    """Return the kind, amount and day of each entry that is not an allocation."""
     entries = [row for row in rows if isinstance(row, Entry) and row.kind is not EntryKind.ALLOCATION]
     return [(entry.kind, entry.amount_minor, entry.day) for entry in entries]
 
@@ -37,7 +39,10 @@ def set_vat(sale, tax_bp):
 
 
 async def test_each_instalment_has_its_own_day():
-    """Although old rules merge those with one reference. The day is the event's, or a named one."""
+    """Old rules merge payments that share a reference.
+
+    Without an explicit day, the event's time zone decides.
+    """
     sale = Sale(10)
     registration = sale.register("std")
     sale.pay(registration, 3_000, "RF1", day="2027-01-02")
@@ -46,8 +51,7 @@ async def test_each_instalment_has_its_own_day():
     assert money(await sale.rows()) == [("payment", 3_000, "2027-01-02"), ("payment", 7_000, "2027-02-05")]
 
 
-async def test_a_seat_keeps_the_vat_rate_of_its_sale():
-    """A later rate applies to later sales. Cancelling takes back what was charged, also after the update."""
+async def test_ticket_keeps_the_vat_rate_at_which_it_was_sold():
     sale = Sale(10)
     first, second = sale.register("std"), sale.register("std")
     set_vat(sale, 700)
@@ -60,8 +64,8 @@ async def test_a_seat_keeps_the_vat_rate_of_its_sale():
 
 
 @pytest.mark.parametrize("rules", [6, 10])
-async def test_a_refund_is_no_reversal(rules):
-    """Also before rules 7, which kept no list of refunds."""
+async def test_negative_payment_converts_to_a_refund(rules):
+    """Rules before version 7 kept no list of refunds."""
     sale = Sale(rules)
     registration = sale.register("std")
     sale.pay(registration, 12_000)
@@ -69,8 +73,7 @@ async def test_a_refund_is_no_reversal(rules):
     assert money(await sale.rows())[-1][:2] == ("refund", 2_000)
 
 
-async def test_a_mistake_is_a_reversal():
-    """It is no refund."""
+async def test_mistaken_payment_converts_to_a_reversal():
     sale = Sale(10)
     registration = sale.register("std")
     sale.pay(registration, 10_000)
@@ -78,14 +81,13 @@ async def test_a_mistake_is_a_reversal():
     assert [kind for kind, _, _ in money(await sale.rows())] == ["payment", "reversal"]
 
 
-async def test_the_money_of_a_split_ticket_moves():
-    """On the day of the transfer. Nothing leaves or arrives."""
+async def test_ticket_transfer_converts_to_moves_dated_on_the_transfer_day():
     sale = Sale(10)
     registration = sale.register("std", "std")
     sale.pay(registration, 20_000, day="2027-01-02")
-    paid = len(await sale.rows())
+    rows_before = len(await sale.rows())
     sale.ask(ask.Transfer(registration, "friend", sealed("cmd_1"), seat=2))
-    rows = (await sale.rows())[paid:]
+    rows = (await sale.rows())[rows_before:]
     assert money(rows) == [("move", 10_000, "2027-01-15")] * 2
     assert [(row.from_pot, row.to_pot) for row in rows if isinstance(row, Entry)] == [
         (Pot.PRICE, Pot.TRANSIT),
@@ -93,8 +95,7 @@ async def test_the_money_of_a_split_ticket_moves():
     ]
 
 
-async def test_a_change_to_a_free_ticket_ends_the_charge():
-    """The registration then looks like one that never cost anything."""
+async def test_change_to_a_free_ticket_reverses_the_charge():
     sale = Sale(3)
     registration = sale.partition.registered(sale.event, "std")
     sale.ask(ask.Move(registration, 1, "free"))
@@ -103,9 +104,8 @@ async def test_a_change_to_a_free_ticket_ends_the_charge():
 
 @pytest.mark.parametrize("version", recorded_versions())
 async def test_the_recorded_logs_of_every_rules_version_balance(version):
-    """They come without the records of their rebookings, or with only one of their two commands.
-
-    So only rebookings may leave money in transit.
+    """Recordings lack the rebooking records, or contain only one of a rebooking's two commands, so
+    rebookings may leave money in transit.
     """
     for log in read_recording(path_of(version)).logs:
         facts = [decode_fact(bytes(fact)) for step in log.steps for fact in step.result.facts]

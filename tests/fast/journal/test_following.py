@@ -1,4 +1,6 @@
-"""The stored journal follows the facts, whoever else does, and whatever fails."""
+"""Tests that the stored money journal keeps up with the ledger's facts despite crashes, missed facts and
+concurrent processes.
+"""
 
 import asyncio
 
@@ -16,7 +18,10 @@ from veltrix.ports.errors import OutcomeUnknown, Unavailable
 
 
 class ShakyJournal(MemoryJournal):
-    """Lets others run before each write, and counts them. With `fails`, all but every third one fail."""
+    """A journal store that yields before each write and counts writes.
+
+    If `fails` is set, two of every three writes raise an error.
+    """
 
     def __init__(self, *, fails=False):
         super().__init__()
@@ -60,8 +65,7 @@ async def rebuilt(sale):
 
 
 @pytest.mark.parametrize("rules", [10, limits.NEWEST_RULES])
-async def test_new_processes_resume_after_each_kill(rules):
-    """No row is lost or doubled, whether or not the last transaction was committed."""
+async def test_journal_resumes_after_crashes_without_lost_or_duplicate_rows(rules):
     sale, store, kills = sell(Sale(rules), 5), ShakyJournal(fails=True), 0
     while True:
         try:
@@ -74,42 +78,38 @@ async def test_new_processes_resume_after_each_kill(rules):
 
 
 @pytest.mark.parametrize("rules", [10, limits.NEWEST_RULES])
-async def test_processes_race(rules):
-    """Each sees all rows once when it has caught up."""
+async def test_concurrent_processes_each_see_every_row_once(rules):
     sale, store = sell(Sale(rules), 5), ShakyJournal()
     results = await asyncio.gather(*(all_rows(a_journal(sale.ledger, store)) for _ in range(3)))
     assert results == [await rebuilt(sale)] * 3
 
 
-async def test_heard_facts_are_not_read_and_free_ones_are_not_written():
-    """Catching up still reports the last fact."""
+async def test_delivered_facts_need_no_ledger_read_and_free_tickets_no_write():
     sale, store = sell(Sale(), 2), ShakyJournal()
     journal = a_journal(sale.ledger, store)
     hear(journal, sale.ledger.all)
     assert len(await all_rows(journal)) == 6
-    writes, heard = store.writes, len(sale.ledger.all)
+    writes, delivered = store.writes, len(sale.ledger.all)
     for _ in range(20):
         sale.partition.registered(sale.event, "free")
-    hear(journal, sale.ledger.all[heard:])
-    assert await journal.catch_up() == {0: heard + 20}
+    hear(journal, sale.ledger.all[delivered:])
+    assert await journal.catch_up() == {0: delivered + 20}
     assert (sale.ledger.reads, store.writes) == (0, writes)
 
 
 @pytest.mark.parametrize("lost", [slice(0), slice(0, 3), slice(4, 6), slice(9, None)])
-@pytest.mark.parametrize("kept", [2, 100])
-async def test_facts_that_were_lost_or_dropped_are_read(lost, kept, monkeypatch):
-    """At the beginning, in between or at the end, and when more were heard than are kept."""
-    monkeypatch.setattr(limits, "JOURNAL_HEARD_FACTS_MAX", kept)
+@pytest.mark.parametrize("buffer_size", [2, 100])
+async def test_missed_or_evicted_facts_are_read_from_the_ledger(lost, buffer_size, monkeypatch):
+    monkeypatch.setattr(limits, "JOURNAL_HEARD_FACTS_MAX", buffer_size)
     sale = sell(Sale(), 4)
-    journal, heard = a_journal(sale.ledger, MemoryJournal()), list(sale.ledger.all)
-    del heard[lost]
-    hear(journal, heard)
+    journal, delivered = a_journal(sale.ledger, MemoryJournal()), list(sale.ledger.all)
+    del delivered[lost]
+    hear(journal, delivered)
     assert await all_rows(journal) == await rebuilt(sale)
 
 
 @pytest.mark.parametrize("sold_since", [0, 6])
-async def test_a_restored_ledger_takes_its_lost_rows_along(sold_since):
-    """Also if it has meanwhile got more facts than it had before."""
+async def test_journal_drops_rows_of_facts_lost_in_a_ledger_restore(sold_since):
     store, restored = MemoryJournal(), sell(Sale(), 1)
     await all_rows(a_journal(sell(sell(Sale(), 1), 2).ledger, store))
     restored.partition.later(60)
@@ -117,8 +117,8 @@ async def test_a_restored_ledger_takes_its_lost_rows_along(sold_since):
     assert await all_rows(a_journal(restored.ledger, store)) == await rebuilt(restored)
 
 
-async def test_the_observer_learns_of_a_charge_before_it_is_stored():
-    """If it fails, it is told again. A payment is no charge."""
+async def test_observer_is_notified_of_charges_before_they_are_stored():
+    """A failed notification is retried. Payments cause no notification."""
     sale, store, observer = Sale(), MemoryJournal(), Observer()
     journal, registration = a_journal(sale.ledger, store, observer=observer), sale.register("std")
     observer.error = Unavailable("away")
@@ -132,15 +132,14 @@ async def test_the_observer_learns_of_a_charge_before_it_is_stored():
     assert observer.orders == [(ORGANIZER, order_of(sale.partition.registration(registration)))]
 
 
-async def test_the_background_task_follows_without_a_reader():
-    """It stores old facts at the start and new ones when it hears them, retries, and gives way in between."""
-    sale, store, observer, rests = sell(Sale(), 2), ShakyJournal(fails=True), Observer(), []
+async def test_background_task_stores_old_and_new_facts_with_retries_and_throttling():
+    sale, store, observer, throttle_calls = sell(Sale(), 2), ShakyJournal(fails=True), Observer(), []
 
-    async def give_way():
-        rests.append(None)
+    async def throttle():
+        throttle_calls.append(None)
 
     journal = a_journal(sale.ledger, store, observer=observer)
-    task = asyncio.create_task(journal.run(lambda: give_way))
+    task = asyncio.create_task(journal.run(lambda: throttle))
     try:
         await until(lambda: len(set(observer.orders)) == 2)
         hear(journal, sell(sale, 1).ledger.all[-3:])
@@ -149,19 +148,18 @@ async def test_the_background_task_follows_without_a_reader():
                 await asyncio.sleep(0.001)
     finally:
         task.cancel()
-    assert len(rests) >= store.writes
+    assert len(throttle_calls) >= store.writes
 
 
 @in_simulated_time
-async def test_one_process_writes_until_it_dies():
-    """The others do not even convert the facts, although they have readers. Then one of them takes over."""
+async def test_only_one_process_writes_and_another_takes_over_when_it_dies():
     sale, store, clock = Sale(), ShakyJournal(), VirtualClock(asyncio.get_running_loop())
     observers = [Observer() for _ in range(3)]
     journals = {
         observer: a_journal(sale.ledger, store, observer=observer, clock=clock) for observer in observers
     }
 
-    async def give_way():
+    async def throttle():
         pass
 
     async def writers_of_sales(count):
@@ -176,7 +174,7 @@ async def test_one_process_writes_until_it_dies():
         return [observer for observer in observers if observer.orders]
 
     tasks = {
-        observer: asyncio.create_task(journals[observer].run(lambda: give_way)) for observer in observers
+        observer: asyncio.create_task(journals[observer].run(lambda: throttle)) for observer in observers
     }
     while journals:
         await writers_of_sales(2)

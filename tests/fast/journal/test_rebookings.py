@@ -1,4 +1,6 @@
-"""A rebooking moves money through transit under all rules, and real payments stay payments."""
+"""Tests that the money journal records a rebooking as a move between registrations and not as a new
+payment, under all rules versions.
+"""
 
 import pytest
 
@@ -17,13 +19,13 @@ PRICED = [{"key": "std", "title": "One evening", "price": {"amount_minor": 3500}
 async def rebooked(house, *amounts_minor):
     """Pay these amounts for one occurrence, and rebook to another. Returns the new registration."""
     _, events = await a_course(house, categories=PRICED, **TERMS)
-    made = (await house.register(events[0], person("Ada", payment="transfer"))).json()
+    created = (await house.register(events[0], person("Ada", payment="transfer"))).json()
     for amount_minor in amounts_minor:
-        path = f"/v1/registrations/{made['registration']['id']}/payments"
+        path = f"/v1/registrations/{created['registration']['id']}/payments"
         assert (await house.organizer.post(path, json={"amount_minor": amount_minor})).status_code == 200
-    moved = await take(house, made["link"], events[1])
-    assert moved.status_code == 303, moved.text
-    return await registration(house, moved.headers["location"].split("/r/")[1].partition("?")[0])
+    response = await take(house, created["link"], events[1])
+    assert response.status_code == 303, response.text
+    return await registration(house, response.headers["location"].split("/r/")[1].partition("?")[0])
 
 
 async def sums_by_kind(house):
@@ -38,8 +40,10 @@ async def sums_by_kind(house):
 @pytest.mark.parametrize(
     ("rules", "job"), [(10, "old"), (limits.NEWEST_RULES, "old"), (limits.NEWEST_RULES, "new")]
 )
-async def test_rebooked_money_is_paid_once(rules, job, amounts_minor, monkeypatch):
-    """Paid in full or in part. A job of the old kind may also run after the update."""
+async def test_rebooking_is_recorded_as_moves_without_a_second_payment(
+    rules, job, amounts_minor, monkeypatch
+):
+    """A rebooking job of the old kind may still run after the rules upgrade."""
     async with a_house(partitions=3, rules_version=rules) as house:
         if job == "old":
             monkeypatch.setattr(house.service.features.series.rebooking, "_gateway", WithoutJournal())
@@ -53,8 +57,8 @@ class WithoutJournal:
         return False
 
 
-async def test_a_shared_payment_is_no_move():
-    """It has the same mark, and may be for a registration that a rebooking made."""
+async def test_share_of_a_joint_payment_is_not_recorded_as_a_move():
+    """The share has the same `moved` flag as rebooked money, and here it pays for a rebooked registration."""
     async with a_house(rules_version=10) as house:
         new = await house.ledger.registration((await rebooked(house, 1000))["id"])
         base = house.service.base

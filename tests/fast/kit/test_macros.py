@@ -1,4 +1,4 @@
-"""The kit's macros, and the server's part of dialogs."""
+"""Tests for the UI kit's Jinja macros and for server-side support of dialogs."""
 
 import re
 
@@ -29,24 +29,21 @@ def render(source, **values):
     return files.render("page.html", "en", values).decode()
 
 
-def test_macros_escape_what_they_are_given():
-    """Once, in content and in attributes."""
+def test_macros_escape_content_and_attributes_exactly_once():
     text = '"><script>'
     html = render(EVERY_MACRO, text=text, fields=dict.fromkeys("abd", text), faults={"a": text, "f": text})
     assert "&#34;&gt;&lt;script&gt;" in html
     assert ("<script" in html, "&amp;" in html, "&lt;s" in html.replace("&lt;script", "")) == (False,) * 3
 
 
-def test_a_field_is_connected_to_its_hint_and_error():
-    """Screen readers say both, and the typed value stays."""
+def test_field_references_its_hint_and_error_and_keeps_its_value():
     html = render('{{ kit.field("n", "Name", hint="Hint") }}', values={"n": "Ada"}, errors={"n": "Wrong"})
     (described,) = re.findall(r'aria-invalid="true" aria-describedby="([^"]+)"', html)
     assert [re.findall(rf'id="{name}">(\w+)<', html) for name in described.split()] == [["Wrong"], ["Hint"]]
     assert 'value="Ada"' in html
 
 
-async def test_the_script_of_dialogs_gets_a_redirect_as_a_header():
-    """Browsers get it as usual."""
+async def test_dialog_request_gets_204_with_location_instead_of_a_redirect():
     async with a_console() as (house, _, _browser):
         for headers, status in (({}, 303), ({"veltrix-dialog": "1"}, 204)):
             response = await house.client(**headers).get("/console/team/new")

@@ -1,4 +1,6 @@
-"""Bounce reports of mail servers, also malicious ones."""
+"""Tests for parsing bounce reports (DSN), spam complaints (ARF) and plain-text bounces, including
+malformed and hostile input.
+"""
 
 from __future__ import annotations
 
@@ -31,7 +33,7 @@ TOKEN = SIGNER.bounce(NOTICE)
 
 
 @pytest.mark.parametrize(
-    ("group", "said", "status"),
+    ("group", "bounce_kind", "status"),
     [
         (failed("5.1.1"), Said.HARD, "5.1.1"),
         (failed("5.1.10"), Said.HARD, "5.1.10"),
@@ -68,23 +70,22 @@ TOKEN = SIGNER.bounce(NOTICE)
         (failed("2.0.0", "relayed (to mx)"), Said.DELIVERED, "2.0.0"),
     ],
 )
-def test_what_a_delivery_status_says(group, said, status):
-    """Only what says that the mailbox does not exist is hard; full, refused for policy, or late is not."""
+def test_delivery_status_is_classified_as_hard_soft_or_delivered(group, bounce_kind, status):
+    """Only a nonexistent mailbox is a hard bounce. Full mailboxes, policy rejections and delays are soft."""
     assert parse_bounce_report(dsn(group)) == BounceReport(
-        said, status, (), (NOTICE,), b"Action: failed" in dsn(group)
+        bounce_kind, status, (), (NOTICE,), b"Action: failed" in dsn(group)
     )
 
 
-def test_several_recipients_are_hard_together_or_not_at_all():
-    """An address that forwards to several, one of which is gone, is not gone itself."""
+def test_bounce_is_hard_only_if_it_is_hard_for_every_recipient():
+    """An address that forwards to several mailboxes still works if only one of them is gone."""
     assert parse_bounce_report(dsn(failed("5.1.1"), failed("5.1.2"))).said is Said.HARD
     assert parse_bounce_report(dsn(failed("5.1.1"), failed("4.2.2"))).said is Said.SOFT
     assert parse_bounce_report(dsn(failed("5.1.1"), failed("2.0.0", "delivered"))).said is Said.DELIVERED
 
 
 @pytest.mark.parametrize("address", [f"bounces+{TOKEN}@t.example", f"Bounces+{TOKEN.upper()}@t.example"])
-def test_the_envelope_sender_names_the_notice(address):
-    """A report that came to the address that the mail was sent from needs nothing else, whatever its case."""
+def test_token_in_the_envelope_sender_identifies_the_notice_case_insensitively(address):
     report = parse_bounce_report(dsn(failed(), to=address, back=False))
     assert report == BounceReport(Said.HARD, "5.1.1", (TOKEN,), (), True)
     assert SIGNER.read_bounce(report.tokens[0]) == NOTICE
@@ -92,25 +93,23 @@ def test_the_envelope_sender_names_the_notice(address):
 
 @pytest.mark.parametrize("policy", [email.policy.SMTP, email.policy.compat32], ids=["CRLF", "LF"])
 @pytest.mark.parametrize("whole", [True, False])
-@pytest.mark.parametrize("pipe", [b"", b"From MAILER-DAEMON Mon Jan  1 00:00:00 2027\n"])
-def test_as_pipes_hand_it_over(policy, whole, pipe):
-    """Line ends of either kind, whole mails or headers alone, with or without a mailbox file's first line."""
-    assert parse_bounce_report(pipe + dsn(failed(), whole=whole, policy=policy)).notices == (NOTICE,)
+@pytest.mark.parametrize("mbox_line", [b"", b"From MAILER-DAEMON Mon Jan  1 00:00:00 2027\n"])
+def test_report_is_parsed_with_either_line_ending_and_an_optional_mbox_line(policy, whole, mbox_line):
+    assert parse_bounce_report(mbox_line + dsn(failed(), whole=whole, policy=policy)).notices == (NOTICE,)
 
 
-def test_a_transfer_encoding_is_undone():
-    """Some servers encode what machines read."""
+def test_base64_encoded_delivery_status_is_decoded():
     raw = dsn(failed())
     fields = b"Reporting-MTA: dns; mx\r\n\r\nAction: failed\r\nStatus: 5.1.1\r\n"
     head, _, rest = raw.partition(b"Content-Type: message/delivery-status\r\n")
     _, _, tail = rest.partition(b"\r\n--")
     encoded = b"Content-Transfer-Encoding: base64\r\n\r\n" + base64.encodebytes(fields)
-    made = head + b"Content-Type: message/delivery-status\r\n" + encoded + b"\r\n--" + tail
-    assert parse_bounce_report(made) == BounceReport(Said.HARD, "5.1.1", (), (NOTICE,), True)
+    encoded_report = head + b"Content-Type: message/delivery-status\r\n" + encoded + b"\r\n--" + tail
+    assert parse_bounce_report(encoded_report) == BounceReport(Said.HARD, "5.1.1", (), (NOTICE,), True)
 
 
 @pytest.mark.parametrize(
-    ("kind", "said"),
+    ("kind", "bounce_kind"),
     [
         ("abuse", Said.COMPLAINT),
         ("opt-out", Said.COMPLAINT),
@@ -118,10 +117,9 @@ def test_a_transfer_encoding_is_undone():
         ("virus", Said.DELIVERED),
     ],
 )
-def test_a_complaint_is_one_unless_it_says_the_contrary(kind, said):
-    """ARF: whoever pressed the spam button does not want our mail; one that is no spam is no complaint."""
+def test_arf_feedback_type_decides_whether_it_is_a_complaint(kind, bounce_kind):
     report = parse_bounce_report(arf(kind))
-    assert (report.said, report.notices) == (said, (NOTICE,))
+    assert (report.said, report.notices) == (bounce_kind, (NOTICE,))
 
 
 @pytest.mark.parametrize(
@@ -145,29 +143,26 @@ def test_a_complaint_is_one_unless_it_says_the_contrary(kind, said):
         (dsn(failed(), back=False), ReportFault.NO_NOTICE),
     ],
 )
-def test_what_cannot_be_used_says_why(raw, fault):
-    """Each kind of useless report is refused with its reason."""
+def test_unusable_report_is_rejected_with_its_reason(raw, fault):
     with pytest.raises(UnusableReport) as caught:
         parse_bounce_report(raw)
     assert caught.value.fault is fault
 
 
 @given(raw=st.binary(max_size=2_000))
-def test_no_bytes_do_harm(raw):
-    """Whatever is handed over is a report, or refused."""
+def test_arbitrary_bytes_raise_unusable_report(raw):
     with pytest.raises(UnusableReport):
         parse_bounce_report(raw)
 
 
 @given(data=st.data())
-def test_no_damage_does_harm(data):
-    """A report that was cut, doubled or changed anywhere is still a report of that notice, or refused."""
-    whole = [dsn(failed()), arf(), dsn(failed(), to=f"b+{TOKEN}@t.example")]
-    raw = bytearray(data.draw(st.sampled_from(whole)))
+def test_corrupted_report_is_parsed_or_rejected_cleanly(data):
+    valid_reports = [dsn(failed()), arf(), dsn(failed(), to=f"b+{TOKEN}@t.example")]
+    raw = bytearray(data.draw(st.sampled_from(valid_reports)))
     for _ in range(data.draw(st.integers(1, 4))):
-        at = data.draw(st.integers(0, len(raw)))
-        upto = at + data.draw(st.integers(0, 200))
-        raw[at:upto] = data.draw(
+        start = data.draw(st.integers(0, len(raw)))
+        end = start + data.draw(st.integers(0, 200))
+        raw[start:end] = data.draw(
             st.one_of(
                 st.binary(max_size=50),
                 st.sampled_from([b"\r\n\r\n", b"--", b"\0", b"\xff", b"Content-Type: multipart/report\r\n"]),
@@ -201,8 +196,7 @@ HOSTILE = {
 
 
 @pytest.mark.parametrize("name", HOSTILE)
-def test_hostile_reports_cost_little(name):
-    """What is made to cost time or stack is refused, within a small part of a second of work."""
+def test_hostile_report_is_rejected_within_a_second(name):
     began_s = time.process_time()
     with pytest.raises(UnusableReport):
         parse_bounce_report(HOSTILE[name])
@@ -214,8 +208,7 @@ def test_hostile_reports_cost_little(name):
     text=st.text(st.characters(codec="ascii", min_codepoint=32, exclude_characters="\x7f"), max_size=200),
     notice=st.from_regex(r"ntc_[0-9a-f]{32}", fullmatch=True),
 )
-def test_every_report_of_a_server_is_read(status, text, notice):
-    """Whatever a server says in words: the notice is found, and hard is only what the status calls so."""
+def test_report_is_parsed_whatever_its_diagnostic_text(status, text, notice):
     raw = dsn(failed(status, diagnostic=f"x; {text}")).replace(NOTICE.encode(), notice.encode())
     report = parse_bounce_report(raw)
     assert report.notices == (notice,)
@@ -225,8 +218,7 @@ def test_every_report_of_a_server_is_read(status, text, notice):
         assert report.said is Said.SOFT
 
 
-def test_a_report_in_the_report_is_not_believed():
-    """Somebody who quotes a report in a mail of another kind says nothing."""
+def test_report_attached_to_an_ordinary_mail_is_rejected():
     wrapped = MIMEMultipart("mixed")
     wrapped.attach(MIMEMessage(email.message_from_bytes(dsn(failed()))))
     with pytest.raises(UnusableReport) as caught:
@@ -239,7 +231,7 @@ QUOTED = f"\n\nReceived: by mx\nMessage-ID: <{NOTICE}@t.example>\n\nThe talk on 
 
 
 @pytest.mark.parametrize(
-    ("headers", "text", "said", "has_failed"),
+    ("headers", "text", "bounce_kind", "has_failed"),
     [
         (DAEMON, "550 5.1.1 No such user", Said.HARD, True),
         (DAEMON, "after RCPT TO: 550 No such user", Said.HARD, True),
@@ -254,14 +246,15 @@ QUOTED = f"\n\nReceived: by mx\nMessage-ID: <{NOTICE}@t.example>\n\nThe talk on 
     ],
 )
 @pytest.mark.parametrize("is_encoded", [False, True])
-def test_a_notice_in_plain_text_is_judged_by_its_own_words(headers, text, said, has_failed, is_encoded):
-    """The words of the quoted mail do not count, and an inbox fetches each of these notices."""
+def test_plain_text_bounce_is_classified_without_the_quoted_mail(
+    headers, text, bounce_kind, has_failed, is_encoded
+):
     body = f"\n\n{text}{QUOTED}".encode()
     if is_encoded:
         part = b"--b\nContent-Transfer-Encoding: base64\n\n" + base64.encodebytes(body)
         body = b"\nContent-Type: multipart/mixed; boundary=b\n\n" + part + b"--b--\n"
     report = parse_bounce_report(headers.encode() + body)
-    assert (report.said, report.has_failed, report.notices) == (said, has_failed, (NOTICE,))
+    assert (report.said, report.has_failed, report.notices) == (bounce_kind, has_failed, (NOTICE,))
     assert may_be_report(headers.encode())
 
 
@@ -274,12 +267,11 @@ def test_a_notice_in_plain_text_is_judged_by_its_own_words(headers, text, said, 
         "From: postmaster@example.org\nSubject: Automatic reply: Your ticket",
     ],
 )
-def test_a_reply_is_no_bounce(headers):
-    """A reply shows that the mail has arrived."""
+def test_reply_or_auto_reply_is_not_a_bounce(headers):
     with pytest.raises(UnusableReport):
         parse_bounce_report(f"{headers}\n\nI am away. Call 550 1234.{QUOTED}".encode())
 
 
 def test_a_report_without_recipients_is_read_as_plain_text():
-    """Its sender and its subject still say that the mail was not delivered."""
+    """The sender and subject still show that the mail was not delivered."""
     assert parse_bounce_report(dsn()) == BounceReport(Said.SOFT, "", (), (NOTICE,), True)

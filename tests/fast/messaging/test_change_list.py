@@ -1,4 +1,7 @@
-"""An organization's changes as one list. `test_change_webhooks.py` compares the list with the webhooks."""
+"""Tests for `GET /v1/changes`, the paged list of an organizer's changes.
+
+`test_change_webhooks.py` compares the list with the webhooks.
+"""
 
 import asyncio
 from dataclasses import replace
@@ -16,8 +19,7 @@ from veltrix.records.restores import Restore
 from veltrix.web.authentication import new_api_key
 
 
-async def test_a_reader_misses_nothing_during_writes_and_a_change_of_owner():
-    """Facts of several partitions and disputes each arrive once."""
+async def test_reader_misses_nothing_during_writes_and_a_partition_takeover():
     async with a_house(partitions=3) as house:
         reader, events = ChangeReader(), [await house.open_event(**ROOMY) for _ in range(5)]
         await sell_while_reading(house, reader, events, range(15))
@@ -42,7 +44,6 @@ async def test_a_late_change_with_an_early_time_is_not_skipped():
 
 
 async def test_the_changes_since_yesterday_include_invoices_refunds_and_disputes():
-    """No endpoint has to subscribe, and a page may end between a fact and its invoice."""
     async with a_house(partitions=2) as house:
         await house.organizer.put("/v1/invoice-details", json=SELLER)
         event = await house.open_event(payment={"at_door": True})
@@ -62,7 +63,6 @@ async def test_the_changes_since_yesterday_include_invoices_refunds_and_disputes
 
 
 async def test_expanded_registrations_equal_the_export():
-    """Each registration appears once, in its current state."""
     async with a_house() as house:
         event = await house.open_event(payment={"at_door": True})
         links = [(await house.register(event, person(f"P{number}"))).json()["link"] for number in range(5)]
@@ -73,7 +73,6 @@ async def test_expanded_registrations_equal_the_export():
 
 
 async def test_a_key_sees_only_the_changes_of_its_events():
-    """Another organization sees none, and cannot use the cursor."""
     async with a_house() as house:
         reader, events = ChangeReader(), [await house.open_event() for _ in range(2)]
         await sell_while_reading(house, reader, events, range(2))
@@ -87,7 +86,7 @@ async def test_a_key_sees_only_the_changes_of_its_events():
 
 
 async def test_a_cursor_from_before_a_restore_is_refused():
-    """Its positions may name other changes by now."""
+    """After a restore, the cursor's positions may refer to different changes."""
     async with a_house() as house:
         reader = ChangeReader()
         await reader.catch_up(house.organizer)
@@ -96,17 +95,17 @@ async def test_a_cursor_from_before_a_restore_is_refused():
         assert response.json()["type"].endswith(":bad_cursor")
 
 
-async def test_a_page_reads_as_many_facts_with_ten_times_the_orders(monkeypatch):
-    """The tests of SQLite and PostgreSQL show the same for the cost of each read."""
+async def test_facts_read_per_page_do_not_grow_with_the_number_of_orders(monkeypatch):
+    """The SQLite and PostgreSQL tests cover the cost of each read."""
     async with a_house() as house:
         event, facts_of, counts = await house.open_event(**ROOMY), house.ledger.facts_of, []
 
-        async def counted(*arguments):
+        async def counting_facts_of(*arguments):
             facts = await facts_of(*arguments)
             counts[-1] += len(facts)
             return facts
 
-        monkeypatch.setattr(house.ledger, "facts_of", counted)
+        monkeypatch.setattr(house.ledger, "facts_of", counting_facts_of)
         for orders in (10, 90):
             await asyncio.gather(*(house.register(event) for _ in range(orders)))
             counts.append(0)
@@ -115,8 +114,7 @@ async def test_a_page_reads_as_many_facts_with_ten_times_the_orders(monkeypatch)
 
 
 @pytest.mark.parametrize("name", ["since", "expand"])
-async def test_a_bad_parameter_is_named(name):
-    """The problem points to it."""
+async def test_invalid_query_parameter_is_named_in_the_error(name):
     async with a_house() as house:
         response = await house.organizer.get("/v1/changes", params={name: "yesterday"})
         assert [error["field"] for error in response.json()["errors"]] == [f"query:{name}"]

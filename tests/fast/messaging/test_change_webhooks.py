@@ -1,4 +1,4 @@
-"""Webhooks about invoices, refunds, disputes and series, from the request to the receiver."""
+"""End-to-end tests for webhooks about invoices, refunds, disputes and series."""
 
 from __future__ import annotations
 
@@ -45,14 +45,16 @@ def described():
 
 async def subscribe(house, kinds=CHANGE_KINDS, **fields):
     body = {"url": "https://shop.example.org/hooks", "kinds": sorted(kinds), **fields}
-    made = await house.organizer.post("/v1/endpoints", json=body)
-    assert made.status_code == 201, made.text
-    return made.json()["endpoint"]["id"]
+    created = await house.organizer.post("/v1/endpoints", json=body)
+    assert created.status_code == 201, created.text
+    return created.json()["endpoint"]["id"]
 
 
 async def delivered(house):
-    """Run a new notification process until all is sent; the bodies by endpoint, checked against AsyncAPI and
-    the list of changes."""
+    """Run a new notification service until every webhook is sent, and return the bodies by endpoint.
+
+    Each body is checked against the AsyncAPI schema and the list of changes.
+    """
     poster = Poster(lambda _: OK)
     service = NotificationService(
         notices=house.notices,
@@ -90,7 +92,10 @@ async def delivered(house):
             assert listed[body["id"]] | {"time": ANY, "source": ANY, "data": ANY} == body
             assert listed[body["id"]]["data"].keys() == body["data"].keys()
         bodies.setdefault(post.endpoint, []).append(body | {"kind": kind})
-    assert all(len({body["id"] for body in some}) == len(some) for some in bodies.values())
+    assert all(
+        len({body["id"] for body in endpoint_bodies}) == len(endpoint_bodies)
+        for endpoint_bodies in bodies.values()
+    )
     return bodies
 
 
@@ -102,13 +107,13 @@ def data_of(bodies, kind):
     return [body["data"] for body in bodies if body["kind"] == kind]
 
 
-async def paid_online(house, provider, event, **more):
-    made = (await house.register(event, person() | more)).json()
-    payment = (await begun(house, made["link"]))["id"]
+async def paid_online(house, provider, event, **fields):
+    created = (await house.register(event, person() | fields)).json()
+    payment = (await begun(house, created["link"]))["id"]
     provider.pay(payment)
     await noticed(house, payment)
-    await came(house, made["registration"]["id"], "confirmed")
-    return made["registration"]["id"], payment
+    await came(house, created["registration"]["id"], "confirmed")
+    return created["registration"]["id"], payment
 
 
 async def refunded(house, registration, payment, amount_minor=100):
@@ -119,7 +124,7 @@ async def refunded(house, registration, payment, amount_minor=100):
 
 
 async def reported(house, payment, condition):
-    """The provider sends a webhook twice; wait until the stored payment meets the condition."""
+    """Deliver the provider's webhook twice, and wait until the stored payment meets the condition."""
     for _ in range(2):
         await noticed(house, payment)
 
@@ -134,24 +139,23 @@ def later(house, seconds):
 
 
 @pytest.mark.parametrize("ordered", [False, True])
-async def test_invoices_and_refunds_reach_only_endpoints_that_name_them(ordered):
-    """One fact has several changes. A second process sends nothing again."""
+async def test_invoice_and_refund_webhooks_go_once_to_explicit_subscribers(ordered):
     async with a_shop() as (house, provider, event):
         await house.organizer.put("/v1/invoice-details", json=SELLER)
-        shop, old = await subscribe(house, ordered=ordered), await subscribe(house, ())
+        endpoint_id, default_endpoint = await subscribe(house, ordered=ordered), await subscribe(house, ())
         registration, payment = await paid_online(house, provider, event, invoice=COMPANY)
         refund = await refunded(house, registration, payment)
         bodies = await delivered(house)
-        assert kinds_of(bodies[shop]) == {"invoice.issued": 2, "invoice.credited": 1, "refund.sent": 1}
-        assert kinds_of(bodies[old]).keys().isdisjoint(CHANGE_KINDS)
-        assert "registration.payment_recorded" in kinds_of(bodies[old])
-        (sent,) = data_of(bodies[shop], "refund.sent")
+        assert kinds_of(bodies[endpoint_id]) == {"invoice.issued": 2, "invoice.credited": 1, "refund.sent": 1}
+        assert kinds_of(bodies[default_endpoint]).keys().isdisjoint(CHANGE_KINDS)
+        assert "registration.payment_recorded" in kinds_of(bodies[default_endpoint])
+        (sent,) = data_of(bodies[endpoint_id], "refund.sent")
         assert sent["refund"] == {
             "id": refund, "amount_minor": 100, "currency": "EUR", "source": "provider", "payments": [payment],
         }  # fmt: skip
-        (credited,) = data_of(bodies[shop], "invoice.credited")
+        (credited,) = data_of(bodies[endpoint_id], "invoice.credited")
         assert (await house.organizer.get(credited["invoice"]["url"])).content.startswith(b"%PDF")
-        assert "Ada" not in json.dumps(bodies[shop])
+        assert "Ada" not in json.dumps(bodies[endpoint_id])
         assert await delivered(house) == {}
 
         assert provider.fail_refund(refund)
@@ -159,7 +163,7 @@ async def test_invoices_and_refunds_reach_only_endpoints_that_name_them(ordered)
         await reported(house, payment, lambda value: value.refunds[0].state == "failed")
         await eventually(lambda: has_failed(house, registration))
         assert [
-            data["refund"]["id"] for data in data_of((await delivered(house))[shop], "refund.failed")
+            data["refund"]["id"] for data in data_of((await delivered(house))[endpoint_id], "refund.failed")
         ] == [refund]
 
 
@@ -167,25 +171,29 @@ async def has_failed(house, registration):
     return (await house.ledger.registration(registration)).account.refunds[-1].status == "failed"
 
 
-async def test_a_practice_refund_is_reported():
-    """It has no rows in the journal. Like the sale, it is marked as practice."""
+async def test_refund_in_test_mode_is_reported_and_flagged():
+    """Refunds in test mode have no journal rows."""
     async with a_shop() as (house, _, event):
         await house.organizer.put("/v1/payment-account", json={"provider": "practice"})
-        shop, facts = await subscribe(house), await subscribe(house, ["registration.confirmed"])
+        endpoint_id, confirmation_endpoint = (
+            await subscribe(house),
+            await subscribe(house, ["registration.confirmed"]),
+        )
         registration, *_ = await practised(house, event)
         (payment,) = (await house.organizer.get(f"/v1/events/{event}/online-payments")).json()["items"]
         await refunded(house, registration, payment["id"])
         bodies = await delivered(house)
-        assert kinds_of(bodies[shop]) == {"refund.sent": 1}
-        assert [body["data"]["registration"]["practice"] for body in bodies[shop] + bodies[facts]] == [
-            True
-        ] * 2
+        assert kinds_of(bodies[endpoint_id]) == {"refund.sent": 1}
+        assert [
+            body["data"]["registration"]["practice"]
+            for body in bodies[endpoint_id] + bodies[confirmation_endpoint]
+        ] == [True] * 2
 
 
-async def test_a_refund_that_yields_to_one_from_the_dashboard_is_reported_as_failed():
-    """No fact says so, since no money was set aside for it."""
+async def test_refund_superseded_in_the_provider_dashboard_is_reported_as_failed():
+    """No fact records this failure, because no money was set aside for the refund."""
     async with a_shop() as (house, provider, event):
-        shop = await subscribe(house)
+        endpoint_id = await subscribe(house)
         registration, payment = await paid_online(house, provider, event)
         await reported(house, payment, lambda value: value.stage == "paid" and value.looked_ms)
         page = provider.page_of(payment)
@@ -193,39 +201,38 @@ async def test_a_refund_that_yields_to_one_from_the_dashboard_is_reported_as_fai
         page.refunds["theirs"] = ProviderRefund("theirs", RefundState.DONE)
         refund = await refunded(house, registration, payment, 700)
         await reported(house, payment, lambda value: len(value.refunds) == 2 and not value.refunds_unread)
-        (failed,) = data_of((await delivered(house))[shop], "refund.failed")
+        (failed,) = data_of((await delivered(house))[endpoint_id], "refund.failed")
         assert (failed["refund"]["id"], failed["registration"]["id"]) == (refund, registration)
         assert "practice" not in failed["registration"]
 
 
 def die_once_after_queueing(house):
-    """The next webhook is stored, but its record is not told so."""
-    settings, deaths = house.notification_settings, []
+    """Make the next webhook get queued and then raise, as if the process had crashed."""
+    settings, crashes = house.notification_settings, []
     add_actions = settings.add_actions
 
     async def add_and_die(actions):
         settings.add_actions = add_actions
-        deaths.append(await add_actions(actions))
+        crashes.append(await add_actions(actions))
         raise OutcomeUnknown("killed")
 
     settings.add_actions = add_and_die
-    return deaths
+    return crashes
 
 
-async def test_each_change_of_a_dispute_is_reported_once():
-    """Also if a process dies in between, and however often the provider repeats itself."""
+async def test_dispute_change_is_reported_once_despite_a_crash_and_repeated_webhooks():
     async with a_shop() as (house, provider, event):
-        shop = await subscribe(house)
+        endpoint_id = await subscribe(house)
         registration, payment = await paid_online(house, provider, event)
-        page, deaths = provider.page_of(payment), die_once_after_queueing(house)
+        page, crashes = provider.page_of(payment), die_once_after_queueing(house)
         later(house, 10)
         for withdrawn_minor in (100, 0):
             page.disputed, page.withdrawn_minor = True, withdrawn_minor
             await reported(
                 house, payment, lambda value: value.announced_dispute == (True, page.withdrawn_minor)
             )
-        bodies = (await delivered(house))[shop]
-        assert deaths
+        bodies = (await delivered(house))[endpoint_id]
+        assert crashes
         assert kinds_of(bodies) == {"dispute.opened": 1, "dispute.changed": 1}
         dispute = data_of(bodies, "dispute.opened")[0]["dispute"]
         assert (dispute["payment"], dispute["registration"], dispute["withdrawn_minor"]) == (
@@ -236,10 +243,10 @@ async def test_each_change_of_a_dispute_is_reported_once():
 
 
 async def test_a_series_is_reported_from_its_creation_to_its_end():
-    """A change that changes nothing is not. A deletion is finished after its process has died."""
+    """A no-op update sends no webhook, and the deletion completes after a crash."""
     async with a_house() as house:
         await house.adopted()
-        shop = await subscribe(house)
+        endpoint_id = await subscribe(house)
         series = await a_series(house)
         for _ in range(2):
             await house.organizer.patch(f"/v1/series/{series}", json={"changeable_until": 5})
@@ -254,7 +261,7 @@ async def test_a_series_is_reported_from_its_creation_to_its_end():
             return (await house.organizer.get(f"/v1/series/{series}")).status_code == 404
 
         await eventually(is_gone)
-        bodies = (await delivered(house))[shop]
+        bodies = (await delivered(house))[endpoint_id]
         counts = kinds_of(bodies)
         assert [counts[f"series.{name}"] for name in ("created", "changed", "deleted")] == [1, 1, 1]
         assert {data["event"] for data in data_of(bodies, "series.date_changed")} == events
@@ -262,18 +269,20 @@ async def test_a_series_is_reported_from_its_creation_to_its_end():
 
 
 async def test_a_visit_is_reported_as_a_change_of_its_pass():
-    """The message has the registration of the pass."""
     async with a_house() as house:
         await house.adopted()
-        shop = await subscribe(house, ["card.changed"])
+        endpoint_id = await subscribe(house, ["card.changed"])
         series, sale = await a_sale(house)
         link = await a_card(house, sale, begin=True)
         assert (await book(house, link, (await dates(house, series))[0]["event"])).is_success
-        assert [body["data"]["event"] for body in (await delivered(house))[shop]] == [sale]
+        assert [body["data"]["event"] for body in (await delivered(house))[endpoint_id]] == [sale]
 
 
 async def test_nothing_new_is_stored_while_rules_10_are_pinned(monkeypatch):
-    """Release 0.7.0 could not send it. The API refuses the kinds; the command line cannot know."""
+    """Release 0.7.0 cannot send these webhooks.
+
+    The API rejects such a subscription, but the command line can still store one.
+    """
     monkeypatch.setattr(limits, "RULES_ADOPTION_WAIT_S", 0)
     async with a_house(rules_version=10) as house:
         await house.adopted()

@@ -1,4 +1,6 @@
-"""Facts by cursor: without gaps, only the organizer's own, and the same as in webhooks."""
+"""Tests for `GET /v1/facts`, the cursor-based feed of an organizer's facts (domain events) in CloudEvents
+format.
+"""
 
 from __future__ import annotations
 
@@ -33,60 +35,57 @@ async def published(house):
 
 
 async def everything(house, client, limit="2"):
-    """All facts, page by page."""
-    found, after = [], ""  # as a consumer keeps it that has none yet
+    """Page through the feed, and return all facts and the final cursor."""
+    facts, after = [], ""  # a new consumer starts with an empty cursor
     while True:
         query = {"limit": limit, "after": after}
-        answer = await client.get("/v1/facts", params=query)
-        assert answer.status_code == 200, answer.text
-        page = answer.json()
+        response = await client.get("/v1/facts", params=query)
+        assert response.status_code == 200, response.text
+        page = response.json()
         assert len(page["items"]) <= int(limit)
-        found += page["items"]
+        facts += page["items"]
         after = page["after"]
         if not page["more"]:
-            return found, after
+            return facts, after
 
 
 @pytest.mark.parametrize("partitions", [1, 3])
-async def test_every_fact_comes_once_and_in_order(partitions):
-    """Page by page one gets every fact of one's own events once, in the order of each partition."""
+async def test_every_fact_is_returned_once_in_partition_order(partitions):
     async with a_house(partitions=partitions) as house:
         events = [await house.open_event() for _ in range(3)]
         for event in events:
             for name in ("Ada", "Grace", "Edith"):
                 await house.register(event, person(name))
         await published(house)
-        found, after = await everything(house, house.organizer)
+        facts, after = await everything(house, house.organizer)
         by_partition: dict[str, list[int]] = {}
-        for fact in found:
+        for fact in facts:
             partition, _, seq = fact["id"].partition("-")
             by_partition.setdefault(partition, []).append(int(seq))
         assert all(seqs == sorted(set(seqs)) for seqs in by_partition.values())
         assert sum(len(seqs) for seqs in by_partition.values()) == 3 * (2 + 3)
         assert (await everything(house, house.organizer, "500"))[0] == sorted(
-            found, key=lambda fact: [int(part) for part in fact["id"].split("-")]
+            facts, key=lambda fact: [int(part) for part in fact["id"].split("-")]
         )
-        again = (await house.organizer.get("/v1/facts", params={"after": after})).json()
-        assert (again["items"], again["more"]) == ([], False)
+        empty_page = (await house.organizer.get("/v1/facts", params={"after": after})).json()
+        assert (empty_page["items"], empty_page["more"]) == ([], False)
         await house.register(events[0], person("Mary"))
         await published(house)
         page = (await house.organizer.get("/v1/facts", params={"after": after})).json()
         assert [fact["type"] for fact in page["items"]] == ["veltrix.registration.waitlisted.v1"]
 
 
-async def test_another_s_facts_are_not_shown():
-    """Whoever has no events gets no facts, though the cursor moves on."""
+async def test_other_organizers_facts_are_hidden_but_the_cursor_advances():
     async with a_house() as house:
         await house.register(await house.open_event())
         await published(house)
         stranger = house.client(await house.new_key("read", organizer="other"))
-        found, after = await everything(house, stranger)
-        assert found == []
+        facts, after = await everything(house, stranger)
+        assert facts == []
         assert after == (await everything(house, house.organizer))[1]
 
 
-async def test_nothing_personal_is_told():
-    """Neither name nor address nor answer of a registrant, nor a hash of them, is in any fact."""
+async def test_facts_contain_no_personal_data():
     async with a_house() as house:
         event = await house.open_event()
         await house.register(event, person("Zaphod"))
@@ -101,8 +100,7 @@ async def test_nothing_personal_is_told():
 
 
 @pytest.mark.parametrize("kind", sorted(PUBLIC_KINDS))
-def test_each_kind_is_a_sound_cloud_event_without_what_is_private(kind):
-    """Of every kind, the public form keeps the rules of CloudEvents and has no member that is private."""
+def test_every_public_fact_is_a_valid_cloud_event_without_private_fields(kind):
     raw = encode_public_fact(FACTS[kind], "https://tickets.example")
     fact = msgspec.json.decode(raw, type=CloudEvent)
     assert fact.specversion == "1.0"
@@ -116,40 +114,36 @@ def test_each_kind_is_a_sound_cloud_event_without_what_is_private(kind):
 
 
 def test_sequences_sort_as_strings():
-    """CloudEvents' extension asks for it. They are still numbers, and the largest one has the same width."""
+    """The CloudEvents sequence extension requires lexicographic order."""
     numbers = [1, 9, 10, 99, 100, 2**63 - 1]
     numbered = [replace(FACTS["event.opened"], seq=number) for number in numbers]
-    sequences = [public_fact(each, "https://tickets.example").sequence for each in numbered]
+    sequences = [public_fact(fact, "https://tickets.example").sequence for fact in numbered]
     assert sequences == sorted(sequences)
-    assert [int(each) for each in sequences] == numbers
-    assert len({len(each) for each in sequences}) == 1
+    assert [int(sequence) for sequence in sequences] == numbers
+    assert len({len(sequence) for sequence in sequences}) == 1
 
 
-def test_rules_are_nobody_s_fact():
-    """The kinds that no organizer gets are the platform's own."""
+def test_only_platform_internal_fact_kinds_are_private():
     assert set(FactKind) - PUBLIC_KINDS == {FactKind.RULES_ADOPTED, FactKind.EVENT_RESTORED}
 
 
 @given(st.integers(0, PARTITIONS_MAX - 1), st.lists(st.integers(0, 2**63 - 1), max_size=64))
-def test_a_place_is_read_as_it_was_written(turn, seqs):
-    """A cursor gives back the place that it was made of."""
-    place = decode_feed_cursor(encode_feed_cursor(FeedPosition(turn, seqs)))
-    assert (place.turn, place.seqs) == (turn, seqs)
+def test_cursor_round_trips_its_position(turn, seqs):
+    position = decode_feed_cursor(encode_feed_cursor(FeedPosition(turn, seqs)))
+    assert (position.turn, position.seqs) == (turn, seqs)
 
 
 @given(st.one_of(st.text(max_size=200), st.binary(max_size=100).map(lambda raw: raw.hex())))
-def test_a_forged_cursor_is_refused_or_a_place(text):
-    """Whatever is sent as a cursor is a place or the problem that says it is none, and never an error."""
+def test_arbitrary_cursor_decodes_to_a_valid_position_or_raises_bad_cursor(text):
     try:
-        place = decode_feed_cursor(text)
+        position = decode_feed_cursor(text)
     except Problem as problem:
         assert problem.code == "bad_cursor"
     else:
-        assert all(0 <= seq < 2**63 for seq in place.seqs)
+        assert all(0 <= seq < 2**63 for seq in position.seqs)
 
 
-async def test_cursors_of_no_use_are_refused():
-    """A cursor that is too long, of more partitions than there are, or garbage is a problem."""
+async def test_invalid_cursors_return_400():
     async with a_house(deciding=False) as house:
         for after in (
             "A" * (FACTS_CURSOR_MAX_CHARS + 1),
@@ -157,6 +151,6 @@ async def test_cursors_of_no_use_are_refused():
             "!",
             "_w",
         ):
-            answer = await house.organizer.get("/v1/facts", params={"after": after})
-            assert answer.status_code == 400
-            assert answer.json()["type"].endswith("bad_cursor")
+            response = await house.organizer.get("/v1/facts", params={"after": after})
+            assert response.status_code == 400
+            assert response.json()["type"].endswith("bad_cursor")

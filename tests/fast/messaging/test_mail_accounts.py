@@ -1,4 +1,6 @@
-"""Organizers' own mail accounts, and what is said about mails that were only written to files."""
+"""Tests for organizers' own SMTP and IMAP accounts, and for the status of mails that are only written to
+spool files because no mail server is configured.
+"""
 
 from __future__ import annotations
 
@@ -64,8 +66,7 @@ async def other_organizers_event(house) -> str:
     return event
 
 
-async def test_a_mail_in_a_file_is_never_called_sent(tmp_path):
-    """Not by messages, histories, invitations or the sign-in page; the console says so first."""
+async def test_spooled_mail_is_never_shown_as_sent(tmp_path):
     async with a_post_office(tmp_path) as office:
         house, event = office.house, await office.house.open_event()
         registration = (await house.register(event, person())).json()["registration"]["id"]
@@ -95,8 +96,7 @@ async def test_a_mail_in_a_file_is_never_called_sent(tmp_path):
         assert (await house.organizer.post("/v1/mail-status/catch-ups")).status_code == 409
 
 
-async def test_the_state_follows_the_notification_service():
-    """In a cluster it announces its transport, whatever this process is configured with."""
+async def test_mail_state_follows_the_transport_announced_by_the_notification_service():
     async with a_house(quick(mail_leaves=False)) as house:
         states = house.service.base.mail_states
         assert await states.of_deployment() == "not_set_up"
@@ -108,8 +108,7 @@ async def test_the_state_follows_the_notification_service():
         assert await states.of_deployment() == "not_set_up"
 
 
-async def test_mails_go_through_the_account_and_those_who_waited_get_their_tickets_once(tmp_path):
-    """From its address, with replies to the contact. Whoever has cancelled gets nothing."""
+async def test_new_account_sends_mail_and_catch_up_resends_spooled_tickets_once(tmp_path):
     async with a_post_office(tmp_path) as office:
         house, event = office.house, await office.house.open_event()
         await house.organizer.put("/v1/branding", json={"name": "Töpferei", "contact": "hi@example.org"})
@@ -127,8 +126,8 @@ async def test_mails_go_through_the_account_and_those_who_waited_get_their_ticke
         for _ in range(2):
             assert (await house.organizer.post("/v1/mail-status/catch-ups")).json()["waiting"] == 0
         await until(lambda: len(office.sent()) == 2)
-        tested = await house.organizer.post("/v1/mail-account/tests", json={"to": "me@example.org"})
-        assert tested.status_code == 204
+        response = await house.organizer.post("/v1/mail-account/tests", json={"to": "me@example.org"})
+        assert response.status_code == 204
         assert [mail[1][0].partition("@")[0] for mail in office.server.accepted] == ["cy", "ada", "me"]
         assert {mail[0] for mail in office.server.accepted} == {"box@pottery.example.org"}
         headers = {(mail["from"], mail["reply-to"]) for mail in office.sent()}
@@ -137,10 +136,9 @@ async def test_mails_go_through_the_account_and_those_who_waited_get_their_ticke
         assert len(office.files()) == 3
 
 
-async def test_what_is_wrong_with_an_account_is_said_at_its_field(tmp_path):
-    """And such an account is not stored."""
+async def test_invalid_account_is_rejected_with_an_error_on_the_field(tmp_path):
     async with a_post_office(tmp_path) as office, serving(MailServer()) as plain:
-        for changes, field, words in (
+        for changes, field, expected_text in (
             ({"password": "wrong"}, "/password", "refused the user name or password"),
             ({"host": "nowhere.test"}, "/host", "no server has this name"),
             ({"host": "smtp://a b"}, "/host", "no server has this name"),
@@ -148,17 +146,16 @@ async def test_what_is_wrong_with_an_account_is_said_at_its_field(tmp_path):
             ({"security": "tls"}, "/security", "encryption"),
             ({"port": plain.port}, "/security", "encryption"),
         ):
-            found_field, text = fault(await office.save(**changes))
-            assert (found_field, words in text) == (field, True), (changes, text)
+            error_field, text = fault(await office.save(**changes))
+            assert (error_field, expected_text in text) == (field, True), (changes, text)
         assert (await office.house.organizer.get("/v1/mail-account")).status_code == 409
         await office.save()
         office.server.answers["MAIL"] = "553 5.7.1 not yours"
-        tested = await office.house.organizer.post("/v1/mail-account/tests", json={"to": "me@example.org"})
-        assert fault(tested)[0] == "/sender"
+        response = await office.house.organizer.post("/v1/mail-account/tests", json={"to": "me@example.org"})
+        assert fault(response)[0] == "/sender"
 
 
-async def test_a_stored_password_goes_to_no_other_server(tmp_path):
-    """It stays only while host, port, encryption and user name do."""
+async def test_stored_password_is_not_reused_when_connection_settings_change(tmp_path):
     async with a_post_office(tmp_path) as office:
         await office.save()
         assert (await office.save(password="", sender="new@example.org")).status_code == 200
@@ -176,8 +173,7 @@ async def test_a_stored_password_goes_to_no_other_server(tmp_path):
         assert (office.server.connections, other.connections) == (connections, 0)
 
 
-async def test_only_addresses_of_webhooks_are_reached(tmp_path):
-    """Neither when an account is saved, nor by a stored one whose name leads there now."""
+async def test_mail_accounts_can_reach_only_the_networks_allowed_for_webhooks(tmp_path):
     async with a_post_office(tmp_path, networks=()) as office:
         house = office.house
         for host in ("127.0.0.1", "alias.test"):
@@ -191,16 +187,16 @@ async def test_only_addresses_of_webhooks_are_reached(tmp_path):
         await house.service.base.stores.mail_accounts.save("acme", stored)
         await house.register(await house.open_event(), person())
 
-        async def is_put_back():
+        async def is_requeued():
             notices = (await house.organizer.get("/v1/notices", params={"channel": "email"})).json()["items"]
             return notices and notices[0]["status"] == "pending" and "loopback" in notices[0]["detail"]
 
-        await until(is_put_back)
+        await until(is_requeued)
         assert (office.server.connections, office.files()) == (0, [])
 
 
-async def test_a_hanging_account_delays_nobody_else(tmp_path):
-    """It has more mails than the deployment may have in flight, and they all arrive later."""
+async def test_hanging_account_does_not_delay_other_organizers(tmp_path):
+    """Twelve mails are more than the deployment may have in flight at once."""
     async with a_post_office(tmp_path) as office:
         house, event = office.house, await office.house.open_event(**ROOMY)
         await office.save()
@@ -215,8 +211,7 @@ async def test_a_hanging_account_delays_nobody_else(tmp_path):
         await until(lambda: len(office.sent()) == 12)
 
 
-async def test_mails_wait_for_a_failing_account_and_follow_its_removal(tmp_path, monkeypatch):
-    """None is lost, and the deployment's own mail is not paused."""
+async def test_mails_of_a_failing_account_use_the_default_transport_after_its_removal(tmp_path, monkeypatch):
     monkeypatch.setattr(limits, "MAIL_RETRY_JITTER", 0.0)
     monkeypatch.setattr("veltrix.notification.retry.delay_ms", lambda *_: 20)
     async with a_post_office(tmp_path) as office:
@@ -234,8 +229,7 @@ async def test_mails_wait_for_a_failing_account_and_follow_its_removal(tmp_path,
         await until(office.files)
 
 
-async def test_an_account_carries_no_link_to_another_team(tmp_path):
-    """A member of two teams gets, through one team's account, a link for that team alone."""
+async def test_sign_in_link_sent_through_an_account_opens_only_that_team(tmp_path):
     async with a_post_office(tmp_path) as office:
         await office.sign_in(), await office.sign_in(organizer="other")
         await office.save()
@@ -249,16 +243,15 @@ async def test_an_account_carries_no_link_to_another_team(tmp_path):
 
 
 @pytest.mark.parametrize("name", ["{}", "Acme <{}>", '"a <b@c>" <{}>', "=?utf-8?b?w6Q=?=\r\n <{}>"])
-def test_only_the_senders_address_is_replaced(name):
-    """In every form of the header, and nowhere in the text."""
+def test_with_sender_rewrites_headers_but_not_the_body(name):
     content = "To: a@b.org\r\nFrom: " + name + "\r\nMessage-ID: <n@{}>\r\n\r\nFrom: x@y.org\r\n"
     mail = Mail("n", "bounces@old.org", "a@b.org", content.format("x@old.org", "old.org").encode())
     expected = content.format("me@new.org", "new.org").encode()
     assert with_sender(mail, "me@new.org") == Mail("n", "me@new.org", "a@b.org", expected)
 
 
-async def test_no_account_is_saved_while_the_last_release_may_return(tmp_path, monkeypatch):
-    """It would never send the mails in the account's queue."""
+async def test_account_cannot_be_saved_while_old_rules_are_pinned(tmp_path, monkeypatch):
+    """After a rollback, the previous release would never send the mails in the account's queue."""
     monkeypatch.setattr(limits, "RULES_ADOPTION_WAIT_S", 0)
     async with a_post_office(tmp_path, rules_version=10) as office:
         assert (await office.save()).status_code == 503
@@ -267,7 +260,7 @@ async def test_no_account_is_saved_while_the_last_release_may_return(tmp_path, m
 
 
 async def test_calendar_replies_go_to_the_account(tmp_path):
-    """Also after a mail of the same text has left from the deployment's address."""
+    """This holds even after the same mail text was rendered for the deployment's address."""
     async with a_post_office(tmp_path) as office:
         event = await office.house.open_event()
         await office.house.register(event, person())
@@ -281,8 +274,7 @@ async def test_calendar_replies_go_to_the_account(tmp_path):
         assert mail["message-id"].endswith("@pottery.example.org>")
 
 
-async def test_a_pasted_password_is_not_blamed_on_the_server(tmp_path):
-    """No-break spaces become spaces, and other invisible characters are named."""
+async def test_pasted_password_has_spaces_normalized_and_invisible_characters_rejected(tmp_path):
     body = MailAccountIn("smtp.example.org", "a@example.org", "abcd\u00a0efgh")
     assert parse_account(body, None, ()).password == "abcd efgh"
     async with a_post_office(tmp_path) as office:
@@ -292,8 +284,7 @@ async def test_a_pasted_password_is_not_blamed_on_the_server(tmp_path):
         )
 
 
-async def test_microsoft_signs_in_with_oauth(tmp_path):
-    """A refused password leads there, and each wrong part is named. A token is reused until it is refused."""
+async def test_microsoft_oauth_reports_invalid_settings_and_reuses_its_token(tmp_path):
     async with a_post_office(tmp_path) as office:
         office.server.answers["AUTH"] = "550 5.7.30 Basic authentication is not supported."
         assert "OAuth" in (await office.save()).text
@@ -314,7 +305,6 @@ async def test_microsoft_signs_in_with_oauth(tmp_path):
 
 
 async def test_an_expired_token_is_renewed():
-    """Before the mail server has to refuse it."""
     async with a_microsoft() as microsoft:
         microsoft.lifetime_s = 0
         tokens = MicrosoftTokens(microsoft.url, ["127.0.0.1/32"], MicrosoftApp(**APP), SECRET)
@@ -322,8 +312,11 @@ async def test_an_expired_token_is_renewed():
 
 
 async def test_imap_signs_in_with_a_token_and_fetches_only_reports(tmp_path):
-    """The server names each UID after its section, as Exchange does. A read receipt is no delivery report."""
-    heard: list[str] = []
+    """Like Exchange, the fake server sends each UID after the body section.
+
+    Message 2 is a read receipt and must not be fetched.
+    """
+    commands: list[str] = []
     types = (
         b"text/plain",
         b"multipart/report; report-type=disposition-notification",
@@ -349,7 +342,7 @@ async def test_imap_signs_in_with_a_token_and_fetches_only_reports(tmp_path):
                 if command == "AUTHENTICATE XOAUTH2":
                     writer.write(b"+ \r\n")
                     command = base64.b64decode(await reader.readline()).decode()
-                heard.append(command)
+                commands.append(command)
                 writer.writelines(
                     [
                         *(data for name, data in replies.items() if command.startswith(name)),
@@ -365,12 +358,12 @@ async def test_imap_signs_in_with_a_token_and_fetches_only_reports(tmp_path):
             return (await office.status()).get("bounces_unreadable")
 
         await until(is_unreadable)
-        assert f"user=tickets\1auth=Bearer {office.microsoft.tokens[-1]}\1\1" in heard
-        assert [command.split()[2] for command in heard if "BODY.PEEK[]" in command] == ["3"]
+        assert f"user=tickets\1auth=Bearer {office.microsoft.tokens[-1]}\1\1" in commands
+        assert [command.split()[2] for command in commands if "BODY.PEEK[]" in command] == ["3"]
         assert "Cannot be read" in await (await office.sign_in()).open("/console/mail-account")
 
 
-async def test_an_inbox_that_microsoft_refuses_is_blamed_on_the_permission(tmp_path):
+async def test_microsoft_inbox_refusal_is_reported_as_a_missing_permission(tmp_path):
     """Microsoft accepts the token, and refuses only the next command."""
 
     async def serve(reader, writer):
@@ -388,35 +381,34 @@ async def test_an_inbox_that_microsoft_refuses_is_blamed_on_the_permission(tmp_p
 
 
 def test_limits_are_prefilled_for_known_providers():
-    """Given limits win, and stored ones stay with their host."""
+    """Explicit limits take precedence, and stored limits are kept while the host is unchanged."""
 
-    def parsed(host, stored=None, **more):
-        body = {"host": host, "sender": "a@example.org", "password": "secret", **more}
+    def parse(host, stored=None, **fields):
+        body = {"host": host, "sender": "a@example.org", "password": "secret", **fields}
         return parse_account(msgspec.convert(body, MailAccountIn), stored, ())
 
-    assert not parsed("smtp.example.org").budget
-    assert parsed("smtp.ionos.de").budget == MailBudget(per_hour=50)
-    stored = parsed("smtp.office365.com", sending_limits={"per_day": 0, "per_hour": 99})
-    assert stored.budget == parsed("smtp.office365.com", stored).budget == MailBudget(30, 99, 0)
-    assert parsed("SMTP.gmail.com", stored).budget == MailBudget(per_day=500)
+    assert not parse("smtp.example.org").budget
+    assert parse("smtp.ionos.de").budget == MailBudget(per_hour=50)
+    stored = parse("smtp.office365.com", sending_limits={"per_day": 0, "per_hour": 99})
+    assert stored.budget == parse("smtp.office365.com", stored).budget == MailBudget(30, 99, 0)
+    assert parse("SMTP.gmail.com", stored).budget == MailBudget(per_day=500)
 
 
-async def test_invitations_leave_a_reserve_and_say_when_they_finish(tmp_path):
-    """Before and afterwards. A higher limit sends the rest at once."""
+async def test_invitations_leave_quota_for_tickets_and_forecast_their_completion(tmp_path):
     async with a_post_office(tmp_path) as office:
         house, event = office.house, await office.house.open_event(**ROOMY)
         browser = await office.sign_in()
         await office.save(sending_limits={"per_day": 10})
 
-        async def days(mails: int, bulk: str = "true") -> int | None:
+        async def forecast_days(mails: int, bulk: str = "true") -> int | None:
             forecast = await house.organizer.get(f"/v1/mail-forecast?mails={mails}&bulk={bulk}")
-            at = forecast.json()["finishes_at"]
-            return at and round(
-                (datetime.fromisoformat(at).timestamp() - house.clock.now_ms() / 1000) / 86_400
+            finishes_at = forecast.json()["finishes_at"]
+            return finishes_at and round(
+                (datetime.fromisoformat(finishes_at).timestamp() - house.clock.now_ms() / 1000) / 86_400
             )
 
-        assert [await days(mails) for mails in (8, 9, 17)] == [None, 1, 2]
-        assert [await days(mails, bulk="false") for mails in (9, 10)] == [None, 1]
+        assert [await forecast_days(mails) for mails in (8, 9, 17)] == [None, 1, 2]
+        assert [await forecast_days(mails, bulk="false") for mails in (9, 10)] == [None, 1]
         addresses = [f"guest{number}@example.org" for number in range(12)]
         await browser.open(f"/console/events/{event}/invite")
         form = browser.hidden() | {"addresses": "\n".join(addresses)}
@@ -438,7 +430,7 @@ async def test_invitations_leave_a_reserve_and_say_when_they_finish(tmp_path):
 
         await until(is_waiting)
         assert "The last e-mail leaves" in await browser.open(f"/console/events/{event}/messages/{message}")
-        assert [await days(mails) for mails in (3, 4)] == [1, 2]
+        assert [await forecast_days(mails) for mails in (3, 4)] == [1, 2]
         await browser.open("/console/mail-account?edit=1")
         fields = {name: str(value) for name, value in office.account.items()}
         assert "1,000 a day" in await browser.send(fields | {"sending_limits.per_day": "1000"})
@@ -446,7 +438,6 @@ async def test_invitations_leave_a_reserve_and_say_when_they_finish(tmp_path):
 
 
 async def test_a_refused_invitation_is_shown_and_not_reminded(tmp_path):
-    """In the API, the export and the console."""
     async with a_post_office(tmp_path) as office:
         event = await office.house.open_event()
         await office.save()
@@ -463,7 +454,7 @@ async def test_a_refused_invitation_is_shown_and_not_reminded(tmp_path):
 
 
 @pytest.mark.parametrize(
-    ("step", "answer"),
+    ("step", "smtp_reply"),
     [
         pytest.param("RCPT", "450 Mail send limit exceeded.", id="GMX"),
         pytest.param("DATA", "550 5.4.6 Unusual sending activity detected.", id="Zoho"),
@@ -471,12 +462,11 @@ async def test_a_refused_invitation_is_shown_and_not_reminded(tmp_path):
         pytest.param("AUTH", "451 Authentication failed: Maximum credits exceeded", id="SendGrid"),
     ],
 )
-async def test_a_single_ticket_beyond_an_unknown_limit_is_shown(tmp_path, step, answer):
-    """A test mail points to the limit, and the ticket arrives afterwards."""
+async def test_ticket_mail_deferred_by_a_provider_limit_is_shown_and_sent_later(tmp_path, step, smtp_reply):
     async with a_post_office(tmp_path) as office:
         event, browser = await office.house.open_event(), await office.sign_in()
         await office.save()
-        office.server.answers[step] = answer
+        office.server.answers[step] = smtp_reply
         await office.house.register(event, person("Ada"))
 
         async def is_deferred():
@@ -492,7 +482,7 @@ async def test_a_single_ticket_beyond_an_unknown_limit_is_shown(tmp_path, step, 
 
 
 async def test_a_repaired_account_is_not_called_failing():
-    """Notification closes the circuit breaker only after the page is shown."""
+    """The notification service closes the circuit breaker only after the page is shown."""
     async with a_console() as (house, _, sign_in):
         account = {"host": "mail.example.org", "sender": "club@example.org", "password": "secret"}
         await house.notices.change_target(Target("email:acme", TargetState.OPEN))
@@ -502,8 +492,7 @@ async def test_a_repaired_account_is_not_called_failing():
         assert "not accepting mail" not in await browser.send(account)
 
 
-async def test_the_operators_account_has_oauth_and_a_budget(tmp_path):
-    """From the settings in `[smtp]`."""
+async def test_operator_smtp_settings_support_oauth_and_sending_limits(tmp_path):
     async with (
         a_microsoft() as microsoft,
         serving(MailServer(tokens=microsoft.tokens), tls=certificate(tmp_path)[0], login=True) as server,
@@ -552,7 +541,6 @@ async def test_a_bounce_may_arrive_before_the_acceptance(tmp_path):
 
 @pytest.mark.parametrize("status", ["5.7.233", "5.1.90"])
 async def test_a_mail_is_retried_after_a_bounce_reports_a_sending_limit(tmp_path, monkeypatch, status):
-    """The retries end after the limit on attempts."""
     monkeypatch.setattr(limits, "SENDING_LIMIT_RETRY_MS", 50)
     monkeypatch.setattr(limits, "SENDING_LIMIT_ATTEMPTS", 2)
     async with a_post_office(tmp_path) as office:

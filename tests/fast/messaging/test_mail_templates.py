@@ -1,4 +1,4 @@
-"""Mail templates over HTTP: validated, saved, previewed, tested, removed."""
+"""Tests for the mail template API: validating, saving, previewing, test-sending and deleting."""
 
 from __future__ import annotations
 
@@ -25,35 +25,35 @@ TEXT = {
 
 @pytest.fixture
 async def house() -> AsyncIterator[House]:
-    """A house."""
     async with a_house() as house:
         yield house
 
 
 async def test_a_template_is_saved_read_replaced_and_removed(house: House):
-    """Each version takes the place of the one before; whoever saw an older one is told so."""
     saved = await house.organizer.put(ONE, json=TEXT)
     assert saved.status_code == 200, saved.text
     assert (saved.json()["version"], saved.headers["etag"]) == (1, '"1"')
     read = await house.organizer.get(ONE)
     assert read.json() == saved.json()
-    again = await house.organizer.put(ONE, json=TEXT | {"subject": "Now"}, headers={"if-match": '"1"'})
-    assert (again.status_code, again.json()["version"]) == (200, 2)
-    late = await house.organizer.put(ONE, json=TEXT, headers={"if-match": '"1"'})
-    assert late.status_code == 412
+    replaced = await house.organizer.put(ONE, json=TEXT | {"subject": "Now"}, headers={"if-match": '"1"'})
+    assert (replaced.status_code, replaced.json()["version"]) == (200, 2)
+    stale = await house.organizer.put(ONE, json=TEXT, headers={"if-match": '"1"'})
+    assert stale.status_code == 412
     listed = (await house.organizer.get("/v1/templates")).json()
-    assert [(each["kind"], each["locale"], each["version"]) for each in listed["items"]] == [
+    assert [(template["kind"], template["locale"], template["version"]) for template in listed["items"]] == [
         ("reminder", "en", 2)
     ]
     assert listed["kinds"] == list(TEMPLATED)
-    assert {each["name"] for each in listed["variables"]} >= {"title", "name", "link", "seats"}
+    assert {variable["name"] for variable in listed["variables"]} >= {"title", "name", "link", "seats"}
     assert (await house.organizer.delete(ONE)).status_code == 204
-    for gone in (await house.organizer.get(ONE), await house.organizer.delete(ONE)):
-        assert (gone.status_code, gone.json()["type"]) == (404, "urn:veltrix:problem:unknown_template")
+    for response in (await house.organizer.get(ONE), await house.organizer.delete(ONE)):
+        assert (response.status_code, response.json()["type"]) == (
+            404,
+            "urn:veltrix:problem:unknown_template",
+        )
 
 
-async def test_a_locale_has_one_spelling(house: House):
-    """`DE-ch` is `de-CH`: two templates for one language would be a riddle."""
+async def test_template_locale_is_normalized(house: House):
     assert (await house.organizer.put("/v1/templates/held/DE-ch", json=TEXT)).json()["locale"] == "de-CH"
     assert (await house.organizer.get("/v1/templates/held/de-CH")).status_code == 200
 
@@ -84,19 +84,18 @@ HOSTILE: list[tuple[dict[str, str], str, str]] = [
 ]
 
 
-@pytest.mark.parametrize(("change", "field", "fault"), HOSTILE, ids=lambda each: str(each)[:40])
-async def test_what_nobody_should_get_is_refused_with_the_reason(
+@pytest.mark.parametrize(("change", "field", "fault"), HOSTILE, ids=lambda response: str(response)[:40])
+async def test_invalid_template_is_rejected_by_save_preview_and_test_send(
     house: House, change: dict[str, str], field: str, fault: str
 ):
-    """At once, naming field, fault and remedy; nothing is saved, looked at or sent."""
-    for method, path, more in (
+    for method, path, extra_fields in (
         ("PUT", ONE, {}),
         ("POST", f"{ONE}/preview", {}),
         ("POST", f"{ONE}/test", {"to": "me@example.org"}),
     ):
-        answer = await house.organizer.request(method, path, json=TEXT | change | more)
-        assert answer.status_code == 422
-        [error] = answer.json()["errors"]
+        response = await house.organizer.request(method, path, json=TEXT | change | extra_fields)
+        assert response.status_code == 422
+        [error] = response.json()["errors"]
         assert error["field"] == field
         assert fault in error["fault"]
         assert error["remedy"]
@@ -104,16 +103,14 @@ async def test_what_nobody_should_get_is_refused_with_the_reason(
     assert await house.notification_settings.actions(0, 10) == []
 
 
-async def test_a_kind_or_language_that_there_is_not_is_refused(house: House):
-    """Whoever mistypes a kind is told which there are."""
-    answer = await house.organizer.put("/v1/templates/remainder/en", json=TEXT)
-    assert answer.status_code == 422
-    assert "reminder" in answer.text
+async def test_unknown_kind_or_invalid_locale_is_rejected(house: House):
+    response = await house.organizer.put("/v1/templates/remainder/en", json=TEXT)
+    assert response.status_code == 422
+    assert "reminder" in response.text
     assert (await house.organizer.put("/v1/templates/reminder/e", json=TEXT)).status_code == 422
 
 
-async def test_a_preview_shows_what_people_get(house: House):
-    """A draft, else one's own, else ours; of an event of one's own, where one is named."""
+async def test_preview_uses_the_draft_else_the_saved_else_the_standard_template(house: House):
     event = await house.open_event()
     standard = (await house.organizer.post(f"{ONE}/preview")).json()
     assert (standard["source"], standard["subject"]) == ("standard", "Reminder: Sample event")
@@ -121,46 +118,43 @@ async def test_a_preview_shows_what_people_get(house: House):
     assert (draft["source"], draft["subject"]) == ("draft", "Soon: Party")
     assert "Hello Alex Sample, on 2031-05-01" in draft["text"]
     assert "<table" in draft["html"]
-    assert any("unsubscribe" in each for each in draft["warnings"])
+    assert any("unsubscribe" in warning for warning in draft["warnings"])
     await house.organizer.put(ONE, json=TEXT | {"html": "<h1>{{ title }}</h1>{{ name }}"})
-    own = (await house.organizer.post(f"{ONE}/preview", json={"event": event})).json()
-    assert (own["source"], own["html"]) == ("yours", "<h1>Party</h1>Alex Sample\n")
-    assert any("'link'" in each for each in own["warnings"])
+    custom = (await house.organizer.post(f"{ONE}/preview", json={"event": event})).json()
+    assert (custom["source"], custom["html"]) == ("yours", "<h1>Party</h1>Alex Sample\n")
+    assert any("'link'" in warning for warning in custom["warnings"])
 
 
-async def test_what_an_event_says_is_escaped_in_html(house: House):
-    """A title with markup is text in a mail, in a template's HTML and in what is made from its text."""
+async def test_event_title_is_escaped_in_html(house: House):
     event = await house.open_event(title="<b>Party</b> & more")
     for html in ("", "<p>{{ title }}</p>"):
         body = {"subject": "{{ title }}", "text": "{{ title }} {{ link }}", "html": html, "event": event}
-        found = (await house.organizer.post(f"{ONE}/preview", json=body)).json()
-        assert "&lt;b&gt;Party&lt;/b&gt; &amp; more" in found["html"]
-        assert found["subject"] == "<b>Party</b> & more"
+        preview = (await house.organizer.post(f"{ONE}/preview", json=body)).json()
+        assert "&lt;b&gt;Party&lt;/b&gt; &amp; more" in preview["html"]
+        assert preview["subject"] == "<b>Party</b> & more"
 
 
 async def test_a_test_mail_goes_to_the_domains_ascii_form(house: House):
-    """No mail server is given a domain in other letters."""
-    answer = await house.organizer.post(f"{ONE}/test", json=TEXT | {"to": "Me <me@straße.de>"})
-    assert answer.status_code in (200, 202)
+    response = await house.organizer.post(f"{ONE}/test", json=TEXT | {"to": "Me <me@straße.de>"})
+    assert response.status_code in (200, 202)
     [action] = await house.notification_settings.actions(0, 10)
-    opened = decrypt_secret(action.payload, b"t" * 32, "acme", "test_mail")
-    to, _ = msgspec.msgpack.decode(opened, type=tuple[str, bytes])
+    payload = decrypt_secret(action.payload, b"t" * 32, "acme", "test_mail")
+    to, _ = msgspec.msgpack.decode(payload, type=tuple[str, bytes])
     assert to == "me@xn--strae-oqa.de"
 
 
-async def test_a_test_mail_is_ordered_once_and_sealed(house: House):
-    """Repeated under its key it is the same action; neither address nor text stands in it in clear."""
+async def test_sample_mail_is_queued_once_and_stored_encrypted(house: House):
     body = TEXT | {"to": "me@example.org"}
-    answers = [
+    responses = [
         await house.organizer.post(f"{ONE}/test", json=body, headers={"idempotency-key": "a" * 32})
         for _ in range(2)
     ]
-    assert [each.json()["order"] for each in answers] == [1, 1]
+    assert [response.json()["order"] for response in responses] == [1, 1]
     [action] = await house.notification_settings.actions(0, 10)
     assert action.kind is AdminActionKind.DIRECT_MAIL
     assert b"example.org" not in action.payload
-    opened = decrypt_secret(action.payload, b"t" * 32, "acme", "test_mail")
-    to, raw = msgspec.msgpack.decode(opened, type=tuple[str, bytes])
+    payload = decrypt_secret(action.payload, b"t" * 32, "acme", "test_mail")
+    to, raw = msgspec.msgpack.decode(payload, type=tuple[str, bytes])
     assert to == "me@example.org"
     mail: Any = message_from_bytes(raw, policy=policy.default)
     assert (mail["to"].addresses[0].addr_spec, mail["subject"]) == ("me@example.org", "Soon: Sample event")
@@ -168,8 +162,7 @@ async def test_a_test_mail_is_ordered_once_and_sealed(house: House):
     assert bad.status_code == 422
 
 
-async def test_templates_are_their_organizers_own(house: House):
-    """Another organizer sees none of them and cannot look at events that are not theirs."""
+async def test_templates_are_isolated_per_organizer_and_need_write_scope(house: House):
     event = await house.open_event()
     await house.organizer.put(ONE, json=TEXT)
     other = house.client(await house.new_key("read", "write", organizer="other"))
@@ -181,15 +174,15 @@ async def test_templates_are_their_organizers_own(house: House):
     assert (await house.public.get(ONE)).status_code == 401
 
 
-async def test_templates_are_bounded(house: House, monkeypatch: pytest.MonkeyPatch):
-    """Replacing one goes on where a new one does not."""
+async def test_template_limit_blocks_new_templates_but_not_replacements(
+    house: House, monkeypatch: pytest.MonkeyPatch
+):
     monkeypatch.setattr(limits, "TEMPLATES_PER_ORGANIZER_MAX", 1)
     assert (await house.organizer.put(ONE, json=TEXT)).status_code == 200
     assert (await house.organizer.put("/v1/templates/held/en", json=TEXT)).status_code == 409
     assert (await house.organizer.put(ONE, json=TEXT)).status_code == 200
 
 
-async def test_both_find_room(house: House):
-    """Two who save at the same time both do, one after the other."""
-    answers = await asyncio.gather(*(house.organizer.put(ONE, json=TEXT) for _ in range(2)))
-    assert sorted(each.json()["version"] for each in answers) == [1, 2]
+async def test_concurrent_saves_both_succeed_with_consecutive_versions(house: House):
+    responses = await asyncio.gather(*(house.organizer.put(ONE, json=TEXT) for _ in range(2)))
+    assert sorted(response.json()["version"] for response in responses) == [1, 2]

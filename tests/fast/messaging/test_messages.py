@@ -1,4 +1,4 @@
-"""Messages that an organizer writes to people of an event, from the request to the mail."""
+"""End-to-end tests for messages that an organizer mails to an event's attendees."""
 
 from __future__ import annotations
 
@@ -17,22 +17,18 @@ pytestmark = pytest.mark.usefixtures("frequent_polls")
 
 
 async def _given(office: Office, actions: int) -> bool:
-    """Whether notification was given so many admin actions."""
     return len(await office.house.notification_settings.actions(0, 9)) >= actions
 
 
 async def _arrived(office: Office) -> bool:
-    """Whether a message arrived."""
     return bool(office.told())
 
 
 async def _carried_out(office: Office, actions: int) -> bool:
-    """Whether it carried so many out."""
     return (await office.house.notices.progress()).seq >= actions
 
 
 async def test_a_message_reaches_its_group_once():
-    """The people on the waitlist get it in their language, each once, and nobody else does."""
     async with an_office() as office:
         for name in ("Ada", "Bob", "Eve"):
             await office.register(name)
@@ -41,53 +37,51 @@ async def test_a_message_reaches_its_group_once():
             office.event, {"contact": {"name": "Zoe", "email": "zoe@example.org", "locale": "de"},
                            "seats": [{"category": "std"}]}
         )  # fmt: skip
-        made = await office.write(to={"status": "waitlisted"}, send=NOW)
-        found = await office.ended(made["message"]["id"])
+        created = await office.write(to={"status": "waitlisted"}, send=NOW)
+        result = await office.ended(created["message"]["id"])
         assert office.told().keys() == {"zoe"}
-        assert found["deliveries"] == {
+        assert result["deliveries"] == {
             "delivered": 1,
             "refused": 0,
             "suppressed": 0,
             "waiting": 0,
             "unsent": 0,
         }
-        assert (found["message"]["status"], found["message"]["people"]) == ("sent", 1)
+        assert (result["message"]["status"], result["message"]["people"]) == ("sent", 1)
 
 
-async def test_a_message_chooses_its_people_when_it_is_sent(monkeypatch):
-    """Whoever left the group by then gets nothing, and whoever came does."""
+async def test_recipients_are_selected_at_send_time(monkeypatch):
     monkeypatch.setattr(limits, "MESSAGE_LOOK_S", 0.01)
     async with an_office() as office:
         ada, _ = await office.register("Ada"), await office.register("Bob")
         wall_clock.freeze()
         soon = datetime.now(UTC) + timedelta(seconds=0.1)
         time = soon.isoformat(timespec="milliseconds")
-        made = await office.write(send={"when": "at", "time": time})
-        assert made["message"]["status"] == "scheduled"
+        created = await office.write(send={"when": "at", "time": time})
+        assert created["message"]["status"] == "scheduled"
         await office.house.organizer.post(f"/v1/registrations/{ada}/cancel")
         await office.register("Eve")
         wall_clock.resume()
-        found = await office.ended(made["message"]["id"])
+        result = await office.ended(created["message"]["id"])
         assert office.told().keys() == {"bob", "eve"}
-        assert found["message"]["began_at"] >= made["message"]["sends_at"]
+        assert result["message"]["began_at"] >= created["message"]["sends_at"]
 
 
-async def test_a_message_is_stopped_while_it_is_being_sent(monkeypatch):
-    """Mails that are not sent yet never are, also those that notification already has."""
+async def test_stopping_a_message_suppresses_its_queued_mails(monkeypatch):
     monkeypatch.setattr(limits, "MESSAGE_PORTION_MIN", 1)
     monkeypatch.setattr(limits, "MESSAGE_PORTION_MAX", 1)
     async with an_office(sending=False) as office:
         for name in ("Ada", "Bob"):
             await office.register(name)
-        made = await office.write(send=NOW)
-        path = f"{office.path}/{made['message']['id']}"
+        created = await office.write(send=NOW)
+        path = f"{office.path}/{created['message']['id']}"
         await office.until(lambda: _given(office, 2))
         assert (await office.house.organizer.delete(path)).status_code == 204
         assert (await office.house.organizer.get(path)).json()["message"]["status"] == "stopped"
         await office.notification.start()
         await office.until(lambda: _carried_out(office, 2))
-        found = await office.ended(made["message"]["id"])
-        assert found["deliveries"] == {
+        result = await office.ended(created["message"]["id"])
+        assert result["deliveries"] == {
             "delivered": 0,
             "refused": 0,
             "suppressed": 1,
@@ -99,25 +93,23 @@ async def test_a_message_is_stopped_while_it_is_being_sent(monkeypatch):
         assert (await office.house.organizer.get(path)).status_code == 404
 
 
-async def test_a_message_moves_with_its_event(monkeypatch):
-    """One that is due before the start is sent when the event is moved to an earlier day, and never after the
-    start. One for a cancelled event is not sent."""
+async def test_scheduled_message_follows_a_moved_event_and_stops_on_cancellation(monkeypatch):
     monkeypatch.setattr(limits, "MESSAGE_LOOK_S", 0.01)
     async with an_office() as office:
         await office.register("Ada")
         before = {"when": "before_start", "hours": 48}
-        made = await office.write(send=before)
-        assert made["message"]["sends_at"] == "2031-04-29T08:00:00.000Z"
+        created = await office.write(send=before)
+        assert created["message"]["sends_at"] == "2031-04-29T08:00:00.000Z"
         later = await office.write(send={"when": "after_end", "hours": 1})
         path = f"/v1/events/{office.event}"
         tomorrow = (datetime.now(UTC) + timedelta(days=1)).date().isoformat()
         moved = {"starts_at": f"{tomorrow}T22:00", "ends_at": f"{tomorrow}T23:00"}
         assert (await office.house.organizer.patch(path, json=moved)).status_code == 200
-        assert (await office.ended(made["message"]["id"]))["deliveries"]["delivered"] == 1
+        assert (await office.ended(created["message"]["id"]))["deliveries"]["delivered"] == 1
         assert office.told().keys() == {"ada"}
         await office.house.organizer.post(f"{path}/cancel")
-        found = await office.ended(later["message"]["id"])
-        assert (found["message"]["status"], found["message"]["reason"]) == ("stopped", "cancelled")
+        result = await office.ended(later["message"]["id"])
+        assert (result["message"]["status"], result["message"]["reason"]) == ("stopped", "cancelled")
         assert len(office.told()) == 1
 
 
@@ -136,28 +128,27 @@ async def test_a_cancellation_stops_only_earlier_messages(monkeypatch):
         assert (await office.ended(later["message"]["id"]))["message"]["status"] == "sent"
 
 
-async def test_a_message_whose_job_ended_says_so():
-    """Somebody stopped the job, or the question whose answer chose the people was removed."""
+async def test_message_is_marked_stopped_when_its_job_is_stopped_or_fails():
+    """The second job fails because the question that selects its recipients is removed."""
     diet = {"version": 1, "questions": [{"key": "diet", "label": "Diet", "kind": "text"}]}
     async with an_office(sending=False, form=diet) as office:
         organizer = office.house.organizer
         planned = await office.write(send={"when": "before_start", "hours": 1})
         (job,) = (await organizer.get("/v1/jobs")).json()["items"]
         await organizer.delete(f"/v1/jobs/{job['id']}")
-        found = (await organizer.get(f"{office.path}/{planned['message']['id']}")).json()["message"]
-        assert (found["status"], found["reason"]) == ("stopped", None)
+        result = (await organizer.get(f"{office.path}/{planned['message']['id']}")).json()["message"]
+        assert (result["status"], result["reason"]) == ("stopped", None)
         wall_clock.freeze()
         soon = (datetime.now(UTC) + timedelta(seconds=0.1)).isoformat(timespec="milliseconds")
-        made = await office.write(to={"answer": "diet:"}, send={"when": "at", "time": soon})
-        nothing = {"form": {"version": 2, "questions": []}}
-        assert (await organizer.patch(f"/v1/events/{office.event}", json=nothing)).status_code == 200
+        created = await office.write(to={"answer": "diet:"}, send={"when": "at", "time": soon})
+        empty_form = {"form": {"version": 2, "questions": []}}
+        assert (await organizer.patch(f"/v1/events/{office.event}", json=empty_form)).status_code == 200
         wall_clock.resume()
-        ended = await office.ended(made["message"]["id"])
+        ended = await office.ended(created["message"]["id"])
         assert (ended["message"]["status"], ended["message"]["reason"]) == ("stopped", "failed")
 
 
-async def test_a_message_is_changed_until_it_is_sent():
-    """A draft is sent when it gets a time, once. What somebody else changed meanwhile is not overwritten."""
+async def test_message_can_be_edited_until_it_is_sent():
     async with an_office() as office:
         await office.register("Ada")
         draft = await office.write(to={"status": "waitlisted"})
@@ -170,28 +161,27 @@ async def test_a_message_is_changed_until_it_is_sent():
         await office.ended(draft["message"]["id"])
         assert office.told().keys() == {"ada"}
         assert (await organizer.put(path, json=body)).json()["type"].endswith("message_sent")
-        assert [each["id"] for each in (await organizer.get(office.path)).json()["items"]] == [
+        assert [item["id"] for item in (await organizer.get(office.path)).json()["items"]] == [
             draft["message"]["id"]
         ]
 
 
-async def test_a_preview_shows_one_person_and_counts_the_group():
-    """With their name, and with links that open nothing. A test mail goes to the organizer only."""
+async def test_preview_counts_recipients_and_sample_mail_goes_only_to_the_organizer():
     async with an_office() as office:
         ada = await office.register("Ada")
         organizer, path = office.house.organizer, f"/v1/events/{office.event}/message-preview"
         assert (await organizer.put("/v1/branding", json={"name": "Tea & Co"})).status_code == 200
-        shown = (await organizer.post(path, json={"texts": WORDS, "registration": ada})).json()
-        assert (shown["subject"], shown["registrations"]) == ("News: Party", 1)
-        assert "Hello Ada, bring a cup." in shown["text"]
-        assert "Tea &amp; Co" in shown["html"]
-        link = shown["text"].partition("/r/")[2].split()[0]
+        preview = (await organizer.post(path, json={"texts": WORDS, "registration": ada})).json()
+        assert (preview["subject"], preview["registrations"]) == ("News: Party", 1)
+        assert "Hello Ada, bring a cup." in preview["text"]
+        assert "Tea &amp; Co" in preview["html"]
+        link = preview["text"].partition("/r/")[2].split()[0]
         assert (await office.house.public.get(f"/v1/registrations/{link}")).status_code == 404
         sample = (await organizer.post(path, json={"texts": WORDS, "to": {"status": "held"}})).json()
         assert (sample["registrations"], sample["complete"]) == (0, True)
         assert "Hello Alex Sample" in sample["text"]
-        asked = {"texts": WORDS, "email": "me@example.org"}
-        await organizer.post(f"/v1/events/{office.event}/message-test", json=asked)
+        body = {"texts": WORDS, "email": "me@example.org"}
+        await organizer.post(f"/v1/events/{office.event}/message-test", json=body)
         await office.until(lambda: _arrived(office))
         assert office.told().keys() == {"me"}
 
@@ -210,76 +200,76 @@ async def test_a_preview_shows_one_person_and_counts_the_group():
         ({"send": {"when": "before_start"}}, "/send/hours"),
     ],
 )
-async def test_mistakes_in_a_message_are_named(body, field):
-    """The answer names the field, so that a form can show the mistake there."""
+async def test_invalid_message_is_rejected_with_the_offending_field(body, field):
     async with an_office(sending=False) as office:
-        answer = await office.write(422, **body)
-        assert [each["field"] for each in answer["errors"]] == [field]
+        problem = await office.write(422, **body)
+        assert [error["field"] for error in problem["errors"]] == [field]
 
 
-async def test_messages_are_part_of_a_persons_data():
-    """Their report has what was written to them. Erasing them deletes messages that name their address."""
+async def test_data_export_has_messages_and_erasure_deletes_those_with_the_address():
     async with an_office() as office:
         organizer = office.house.organizer
         await office.register("Ada")
-        named = {"en": {"subject": "Hello", "text": "Only for ADA@example.org"}}
+        with_address = {"en": {"subject": "Hello", "text": "Only for ADA@example.org"}}
         first = await office.write(send=NOW)
-        second = await office.write(texts=named, send=NOW)
-        others = {"en": {"subject": "Hello", "text": "Ask grada@example.org.\nOr ada@example.org.uk"}}
-        third = await office.write(texts=others, send=NOW)
-        for each in (first, second, third):
-            await office.ended(each["message"]["id"])
+        second = await office.write(texts=with_address, send=NOW)
+        with_similar_addresses = {
+            "en": {"subject": "Hello", "text": "Ask grada@example.org.\nOr ada@example.org.uk"}
+        }
+        third = await office.write(texts=with_similar_addresses, send=NOW)
+        for item in (first, second, third):
+            await office.ended(item["message"]["id"])
         report = (await organizer.get("/v1/people/export?email=ada@example.org")).json()
-        kept = [each["message"] for each in report["events"][0]["notices"] if each["kind"] == "message"]
-        assert len(kept) == 3 and named in kept and WORDS in kept
+        exported = [item["message"] for item in report["events"][0]["notices"] if item["kind"] == "message"]
+        assert len(exported) == 3 and with_address in exported and WORDS in exported
         body = {"email": "ada@example.org"}
         erased = await organizer.post(f"/v1/events/{office.event}/erasures", json=body)
         assert erased.status_code == 200
-        left = (await organizer.get(office.path)).json()["items"]
-        assert {each["id"] for each in left} == {first["message"]["id"], third["message"]["id"]}
+        remaining = (await organizer.get(office.path)).json()["items"]
+        assert {item["id"] for item in remaining} == {first["message"]["id"], third["message"]["id"]}
 
 
-async def test_a_repeated_request_writes_one_message():
-    """With the same Idempotency-Key. Another message under that key is refused."""
+async def test_retried_request_creates_one_message():
     async with an_office() as office:
         await office.register("Ada")
         organizer, headers = office.house.organizer, {"idempotency-key": "news-of-today"}
         body = {"texts": WORDS, "send": NOW}
-        made = [await organizer.post(office.path, json=body, headers=headers) for _ in range(2)]
-        assert {each.json()["message"]["id"] for each in made} == {made[0].headers["location"][-36:]}
+        responses = [await organizer.post(office.path, json=body, headers=headers) for _ in range(2)]
+        assert {response.json()["message"]["id"] for response in responses} == {
+            responses[0].headers["location"][-36:]
+        }
         other = await organizer.post(office.path, json={"texts": WORDS}, headers=headers)
         assert other.json()["type"].endswith("key_reused")
-        await office.ended(made[0].json()["message"]["id"])
+        await office.ended(responses[0].json()["message"]["id"])
         assert office.told().keys() == {"ada"}
 
 
-async def test_a_message_goes_on_where_it_was(monkeypatch):
-    """In portions, in order of arrival. A step that was not saved is repeated; nobody gets a second mail."""
+async def test_sending_resumes_after_a_crash_without_duplicate_mails(monkeypatch):
     monkeypatch.setattr(limits, "MESSAGE_PORTION_MIN", 1)
     monkeypatch.setattr(limits, "MESSAGE_PORTION_MAX", 2)
     save, lost = JobRunner._save_step, []
 
-    async def dies(self, record, running, due_ms, *, last):
+    async def fail_save_once(self, record, running, due_ms, *, last):
         if running.job.done == 3 and not lost:
             lost.append(record)
             raise Unavailable("the process dies before it saves the step")
         return await save(self, record, running, due_ms, last=last)
 
-    monkeypatch.setattr(JobRunner, "_save_step", dies)
+    monkeypatch.setattr(JobRunner, "_save_step", fail_save_once)
     monkeypatch.setattr(limits, "RETRY_MIN_S", 0.01)
     async with an_office(pools=[{"key": "main", "capacity": 9}]) as office:
         names = ["Ada", "Bob", "Cem", "Dan", "Eve"]
         for name in names:
             await office.register(name)
-        made = await office.write(send=NOW)
-        found = await office.ended(made["message"]["id"])
+        created = await office.write(send=NOW)
+        result = await office.ended(created["message"]["id"])
         assert lost
         assert list(office.told()) == [name.lower() for name in names]
-        assert found["message"]["people"] == len(names)
+        assert result["message"]["people"] == len(names)
 
 
-async def test_under_a_pin_a_message_has_no_recipients_that_the_last_release_would_refuse(monkeypatch):
-    """After a rollback, release 0.7.0 sends it."""
+async def test_new_recipient_filters_are_rejected_while_old_rules_are_pinned(monkeypatch):
+    """After a rollback, release 0.7.0 must be able to send the message."""
     async with a_house(rules_version=10) as house:
         path = f"/v1/events/{await house.open_event()}/messages"
         monkeypatch.setattr(limits, "RULES_ADOPTION_WAIT_S", 0)
@@ -289,5 +279,5 @@ async def test_under_a_pin_a_message_has_no_recipients_that_the_last_release_wou
             ({"suspicious": "true"}, False),
         ):
             body = {"to": to, "texts": WORDS}
-            answer = await house.organizer.post(path, json=body)
-            assert answer.status_code == (201 if is_stored else 503), answer.text
+            response = await house.organizer.post(path, json=body)
+            assert response.status_code == (201 if is_stored else 503), response.text

@@ -1,4 +1,4 @@
-"""Messages about an event to people of earlier ones, who agreed to that."""
+"""Tests for messages that announce an event to consenting attendees of earlier events."""
 
 from __future__ import annotations
 
@@ -15,8 +15,11 @@ WORDS = {"en": {"subject": "New: {{ title }}", "text": "Hello {{ name }}, come t
 
 
 async def two_earlier_events(office):
-    """People of last year and of this year: some agreed, and Bob changed his mind."""
-    house, made = office.house, []
+    """Create two earlier events, and return their ids.
+
+    Bob consents at the first and declines at the second.
+    """
+    house, events = office.house, []
     years = {
         "2029": {"Ada": True, "Bob": True, "Eve": False, "Kim": True},
         "2030": {"Ada": True, "Bob": False},
@@ -26,30 +29,28 @@ async def two_earlier_events(office):
         title = {"default": "en", "values": {"en": f"Party {year}"}}
         event = await house.open_event(**FORM, **times, slug=f"y{year}", title=title)
         for name, agrees in people.items():
-            answer = await house.register(event, person(name, answers={"news": agrees}))
-            assert answer.status_code == 201, answer.text
-        made.append(event)
-    return made
+            response = await house.register(event, person(name, answers={"news": agrees}))
+            assert response.status_code == 201, response.text
+        events.append(event)
+    return events
 
 
-async def test_people_who_agreed_get_one_message():
-    """Not those who did not, who took it back at the next event, who unsubscribed, or who are registered
-    already."""
+async def test_only_consenting_unregistered_people_get_the_message_until_they_unsubscribe():
     async with an_office() as office:
         house, earlier = office.house, await two_earlier_events(office)
         await office.register("Kim")
         path = f"/v1/events/{office.event}/earlier-people"
-        found = (await house.organizer.get(f"{path}?events={','.join(earlier)}")).json()
-        assert [each["id"] for each in found["events"]] == earlier[::-1]
-        assert (found["people"], found["complete"]) == (1, True)
-        made = await office.write(texts=WORDS, earlier=earlier, send=NOW)
-        sent = await office.ended(made["message"]["id"])
+        audience = (await house.organizer.get(f"{path}?events={','.join(earlier)}")).json()
+        assert [event["id"] for event in audience["events"]] == earlier[::-1]
+        assert (audience["people"], audience["complete"]) == (1, True)
+        created = await office.write(texts=WORDS, earlier=earlier, send=NOW)
+        sent = await office.ended(created["message"]["id"])
         assert (sent["message"]["status"], sent["message"]["people"]) == ("sent", 1)
-        told = office.told()
-        assert told.keys() == {"ada"}
-        assert "come to Party: http" in told["ada"] and f"/e/{office.event}" in told["ada"]
-        assert "you agreed to it when you registered for Party 2030" in told["ada"]
-        link = next(word for word in told["ada"].split() if "/u/acme/message/" in word)
+        mails = office.told()
+        assert mails.keys() == {"ada"}
+        assert "come to Party: http" in mails["ada"] and f"/e/{office.event}" in mails["ada"]
+        assert "you agreed to it when you registered for Party 2030" in mails["ada"]
+        link = next(word for word in mails["ada"].split() if "/u/acme/message/" in word)
         one_click = {"content-type": "application/x-www-form-urlencoded"}
         stopped = await house.public.post(
             link[link.index("/u/") :], content=b"List-Unsubscribe=One-Click", headers=one_click
@@ -59,22 +60,21 @@ async def test_people_who_agreed_get_one_message():
         assert (await office.ended(again["message"]["id"]))["deliveries"]["suppressed"] == 1
 
 
-async def test_only_events_that_asked_can_be_chosen():
-    """And only those of the same organizer."""
+async def test_only_other_events_with_a_consent_question_can_be_selected():
     async with an_office(sending=False) as office:
-        silent = await office.house.open_event(slug="silent")
-        for wrong in (silent, office.event, "evt_" + "0" * 32):
-            refused = await office.write(422, earlier=[wrong])
+        without_consent_question = await office.house.open_event(slug="silent")
+        for event_id in (without_consent_question, office.event, "evt_" + "0" * 32):
+            refused = await office.write(422, earlier=[event_id])
             assert refused["errors"][0]["field"] == "/earlier/0"
-            path = f"/v1/events/{office.event}/earlier-people?events={wrong}"
+            path = f"/v1/events/{office.event}/earlier-people?events={event_id}"
             uncounted = await office.house.organizer.get(path)
             assert uncounted.status_code == 400
             assert uncounted.json()["errors"][0]["field"] == "query:events"
 
 
-async def test_what_a_title_says_is_no_markup():
-    """The event's texts are filled in before the message is written for each person."""
+async def test_template_syntax_in_the_event_title_does_not_break_sending():
+    """The event's texts are substituted before the message is rendered for each person."""
     async with an_office(title="{{ name }} {% if %}") as office:
         earlier = await two_earlier_events(office)
-        made = await office.write(texts=WORDS, earlier=earlier, send=NOW)
-        assert (await office.ended(made["message"]["id"]))["deliveries"]["delivered"] == 2
+        created = await office.write(texts=WORDS, earlier=earlier, send=NOW)
+        assert (await office.ended(created["message"]["id"]))["deliveries"]["delivered"] == 2

@@ -1,4 +1,6 @@
-"""Messages on their recipients' pages, and to all dates of a series."""
+"""Tests for messages that are pinned to their recipients' order pages, and for messages to all dates of a
+series.
+"""
 
 import pytest
 
@@ -20,7 +22,10 @@ async def page(house, link):
 
 
 async def test_only_recipients_see_a_pinned_message_until_it_is_deleted():
-    """Not guests who were left out, nor later buyers. The waitlist gets no link to join."""
+    """Excluded guests and later buyers do not see the message.
+
+    Waitlisted people see it without the join link.
+    """
     async with an_office(join_url="https://meet.example.org/secret-room") as office:
         house, party = office.house, person("Ada", seats=3)
         party["contact"]["name"] = "Ada & *Co*"
@@ -63,8 +68,7 @@ async def test_a_message_to_a_series_is_mailed_once_and_pinned_at_every_date():
         assert [PINNED in await page(house, link) for link in links] == [True, True, True, False]
 
 
-async def test_the_console_counts_all_dates_and_saves_both_choices():
-    """Before sending, it says how many people there can be."""
+async def test_console_counts_recipients_of_all_dates_and_saves_pin_and_date_options():
     async with a_console() as (house, _, browser):
         events, member = (
             [date["event"] for date in await dates(house, await a_series(house))],

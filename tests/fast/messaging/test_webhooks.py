@@ -1,4 +1,4 @@
-"""Webhook endpoints over HTTP: create, list, change, remove, their secrets, and test notices."""
+"""Tests for the API of webhook endpoints: creating, updating, deleting, rotating secrets and pinging."""
 
 from __future__ import annotations
 
@@ -23,30 +23,28 @@ URL = "https://crm.example.org/hooks"
 
 @pytest.fixture
 async def house():
-    """A house that need not decide anything."""
-    async with a_house(deciding=False) as made:
-        yield made
+    """Yield a platform without command processing."""
+    async with a_house(deciding=False) as running:
+        yield running
 
 
 async def made(house, key="one", **body):
-    """A new endpoint, as it is answered."""
-    answer = await house.organizer.post(
+    """Create an endpoint, and return the response body."""
+    response = await house.organizer.post(
         "/v1/endpoints", json={"url": URL} | body, headers={"idempotency-key": key}
     )
-    assert answer.status_code == 201, answer.text
-    return answer.json()
+    assert response.status_code == 201, response.text
+    return response.json()
 
 
-def errors(answer):
-    """What is wrong, by field."""
-    assert answer.status_code == 422, answer.text
-    return {each["field"]: f"{each['fault']}; {each['remedy']}" for each in answer.json()["errors"]}
+def errors(response):
+    assert response.status_code == 422, response.text
+    return {error["field"]: f"{error['fault']}; {error['remedy']}" for error in response.json()["errors"]}
 
 
-async def test_an_endpoint_is_made_with_a_secret_that_is_shown_once(house):
-    """The secret stands in the answer that made it, is kept sealed alone, and in no later answer."""
-    answer = await made(house, kinds=["registration.confirmed"], description="CRM")
-    endpoint, secret = answer["endpoint"], answer["secret"]
+async def test_endpoint_secret_is_shown_once_and_stored_encrypted(house):
+    created = await made(house, kinds=["registration.confirmed"], description="CRM")
+    endpoint, secret = created["endpoint"], created["secret"]
     assert secret.startswith("whsec_")
     assert endpoint["enabled"] is True
     assert endpoint["kinds"] == ["registration.confirmed"]
@@ -59,20 +57,19 @@ async def test_an_endpoint_is_made_with_a_secret_that_is_shown_once(house):
 
 
 @pytest.mark.parametrize("scheme", ["v1a", "v2a"])
-async def test_of_a_key_pair_only_the_public_half_is_told(house, scheme):
-    """With key pairs the answer has the public key, also later, and the private one nowhere."""
-    answer = await made(house, scheme=scheme)
-    assert answer["endpoint"]["secrets"][0]["scheme"] == scheme
-    assert answer["secret"].startswith("whpk_")
-    assert len(base64.b64decode(answer["secret"].removeprefix("whpk_"))) == 32
-    read = (await house.organizer.get(f"/v1/endpoints/{answer['endpoint']['id']}")).json()
-    assert read["secrets"][0]["public_key"] == answer["secret"]
-    assert "whsk_" not in str(read) + str(answer)
+async def test_key_pair_schemes_expose_only_the_public_key(house, scheme):
+    created = await made(house, scheme=scheme)
+    assert created["endpoint"]["secrets"][0]["scheme"] == scheme
+    assert created["secret"].startswith("whpk_")
+    assert len(base64.b64decode(created["secret"].removeprefix("whpk_"))) == 32
+    fetched = (await house.organizer.get(f"/v1/endpoints/{created['endpoint']['id']}")).json()
+    assert fetched["secrets"][0]["public_key"] == created["secret"]
+    assert "whsk_" not in str(fetched) + str(created)
 
 
-async def test_secrets_of_another_master_key_are_told_as_gone(house):
-    """Where the master key was replaced, endpoints are still listed, and a new secret can be made."""
-    answer = await made(house, scheme="v1a")
+async def test_endpoint_with_undecryptable_secrets_can_be_read_and_rotated(house):
+    """This happens after the master key is replaced."""
+    created = await made(house, scheme="v1a")
     async with a_house(deciding=False) as other:
         other.notification_settings._endpoints, other.notification_settings._secrets = (
             house.notification_settings._endpoints,
@@ -81,14 +78,13 @@ async def test_secrets_of_another_master_key_are_told_as_gone(house):
                 for name, secret in house.notification_settings._secrets.items()
             },
         )
-        path = f"/v1/endpoints/{answer['endpoint']['id']}"
-        read = (await other.organizer.get(path)).json()
-        assert "public_key" not in read["secrets"][0]
+        path = f"/v1/endpoints/{created['endpoint']['id']}"
+        fetched = (await other.organizer.get(path)).json()
+        assert "public_key" not in fetched["secrets"][0]
         assert (await other.organizer.post(f"{path}/secrets")).json()["secret"].startswith("whpk_")
 
 
-async def test_the_same_request_makes_one_endpoint(house):
-    """Repeated under its key it is answered the same, secret included; another body under the key is not."""
+async def test_retried_request_returns_the_same_endpoint_and_secret(house):
     first = await made(house)
     again = await house.organizer.post("/v1/endpoints", json={"url": URL}, headers={"idempotency-key": "one"})
     assert again.headers["idempotent-replayed"] == "true"
@@ -101,21 +97,20 @@ async def test_the_same_request_makes_one_endpoint(house):
     assert len(await house.notification_settings.endpoints("acme")) == 1
 
 
-async def test_what_a_crash_left_half_done_is_completed_by_repeating(house):
-    """An endpoint whose secret was never stored is not enabled, and the same request completes it."""
+async def test_retry_completes_an_endpoint_whose_secret_was_not_stored(house):
     add, house.notification_settings.add_secret = house.notification_settings.add_secret, None
     request = {"url": "/v1/endpoints", "json": {"url": URL}, "headers": {"idempotency-key": "one"}}
     assert (await house.organizer.post(**request)).status_code == 500
-    assert [each.enabled for each in await house.notification_settings.endpoints("acme")] == [False]
+    assert [endpoint.enabled for endpoint in await house.notification_settings.endpoints("acme")] == [False]
     house.notification_settings.add_secret = add
-    answer = await house.organizer.post(**request)
-    assert answer.status_code == 201
-    assert answer.json()["endpoint"]["enabled"] is True
-    assert answer.json()["secret"].startswith("whsec_")
+    response = await house.organizer.post(**request)
+    assert response.status_code == 201
+    assert response.json()["endpoint"]["enabled"] is True
+    assert response.json()["secret"].startswith("whsec_")
 
 
 @pytest.mark.parametrize(
-    ("body", "field", "says"),
+    ("body", "field", "message"),
     [
         ({"url": "https://127.0.0.1/"}, "/url", "127.0.0.1 (loopback)"),
         ({"url": URL + "x" * 5_000}, "/url", "too long"),
@@ -129,10 +124,9 @@ async def test_what_a_crash_left_half_done_is_completed_by_repeating(house):
         ({}, "/url", "is missing"),
     ],
 )
-async def test_what_is_wrong_is_named(house, body, field, says):
-    """Each fault is told with its field, what is wrong and what to do, and nothing is stored."""
-    answer = await house.organizer.post("/v1/endpoints", json=body)
-    assert says in errors(answer)[field]
+async def test_invalid_endpoint_is_rejected_with_field_and_reason(house, body, field, message):
+    response = await house.organizer.post("/v1/endpoints", json=body)
+    assert message in errors(response)[field]
     assert await house.notification_settings.endpoints() == []
 
 
@@ -144,47 +138,43 @@ async def test_what_is_wrong_is_named(house, body, field, says):
         "https://user:secret@8.8.8.8/", "https://8.8.8.8/#fragment", "gopher://8.8.8.8/", "8.8.8.8",
     ],
 )  # fmt: skip
-async def test_urls_are_judged_by_the_adapter_that_sends(url):
-    """Over HTTP, with the real judge: each bad URL is a fault of /url with a remedy, in both languages."""
+async def test_real_url_validator_rejects_unsafe_urls(url):
     destinations = WebhookDestinations()
     async with a_house(deciding=False, destinations=destinations) as house:
         for language in ("en", "de"):
-            answer = await house.organizer.post(
+            response = await house.organizer.post(
                 "/v1/endpoints", json={"url": url}, headers={"accept-language": language}
             )
-            assert list(errors(answer)) == ["/url"]
+            assert list(errors(response)) == ["/url"]
         assert await house.notification_settings.endpoints() == []
     await destinations.close()
 
 
-async def test_an_endpoint_changes_by_what_is_named(house):
-    """A change touches what it names, is checked like a new endpoint, and repeated changes nothing more."""
+async def test_patch_validates_and_changes_only_the_given_fields(house):
     endpoint = (await made(house, ordered=True))["endpoint"]
     path = f"/v1/endpoints/{endpoint['id']}"
     changed = (await house.organizer.patch(path, json={"enabled": False, "kinds": ["event.opened"]})).json()
     assert (changed["enabled"], changed["kinds"], changed["ordered"]) == (False, ["event.opened"], True)
     assert (await house.organizer.patch(path, json={"enabled": False})).json() == changed
-    wrong = await house.organizer.patch(path, json={"url": "https://127.0.0.1/"})
-    assert "/url" in errors(wrong)
+    rejected = await house.organizer.patch(path, json={"url": "https://127.0.0.1/"})
+    assert "/url" in errors(rejected)
     assert (await house.organizer.get(path)).json() == changed
 
 
-async def test_endpoints_belong_to_their_organizer(house):
-    """Another organizer's endpoint does not exist for anybody else, whatever is asked of it."""
+async def test_another_organizers_endpoint_returns_404(house):
     path = f"/v1/endpoints/{(await made(house))['endpoint']['id']}"
     stranger = house.client(await house.new_key("write", organizer="other"))
-    answers = [
+    responses = [
         await stranger.get(path), await stranger.delete(path), await stranger.patch(path, json={}),
         await stranger.post(f"{path}/secrets", json={}), await stranger.post(f"{path}/ping"),
         await stranger.post(f"{path}/enable"), await stranger.get("/v1/endpoints/ep_1"),
     ]  # fmt: skip
-    assert {answer.status_code for answer in answers} == {404}
+    assert {response.status_code for response in responses} == {404}
     assert (await stranger.get("/v1/endpoints")).json() == {"items": [], "next_cursor": None}
     assert (await house.organizer.get(path)).status_code == 200
 
 
-async def test_scopes_are_kept(house):
-    """A key that may read cannot write, and without a key nothing is told."""
+async def test_reading_needs_a_key_and_writing_needs_write_scope(house):
     reader = house.client(await house.new_key("read"))
     assert (await reader.get("/v1/endpoints")).status_code == 200
     assert (await reader.post("/v1/endpoints", json={"url": URL})).status_code == 403
@@ -193,8 +183,7 @@ async def test_scopes_are_kept(house):
     assert (await house.public.get("/v1/facts")).status_code == 401
 
 
-async def test_an_endpoint_is_taken_away_with_its_secrets(house):
-    """After DELETE there is neither endpoint nor secret; a second one finds nothing."""
+async def test_deleting_an_endpoint_deletes_its_secrets(house):
     endpoint = (await made(house))["endpoint"]["id"]
     assert (await house.organizer.delete(f"/v1/endpoints/{endpoint}")).status_code == 204
     assert await house.notification_settings.secrets([endpoint]) == []
@@ -202,105 +191,95 @@ async def test_an_endpoint_is_taken_away_with_its_secrets(house):
 
 
 async def test_the_number_of_endpoints_is_bounded(house):
-    """One more than the most is refused with the number."""
     for number in range(limits.ENDPOINTS_PER_ORGANIZER_MAX):
         await made(house, key=f"key-{number}")
-    answer = await house.organizer.post("/v1/endpoints", json={"url": URL})
-    assert answer.status_code == 409
-    assert str(limits.ENDPOINTS_PER_ORGANIZER_MAX) in answer.json()["detail"]
+    response = await house.organizer.post("/v1/endpoints", json={"url": URL})
+    assert response.status_code == 409
+    assert str(limits.ENDPOINTS_PER_ORGANIZER_MAX) in response.json()["detail"]
 
 
-async def test_a_new_secret_overlaps_the_old(house):
-    """Rotation adds a secret and lets the others end after the overlap; repeated, it is one rotation."""
+async def test_rotation_keeps_the_old_secret_for_the_overlap_and_is_idempotent(house):
     first = await made(house)
     path = f"/v1/endpoints/{first['endpoint']['id']}/secrets"
     headers = {"idempotency-key": "turn"}
-    answer = (await house.organizer.post(path, json={"overlap_s": 60}, headers=headers)).json()
-    assert answer["secret"] not in (None, first["secret"])
-    secrets = answer["endpoint"]["secrets"]
-    assert sorted(each["ends_at"] is None for each in secrets) == [False, True]
+    rotated = (await house.organizer.post(path, json={"overlap_s": 60}, headers=headers)).json()
+    assert rotated["secret"] not in (None, first["secret"])
+    secrets = rotated["endpoint"]["secrets"]
+    assert sorted(secret["ends_at"] is None for secret in secrets) == [False, True]
     again = await house.organizer.post(path, json={"overlap_s": 60}, headers=headers)
-    assert again.json()["secret"] == answer["secret"]
+    assert again.json()["secret"] == rotated["secret"]
     assert len(again.json()["endpoint"]["secrets"]) == 2
 
 
-async def test_changing_the_scheme_lets_the_other_end_too(house):
-    """After a change over to key pairs the symmetric secret signs until the overlap ends, and no longer."""
+async def test_changing_the_scheme_expires_the_old_secret_after_the_overlap(house):
     endpoint = (await made(house))["endpoint"]["id"]
-    answer = await house.organizer.post(
+    response = await house.organizer.post(
         f"/v1/endpoints/{endpoint}/secrets", json={"scheme": "v1a", "overlap_s": 60}
     )
-    by_scheme = {each["scheme"]: each for each in answer.json()["endpoint"]["secrets"]}
+    by_scheme = {secret["scheme"]: secret for secret in response.json()["endpoint"]["secrets"]}
     assert by_scheme["v1"]["ends_at"] is not None
     assert by_scheme["v1a"]["ends_at"] is None
     at_once = await house.organizer.post(f"/v1/endpoints/{endpoint}/secrets", json={"overlap_s": 0})
-    assert [each["scheme"] for each in at_once.json()["endpoint"]["secrets"]] == ["v1a"]
+    assert [secret["scheme"] for secret in at_once.json()["endpoint"]["secrets"]] == ["v1a"]
 
 
-async def test_an_endpoint_changes_over_between_key_pairs(house):
-    """From v1a to v2a both sign until the overlap ends, and the next secret is of the new scheme.
-
-    In the store both are v1a, which is all that the last release can read.
-    """
+async def test_endpoint_can_rotate_from_v1a_to_v2a(house):
+    """Both schemes are stored as v1a, because the previous release cannot read v2a."""
     path = f"/v1/endpoints/{(await made(house, scheme='v1a'))['endpoint']['id']}/secrets"
-    answer = await house.organizer.post(path, json={"scheme": "v2a", "overlap_s": 60})
-    ends = {each["scheme"]: each["ends_at"] for each in answer.json()["endpoint"]["secrets"]}
+    response = await house.organizer.post(path, json={"scheme": "v2a", "overlap_s": 60})
+    ends = {secret["scheme"]: secret["ends_at"] for secret in response.json()["endpoint"]["secrets"]}
     assert ends["v1a"] is not None
     assert ends["v2a"] is None
     again = await house.organizer.post(path, json={"overlap_s": 0})
-    assert [each["scheme"] for each in again.json()["endpoint"]["secrets"]] == ["v2a"]
-    stored = await house.notification_settings.secrets([answer.json()["endpoint"]["id"]])
+    assert [secret["scheme"] for secret in again.json()["endpoint"]["secrets"]] == ["v2a"]
+    stored = await house.notification_settings.secrets([response.json()["endpoint"]["id"]])
     assert {secret.scheme.value for secret in stored} == {"v1a"}
 
 
-async def test_the_scheme_is_that_of_the_secret_that_lasts(house):
-    """Also where two secrets were made in one millisecond, or a clock was set back between them."""
+async def test_rotation_defaults_to_the_scheme_of_the_non_expiring_secret(house):
+    """Creation times cannot decide, because they may be equal or the clock may have gone back."""
     wall_clock.freeze()
-    for name in "abcdefgh":  # ids follow from it, so that no order of ids tells the newer one
+    for name in "abcdefgh":  # vary the ids, so that their order cannot reveal the newer secret
         path = f"/v1/endpoints/{(await made(house, name))['endpoint']['id']}/secrets"
         await house.organizer.post(path, json={"scheme": "v1a", "overlap_s": 60})
         wall_clock.advance(-1)
         again = await house.organizer.post(path, json={"overlap_s": 0})
-        assert [each["scheme"] for each in again.json()["endpoint"]["secrets"]] == ["v1a"]
+        assert [secret["scheme"] for secret in again.json()["endpoint"]["secrets"]] == ["v1a"]
 
 
 async def test_the_number_of_secrets_is_bounded(house):
-    """One more secret in force than there may be is refused, and the others stay as they were."""
     endpoint = (await made(house))["endpoint"]["id"]
     path = f"/v1/endpoints/{endpoint}/secrets"
     for _ in range(limits.WEBHOOK_SECRETS_MAX - 1):
         assert (await house.organizer.post(path)).status_code == 201
-    answer = await house.organizer.post(path)
-    assert answer.json()["type"].endswith("too_many_secrets")
+    response = await house.organizer.post(path)
+    assert response.json()["type"].endswith("too_many_secrets")
     assert len(await house.notification_settings.secrets([endpoint])) == limits.WEBHOOK_SECRETS_MAX
 
 
-async def test_a_secret_ends_at_once_unless_it_is_the_last(house):
-    """A leaked secret is ended by its id; the last one that lasts cannot be."""
+async def test_secret_can_be_revoked_unless_it_is_the_last(house):
     first = (await made(house))["endpoint"]
     old = first["secrets"][0]["id"]
     path = f"/v1/endpoints/{first['id']}/secrets"
     assert (await house.organizer.delete(f"{path}/{old}")).json()["type"].endswith("last_secret")
     await house.organizer.post(path)
-    left = (await house.organizer.delete(f"{path}/{old}")).json()["secrets"]
-    assert old not in {each["id"] for each in left}
-    assert len(left) == 1
+    remaining = (await house.organizer.delete(f"{path}/{old}")).json()["secrets"]
+    assert old not in {secret["id"] for secret in remaining}
+    assert len(remaining) == 1
     assert (await house.organizer.delete(f"{path}/{old}")).json()["type"].endswith("unknown_secret")
 
 
-async def test_a_ping_is_ordered_once_and_its_notice_named(house):
-    """A ping appends one action, however often it is repeated, and tells the notice that it will make."""
+async def test_retried_ping_queues_one_action_and_returns_its_notice_id(house):
     endpoint = (await made(house))["endpoint"]["id"]
     headers = {"idempotency-key": "try"}
-    answers = [await house.organizer.post(f"/v1/endpoints/{endpoint}/ping", headers=headers) for _ in "ab"]
+    responses = [await house.organizer.post(f"/v1/endpoints/{endpoint}/ping", headers=headers) for _ in "ab"]
     (action,) = await house.notification_settings.actions(0, 10)
     assert (action.kind, action.target, action.organizer) == (AdminActionKind.PING, endpoint, "acme")
-    assert answers[0].json() == answers[1].json()
-    assert answers[0].json()["notice"] == notice_id(ACTION_PARTITION, action.seq, endpoint, WEBHOOK)
+    assert responses[0].json() == responses[1].json()
+    assert responses[0].json()["notice"] == notice_id(ACTION_PARTITION, action.seq, endpoint, WEBHOOK)
 
 
-async def test_enabling_gives_an_order_and_sets_the_will(house):
-    """Enable turns the organizer's switch on again, and asks notification to end what it holds against it."""
+async def test_enable_sets_the_flag_and_queues_an_admin_action(house):
     endpoint = (await made(house))["endpoint"]["id"]
     await house.organizer.patch(f"/v1/endpoints/{endpoint}", json={"enabled": False})
     assert (await house.organizer.post(f"/v1/endpoints/{endpoint}/enable")).status_code == 200
@@ -309,15 +288,14 @@ async def test_enabling_gives_an_order_and_sets_the_will(house):
     assert (await house.notification_settings.endpoint(endpoint)).enabled
 
 
-async def test_repeating_at_the_same_time_is_one_endpoint(house):
-    """Ten requests under one key at once make one endpoint with one secret."""
-    answers = await asyncio.gather(
+async def test_concurrent_retries_create_one_endpoint_with_one_secret(house):
+    responses = await asyncio.gather(
         *(
             house.organizer.post("/v1/endpoints", json={"url": URL}, headers={"idempotency-key": "at-once"})
             for _ in range(10)
         )
     )
-    assert {answer.status_code for answer in answers} == {201}
+    assert {response.status_code for response in responses} == {201}
     (endpoint,) = await house.notification_settings.endpoints("acme")
     assert len(await house.notification_settings.secrets([endpoint.id])) == 1
-    assert len({answer.json()["secret"] for answer in answers}) == 1
+    assert len({response.json()["secret"] for response in responses}) == 1

@@ -1,4 +1,4 @@
-"""Mails about an extra that has got a place."""
+"""Tests for the mails sent when an add-on is chosen or promoted from its waitlist."""
 
 import pytest
 
@@ -10,9 +10,9 @@ from veltrix.domain.registration import AddOn, AddOnStatus, RegistrationStatus, 
 
 @pytest.mark.parametrize("kind", [NoticeKind.ADDON_PROMOTED, NoticeKind.ADDON_CHOSEN])
 @pytest.mark.parametrize("status", [RegistrationStatus.HELD, RegistrationStatus.CONFIRMED])
-def test_the_mail_about_an_unpaid_extra_calls_only_a_confirmed_ticket_valid(kind, status):
+def test_unpaid_addon_mail_calls_the_ticket_valid_only_if_it_is_confirmed(kind, status):
     """A reserved ticket expires unless it is paid too."""
-    extra = Seat(2, "std", 4000, "EUR", addon=AddOn(1, 1, AddOnStatus.HELD))
-    order = registration(status, seats=(Seat(1, "std", 9000, "EUR"), extra))
+    addon = Seat(2, "std", 4000, "EUR", addon=AddOn(1, 1, AddOnStatus.HELD))
+    order = registration(status, seats=(Seat(1, "std", 9000, "EUR"), addon))
     mail = rendered(notice_data(kind, about=order, fact=FactKind[kind.name], seat=2))
     assert ("Your ticket stays valid" in mail.seen) == (status is RegistrationStatus.CONFIRMED)

@@ -1,4 +1,6 @@
-"""An applicant hears that the application arrived, and then gets exactly one answer."""
+"""Tests for the mails to applicants of events that require approval: an acknowledgement, then exactly one
+decision.
+"""
 
 import pytest
 
@@ -21,7 +23,7 @@ ACCOUNT = BankTransfer("Friends of Autumn", "DE02120300000000202051", 14)
 
 
 async def application(**changes):
-    """A stage on which Ada has applied, and has been told so."""
+    """Return the test environment and Ada's application, with the acknowledgement already sent."""
     stage = await Stage().begin()
     await stage.ask(AdoptRules(limits.NEWEST_RULES))
     ada = await stage.register(await stage.event(event_spec(needs_approval=True, **changes)))
@@ -30,15 +32,14 @@ async def application(**changes):
 
 
 async def mails(stage):
-    """Subject and text of all mails so far."""
+    """Send pending mails, and return the subject and text of all mails so far."""
     await stage.publish()
     await stage.parts().run()
     messages = [opened(mail.content).message for mail in stage.mails()]
-    return [f"{each['subject']}\n{each.get_body(('plain',)).get_content()}" for each in messages]
+    return [f"{message['subject']}\n{message.get_body(('plain',)).get_content()}" for message in messages]
 
 
-async def test_an_application_asks_for_no_money():
-    """The bank account comes with the approval."""
+async def test_bank_details_are_sent_only_with_the_approval():
     stage, ada = await application(payment=PaymentTerms(transfer=ACCOUNT))
     await stage.ask(Approve(ada.id), ada.event)
     applied, approved = await mails(stage)
@@ -56,8 +57,7 @@ async def test_an_approval_is_sent_at_once(payment):
     assert "approved" in approved
 
 
-async def test_a_declined_applicant_reads_the_note():
-    """It travels in the encrypted data of the person."""
+async def test_decline_mail_includes_the_organizers_note():
     stage, ada = await application()
     box = await stage.box(ada.event, Person("Ada", address_of("Ada"), decline_note="Next year!"))
     await stage.ask(Decline(ada.id, ada.person, box), ada.event)
@@ -66,17 +66,16 @@ async def test_a_declined_applicant_reads_the_note():
 
 
 @pytest.mark.parametrize("command", [CancelEvent(), EndEvent()])
-async def test_an_open_application_is_answered_when_the_event_is_over(command):
-    """Also when it is cancelled."""
+async def test_applicant_is_notified_when_the_event_ends_or_is_cancelled(command):
     stage, ada = await application()
     if isinstance(command, EndEvent):
         stage.clock.ms = (await stage.view(ada.event)).spec.ends_ms()
     await stage.ask(command, ada.event)
-    _, answer = await mails(stage)
-    assert "Your application is closed" in answer
+    _, closing_mail = await mails(stage)
+    assert "Your application is closed" in closing_mail
 
 
-async def test_a_late_payer_reads_that_they_have_no_ticket():
+async def test_mail_for_a_late_payment_says_that_there_is_no_ticket():
     """The receipt alone would sound like a confirmation."""
     stage, ada = await application(payment=PaymentTerms(online=OnlinePayment(30)))
     await stage.ask(Approve(ada.id), ada.event)

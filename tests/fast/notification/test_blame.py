@@ -1,4 +1,6 @@
-"""Who is blamed for a refusal: from a provider's reply, through the dispatcher, to the notices."""
+"""Tests for attributing an SMTP rejection either to the sending account, which pauses all mail, or to the
+single mail, which is then refused.
+"""
 
 from __future__ import annotations
 
@@ -60,7 +62,7 @@ both_steps = pytest.mark.parametrize("step", ["RCPT", "content"])
     ],
 )
 async def test_all_mails_wait_while_the_account_is_at_fault(step, reply):
-    """The first ones too, whatever the words, and for longer than their attempts would last."""
+    """The outage lasts longer than the mails' retry schedule."""
     provider = await a_provider(step, lambda _: reply)
     await provider.register(4)
     await provider.wait(20, step_s=5 * 3600)
@@ -72,8 +74,7 @@ async def test_all_mails_wait_while_the_account_is_at_fault(step, reply):
 
 @both_steps
 @pytest.mark.parametrize("reply", OF_ONE_MAIL)
-async def test_a_mail_is_refused_if_others_pass(step, reply):
-    """Several such mails among others do not pause the account."""
+async def test_single_rejections_refuse_those_mails_without_pausing_the_account(step, reply):
     provider = await a_provider(step, lambda number: reply if number % 2 else "")
     await provider.register(9)
     await provider.wait(3, step_s=150)
@@ -81,7 +82,9 @@ async def test_a_mail_is_refused_if_others_pass(step, reply):
 
 
 async def test_a_limit_that_is_reached_twice_within_seconds_loses_no_mail():
-    """The provider's minute ends after the refusal, and new mail uses up the next one before the retry."""
+    """The provider's per-minute limit resets after the rejection, and new mail exhausts it again before
+    the retry.
+    """
     provider = await a_provider("RCPT", lambda number: "" if number else "550 5.7.1 no")
     await provider.register(4)
     await provider.wait(5, step_s=10)
@@ -90,8 +93,8 @@ async def test_a_limit_that_is_reached_twice_within_seconds_loses_no_mail():
     assert await provider.statuses() == {"accepted": 4}
 
 
-async def test_a_lone_mail_outlasts_a_daily_limit_and_then_ends():
-    """Without evidence, neither the mail nor the account is blamed for a day."""
+async def test_only_queued_mail_is_retried_for_a_day_and_then_refused():
+    """Without other mails, a bad mail cannot be distinguished from a daily sending limit."""
     provider = await a_provider("content", lambda _: "554 5.2.0 no")
     await provider.register(1)
     await provider.wait(6 * 24, step_s=600)
@@ -100,8 +103,7 @@ async def test_a_lone_mail_outlasts_a_daily_limit_and_then_ends():
     assert await provider.statuses() == {"refused": 1}
 
 
-async def test_bad_addresses_in_a_row_do_not_stop_the_account_for_good():
-    """New mail passes them, which ends them."""
+async def test_consecutive_bad_addresses_do_not_pause_the_account_permanently():
     provider = await a_provider("RCPT", lambda number: "550 5.7.1 no" if number < 3 else "")
     for count in (3, 1, 1, 1):
         await provider.register(count)
@@ -112,7 +114,7 @@ async def test_bad_addresses_in_a_row_do_not_stop_the_account_for_good():
 @pytest.mark.parametrize("processes", [1, 2])
 @pytest.mark.parametrize("gap_s", [20, 170, 500])
 async def test_a_rolling_limit_loses_no_mail(gap_s, processes):
-    """Although it accepts single mails between its refusals."""
+    """The provider accepts occasional mails between its rejections."""
 
     def reply(_: int) -> str:
         return "554 5.2.0 no" if provider.accepted_within(3600) >= 5 else ""
@@ -126,7 +128,6 @@ async def test_a_rolling_limit_loses_no_mail(gap_s, processes):
 
 
 @pytest.mark.parametrize("text", ["5.1.1 sender@example.org is unknown", "no such user", "5.1.10 null MX"])
-def test_an_unknown_mailbox_needs_no_further_evidence(text):
-    """It bounces at once."""
+def test_unknown_mailbox_bounces_immediately(text):
     attempt = refusal("RCPT", Answer(550, text.encode()), plain(recipient="sender@example.org"))
     assert (attempt.bounced, attempt.ambiguous) == (True, False)

@@ -1,4 +1,4 @@
-"""What is logged and stored when a target begins to fail, works again, or is gone."""
+"""Tests for what circuit breakers log and store when a webhook endpoint fails, recovers or is gone."""
 
 from __future__ import annotations
 
@@ -19,21 +19,19 @@ GONE = Attempt(Sent.REFUSED, "410 Gone", code=410, gone=True)
 
 
 async def a_webhook() -> Notice:
-    """One that goes to `ep_1`."""
-    town = await WebhookStage.build(lambda post: OK, endpoint())
-    await town.register(1)
-    [hook] = await town.hooks()
+    """Return a webhook notice for endpoint `ep_1`."""
+    stage = await WebhookStage.build(lambda post: OK, endpoint())
+    await stage.register(1)
+    [hook] = await stage.hooks()
     return hook.notice
 
 
 def said(lines: list[dict[str, Any]]) -> list[tuple[str, str, str]]:
-    """(level, message, detail) of the lines about `ep_1`."""
+    """Return the level, message and detail of each log line about a target."""
     return [(line["level"], line["message"], line.get("detail", "")) for line in lines if "target" in line]
 
 
-async def test_each_change_of_a_breaker_is_one_line_with_its_reason():
-    """Of two workers who both see an endpoint fail, one says that its breaker opened; failures and successes
-    that change nothing are not told."""
+async def test_each_breaker_transition_is_logged_once_across_workers():
     hook, store, clock = await a_webhook(), MemoryNotices(), ManualClock()
     workers = [CircuitBreakers(store, store, clock), CircuitBreakers(store, store, clock)]
     with captured() as lines:
@@ -53,20 +51,18 @@ async def test_each_change_of_a_breaker_is_one_line_with_its_reason():
 
 
 class Slow(MemoryNotices):
-    """A store that something happens beside while it writes a target."""
+    """A notice store that calls `meanwhile` once during the next write of a target."""
 
     meanwhile: Callable[[], None] | None = None
 
     async def change_target(self, target: Target) -> bool:
-        """Write it; what happens meanwhile happens once."""
         meanwhile, self.meanwhile = self.meanwhile, None
         if meanwhile is not None:
             meanwhile()
         return await super().change_target(target)
 
 
-async def test_what_is_seen_while_a_target_is_written_counts():
-    """An attempt that ends just then is written the next time: an endpoint that is gone is disabled."""
+async def test_attempt_recorded_during_a_flush_is_stored_by_the_next_flush():
     hook = await a_webhook()
     store = Slow()
     breakers = CircuitBreakers(store, store, ManualClock())

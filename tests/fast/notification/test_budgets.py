@@ -1,4 +1,4 @@
-"""Mail accounts stay within their budgets, and use them."""
+"""Tests for mail budgets, an account's sending limits per minute, hour and day."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ def most_within(times_ms: list[int], period_ms: int) -> int:
 
 
 def send(budget: MailBudget, priority: Priority, gaps_ms: list[int]) -> list[int]:
-    """The times of mails that each leave as soon as they may."""
+    """Return the send times of mails that are each sent as soon as the budget allows."""
     usage, times_ms, now_ms = [], [], 0
     for gap_ms in gaps_ms:
         now_ms = budget.due_ms(usage, priority, now_ms + gap_ms)
@@ -30,10 +30,9 @@ def send(budget: MailBudget, priority: Priority, gaps_ms: list[int]) -> list[int
     st.tuples(st.integers(1, 5), st.integers(1, 12), st.integers(1, 30)),
     st.lists(st.sampled_from([0, 300, 20_000, 900_000, DAY_MS // 3]), min_size=1, max_size=70),
 )
-def test_no_period_has_more_than_its_limit(most, gaps_ms):
-    """Wherever the period begins."""
-    times_ms = send(MailBudget(*most), Priority.TICKET, gaps_ms)
-    for period_ms, limit in zip((60_000, 3_600_000, DAY_MS), most, strict=True):
+def test_no_sliding_window_exceeds_its_limit(period_limits, gaps_ms):
+    times_ms = send(MailBudget(*period_limits), Priority.TICKET, gaps_ms)
+    for period_ms, limit in zip((60_000, 3_600_000, DAY_MS), period_limits, strict=True):
         assert most_within(times_ms, period_ms) <= limit
 
 
@@ -41,15 +40,14 @@ def test_no_period_has_more_than_its_limit(most, gaps_ms):
     "budget",
     [MailBudget(per_day=500), MailBudget(30, 0, 10_000), MailBudget(10, 50, 300), MailBudget(per_hour=1)],
 )
-def test_the_forecast_is_what_happens(budget):
-    """Within two percent."""
+def test_forecast_matches_the_actual_send_time_within_two_percent(budget):
     assert budget.due_ms([], Priority.BULK, 0, 619) == pytest.approx(
         send(budget, Priority.BULK, [0] * 620)[-1], 0.02
     )
 
 
 async def test_processes_share_the_budget_and_use_all_of_it():
-    """A long line is not claimed again for each free place."""
+    """The claim count shows that the whole queue is not reclaimed whenever one more mail may be sent."""
     provider = await a_provider("RCPT", lambda _: "", 2, budget=MailBudget(per_minute=5))
     await provider.register(100)
     await provider.wait(20 * 35, step_s=2)
@@ -60,7 +58,6 @@ async def test_processes_share_the_budget_and_use_all_of_it():
 
 
 async def test_unsent_mails_use_no_budget():
-    """Neither in an outage, nor when their recipients are refused."""
     provider = await a_provider("RCPT", lambda _: "421 4.3.2 later", budget=MailBudget(per_day=3))
     await provider.register(6)
     await provider.wait(10, step_s=60)
@@ -69,7 +66,6 @@ async def test_unsent_mails_use_no_budget():
     assert len(provider.accepted_ms) == 3
 
 
-def test_a_clock_that_was_ahead_blocks_for_one_period():
-    """From the time at which it was corrected."""
+def test_future_usage_after_a_clock_correction_blocks_for_only_one_period():
     usage = compacted([(100 * DAY_MS, 5)], 0)
     assert MailBudget(per_minute=5).due_ms(usage, Priority.TICKET, 0) < 70_000

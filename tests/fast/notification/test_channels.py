@@ -1,4 +1,4 @@
-"""The recipe "Add a notification channel" in docs/contributors/recipes.md, tried with text messages."""
+"""Tests the recipe "Add a notification channel" in docs/contributors/recipes.md with an SMS channel."""
 
 from __future__ import annotations
 
@@ -23,13 +23,12 @@ DOWN = Attempt(Sent.NOT_SENT, "connection refused")
 
 @dataclass
 class Gateway:
-    """Takes text messages, unless it is down."""
+    """A fake SMS gateway that records messages unless it is down."""
 
     down: bool = False
     sent: list[tuple[str, str]] = field(default_factory=list)
 
     async def send(self, number: str, text: str) -> Attempt:
-        """Keep the message."""
         if self.down:
             return DOWN
         self.sent.append((number, text))
@@ -38,7 +37,7 @@ class Gateway:
 
 @dataclass
 class SmsSender:
-    """Sends to the number in the answer to the event's question `phone`."""
+    """A sender that texts the number given as the answer to the event's `phone` question."""
 
     gateway: Gateway
     data_loader: NoticeDataLoader
@@ -49,11 +48,11 @@ class SmsSender:
         return [partial(self._message, data) for data in await self.data_loader.load(claimed)]
 
     def holds_unknown(self, target: str) -> bool:
-        """Never."""
+        """Return False, so that messages with an unknown outcome are retried."""
         return False
 
     async def forget(self, notices: list[str]) -> None:
-        """Nothing is kept."""
+        """Do nothing, because this sender stores no messages."""
 
     def _message(self, data: NoticeData | NoMessage) -> PreparedMessage | NoMessage:
         if isinstance(data, NoMessage):
@@ -65,8 +64,7 @@ class SmsSender:
         return PreparedMessage(partial(self.gateway.send, str(number), text))
 
 
-async def test_a_channel_needs_only_a_sender():
-    """With a sender in the list everybody gets a notice by the new channel too, beside the mail."""
+async def test_adding_a_sender_sends_notices_on_its_channel_as_well():
     stage, gateway = await Stage().begin(), Gateway()
     event = await stage.event()
     ada = await stage.register(event, "Ada", answers={"phone": "+49301234"})
@@ -77,12 +75,11 @@ async def test_a_channel_needs_only_a_sender():
     assert len(stage.mails()) == 2
     for registration, expected in ((ada, NoticeStatus.ACCEPTED), (bob, NoticeStatus.SUPPRESSED)):
         rows = await stage.notices.of_registration(registration.id)
-        found = {notice.channel: status for notice, status, *_ in rows}
-        assert found == {"email": NoticeStatus.ACCEPTED, "sms": expected}
+        statuses = {notice.channel: status for notice, status, *_ in rows}
+        assert statuses == {"email": NoticeStatus.ACCEPTED, "sms": expected}
 
 
 async def test_a_new_channel_has_retries_and_a_circuit_breaker():
-    """A gateway that is down is left alone after some failures, mails go on, and nothing is lost."""
     store, settings, gateway = MemoryNotices(), MemoryNotificationSettings(), Gateway(down=True)
     stage = await Stage(notices=store).begin()
     event = await stage.event()
@@ -103,5 +100,5 @@ async def test_a_new_channel_has_retries_and_a_circuit_breaker():
         stage.clock.ms += round(limits.BREAKER_PAUSE_MAX_S * 1000)
         await parts.dispatch()
     assert len(gateway.sent) == people
-    waiting = await store.search(Wanted(channel="sms"), None, 100)
-    assert {each.status for each in waiting} == {NoticeStatus.ACCEPTED}
+    sms_notices = await store.search(Wanted(channel="sms"), None, 100)
+    assert {state.status for state in sms_notices} == {NoticeStatus.ACCEPTED}

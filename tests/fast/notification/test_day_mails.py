@@ -1,4 +1,8 @@
-"""Reminders, calendar entries, refunds and the mails about one day of an event."""
+"""Tests for the mails, reminders, calendar entries and refunds of multi-day events.
+
+When a day is cancelled with a refund, a background job sends `RefundDay` for each registration; these tests
+send it directly.
+"""
 
 from __future__ import annotations
 
@@ -73,7 +77,7 @@ async def a_course(offsets=(10, 17, 24, 31), **changes):
 
 
 async def new_mails(stage):
-    """The recipient, subject, text and calendar entries of each mail since the last call."""
+    """Send pending mails, and return the recipient, subject, text and calendar entries of each."""
     known = len(stage.mails())
     await stage.publish()
     await stage.parts().run()
@@ -88,7 +92,7 @@ async def new_mails(stage):
 
 
 async def reminders(stage, event, until_day):
-    """Let the days pass, with a reminder whenever the ledger has one due: (day sent, day reminded of)."""
+    """Advance the clock hourly, and return a (day sent, event day) pair for each reminder."""
     sent = []
     while stage.clock.ms < NOW_MS + until_day * 24 * HOUR_MS:
         stage.clock.ms += HOUR_MS
@@ -100,8 +104,7 @@ async def reminders(stage, event, until_day):
     return sent
 
 
-async def test_each_day_has_a_calendar_entry_that_follows_it():
-    """The confirmation lists all days; later mails are about one."""
+async def test_each_days_calendar_entry_is_updated_when_it_is_moved_or_cancelled():
     stage, event = await a_course()
     await stage.register(event)
     ((_, _, body, entries),) = await new_mails(stage)
@@ -122,7 +125,7 @@ async def test_each_day_has_a_calendar_entry_that_follows_it():
 
 
 async def test_reminders_follow_the_days():
-    """The first day has all, a later one the last, a cancelled one none, and a moved one at its new time."""
+    """The first day gets every reminder, later days only the last reminder, and cancelled days none."""
     stage, event = await a_course(reminders=(168, 24))
     await stage.register(event)
     await stage.ask(CancelDay("day-2"), event)
@@ -131,8 +134,7 @@ async def test_reminders_follow_the_days():
     assert await reminders(stage, event, 35) == [(3, 10), (9, 10), (30, 31), (32, 33)]
 
 
-async def test_a_missed_reminder_does_not_hold_up_later_ones():
-    """Nor is it sent late."""
+async def test_missed_reminder_is_skipped_and_later_ones_are_sent():
     stage, event = await a_course()
     await stage.register(event)
     await new_mails(stage)
@@ -140,8 +142,7 @@ async def test_a_missed_reminder_does_not_hold_up_later_ones():
     assert await reminders(stage, event, 18) == [(16, 17)]
 
 
-async def test_a_day_concerns_only_tickets_that_its_list_admits():
-    """The organizer's list with the day's key says which."""
+async def test_day_cancellation_is_mailed_only_to_tickets_on_its_check_in_list():
     stage, event = await a_course(check_in_lists=(CheckInList("day-2", text("Workshop"), ("std",)),))
     await stage.register(event)
     await stage.register(event, "Bo", "free")
@@ -150,8 +151,8 @@ async def test_a_day_concerns_only_tickets_that_its_list_admits():
     assert [name for name, *_ in await new_mails(stage)] == ["Ada"]
 
 
-async def test_a_refund_is_in_the_one_mail_about_the_day():
-    """Whether the notices are planned before or after the prices are lowered."""
+async def test_day_cancellation_and_refund_share_one_mail():
+    """Ada's price is reduced before the notices are planned, and Bo's afterwards."""
     stage, event = await a_course(
         payment=PaymentTerms(transfer=BankTransfer("Club", "DE02120300000000202051", 7))
     )
@@ -174,7 +175,7 @@ async def test_a_refund_is_in_the_one_mail_about_the_day():
 
 
 async def test_a_late_payment_gets_the_refunds_that_its_expired_hold_has_missed():
-    """The job passes over expired registrations, and their buyers have paid for all days."""
+    """The refund job skips expired registrations, but a late payment covers all days."""
     stage, event = await a_course(
         payment=PaymentTerms(transfer=BankTransfer("Club", "DE02120300000000202051", 7))
     )
@@ -191,8 +192,8 @@ async def test_a_late_payment_gets_the_refunds_that_its_expired_hold_has_missed(
     assert (await stage.ledger.registration(ada.id)).total_minor() == 5_000
 
 
-async def test_an_applicant_who_joins_the_waitlist_meanwhile_hears_of_a_moved_day():
-    """The approval renews their arrival before the notices are planned."""
+async def test_applicant_waitlisted_after_a_day_moved_is_notified_once():
+    """The approval assigns a new arrival number before the notices are planned."""
     stage, event = await a_course(needs_approval=True, waitlist=Waitlist(5))
     for number in range(9):
         await stage.ask(Approve((await stage.register(event, f"Pupil{number}")).id), event)
@@ -217,15 +218,17 @@ def latest(stage, registration):
 
 
 async def refund_day(stage, event, key, *registrations):
-    """Cancel a day as the job does; the prices of the first tickets afterwards."""
+    """Cancel and refund a day as the job does, and return the new price of each registration's first
+    ticket.
+    """
     await stage.ask(CancelDay(key, refund=True), event)
     for registration in registrations:
         await stage.ask(RefundDay(registration.id, key), event, actor=Actor.SYSTEM)
     return [latest(stage, registration).seats[0].price_minor for registration in registrations]
 
 
-async def test_a_share_is_what_the_day_cost_at_the_purchase():
-    """Days that were over, cancelled or not yet planned then were not bought."""
+async def test_day_refund_is_the_days_share_of_the_price_at_purchase():
+    """Days that were over, cancelled or not yet planned at the time of purchase are not part of the price."""
     stage, event = await a_course((10, 17, 24, 31, 38), payment=DOOR)
     ada = await stage.register(event)
     await stage.ask(CancelDay("day-5"), event)
@@ -241,8 +244,7 @@ async def test_a_share_is_what_the_day_cost_at_the_purchase():
 
 @pytest.mark.parametrize("tickets", [1, 2])
 @pytest.mark.parametrize("actor", [Actor.REGISTRANT, Actor.ORGANIZER])
-async def test_cancelling_before_the_job_arrives_loses_nothing(actor, tickets):
-    """The sums are the same in either order, and the preview has them."""
+async def test_cancelling_before_or_after_the_refund_job_gives_the_same_totals(actor, tickets):
     stage, event = await a_course(payment=TRANSFER, refund_steps=HALF_BACK)
     ada, bo = await paid(stage, event, "Ada", tickets), await paid(stage, event, "Bo", tickets)
     await refund_day(stage, event, "day-2", ada)
@@ -259,8 +261,7 @@ async def test_cancelling_before_the_job_arrives_loses_nothing(actor, tickets):
 
 
 @pytest.mark.parametrize("cancels_all", [False, True])
-async def test_cancelling_before_the_job_arrives_gets_the_one_mail_about_the_day(cancels_all):
-    """It has the day's share of both tickets, and nothing of the cancellation."""
+async def test_cancelling_before_the_refund_job_still_mails_the_full_day_refund(cancels_all):
     stage, event = await a_course(payment=TRANSFER, refund_steps=HALF_BACK)
     ada = await paid(stage, event, tickets=2)
     await new_mails(stage)
@@ -274,8 +275,7 @@ async def test_cancelling_before_the_job_arrives_gets_the_one_mail_about_the_day
 @pytest.mark.parametrize("paid_minor", [10_000, 7_000, 5_000])
 @pytest.mark.parametrize("steps", [HALF_BACK, ()])
 @pytest.mark.parametrize("moves", [("cheap",), ("free",), ("free", "cheap")])
-async def test_changing_the_ticket_before_the_job_arrives_costs_the_same(moves, steps, paid_minor):
-    """The fee, or what the organizer decides about, comes from the reduced prices in either order."""
+async def test_changing_ticket_type_before_or_after_the_refund_job_costs_the_same(moves, steps, paid_minor):
     stage, event = await a_course(payment=DOOR, refund_steps=steps, returning=True)
     ada, bo = await stage.register(event, "Ada"), await stage.register(event, "Bo")
     for registration, name in (ada, "Ada"), (bo, "Bo"):
@@ -294,7 +294,6 @@ async def test_changing_the_ticket_before_the_job_arrives_costs_the_same(moves, 
 
 
 async def test_a_mail_names_the_next_day_with_its_own_hours():
-    """Not with those that the other days have."""
     stage, event = await a_course(payment=DOOR)
     ada = await stage.register(event)
     await stage.ask(MoveDay("day-1", *(time.replace(":00", ":30") for time in times(11))), event)
@@ -305,7 +304,6 @@ async def test_a_mail_names_the_next_day_with_its_own_hours():
 
 
 async def test_an_approved_applicant_who_did_not_pay_is_asked_to_apply_again():
-    """They cannot simply order."""
     stage, event = await a_course(payment=TRANSFER, needs_approval=True)
     ada = await stage.register(event)
     await stage.ask(Approve(ada.id), event)
@@ -326,8 +324,7 @@ async def test_nobody_is_asked_to_pay_by_a_time_that_has_passed(after_deadline_m
     assert len(await new_mails(stage)) == count
 
 
-async def test_another_ticket_type_is_reduced_too():
-    """Also after a free one in between."""
+async def test_day_refund_still_applies_after_changing_ticket_type():
     stage, event = await a_course(payment=DOOR)
     ada = await stage.register(event)
     await refund_day(stage, event, "day-2", ada)
@@ -336,7 +333,7 @@ async def test_another_ticket_type_is_reduced_too():
     assert latest(stage, ada).seats[0].price_minor == 7_500
 
 
-async def test_a_cancelled_course_has_no_dates_left_and_no_fee():
+async def test_mail_for_a_cancelled_course_shows_the_retained_share_and_no_fee():
     """One of four evenings took place."""
     stage, event = await a_course(payment=TRANSFER)
     ada = await paid(stage, event)
@@ -348,8 +345,7 @@ async def test_a_cancelled_course_has_no_dates_left_and_no_fee():
     assert "Retained: €25" in bodies and "Fee" not in bodies and "dates left" not in bodies
 
 
-async def test_a_refund_that_is_still_owed_is_neither_repeated_nor_denied():
-    """Not in the mail about another day, and not before giving the ticket back."""
+async def test_pending_refund_appears_in_the_cancellation_preview_but_not_in_later_mails():
     stage, event = await a_course(payment=TRANSFER, refund_steps=(RefundStep(24 * 30, 50),), returning=True)
     ada = await paid(stage, event)
     await refund_day(stage, event, "day-2", ada)
@@ -359,12 +355,11 @@ async def test_a_refund_that_is_still_owed_is_neither_repeated_nor_denied():
     assert "€" not in body and "refund" not in body
     view, now_ms = await stage.view(event), stage.clock.ms
     preview = preview_cancellation(view, latest(stage, ada), {ada.seats[0].number}, now_ms, {})
-    words = " ".join(describe_cancellation(preview, "EUR", "", Formatter("en", now_ms)))
-    assert "no further refund" in words and "€25" in words
+    description = " ".join(describe_cancellation(preview, "EUR", "", Formatter("en", now_ms)))
+    assert "no further refund" in description and "€25" in description
 
 
 async def test_a_confirmation_has_only_the_days_that_were_bought():
-    """Neither those that are over, nor those for other tickets."""
     stage, event = await a_course(check_in_lists=(CheckInList("day-3", text("Workshop"), ("std",)),))
     stage.clock.ms += 12 * 24 * HOUR_MS
     await stage.register(event, "Bo", "free")
@@ -373,8 +368,7 @@ async def test_a_confirmation_has_only_the_days_that_were_bought():
     assert "2 dates" in body
 
 
-async def test_other_mails_do_not_show_one_long_event_or_a_link_to_a_cancelled_day():
-    """The link comes with the payment instead."""
+async def test_join_link_is_sent_after_payment_but_not_for_a_cancelled_day():
     link = "https://meet.example.org/room"
     stage, event = await a_course(payment=DOOR, join_url=link)
     ada = await stage.register(event)
@@ -392,7 +386,6 @@ async def test_other_mails_do_not_show_one_long_event_or_a_link_to_a_cancelled_d
 
 
 async def test_a_missed_reminder_is_not_published():
-    """Nobody was reminded."""
     stage, event = await a_course()
     published = []
     for days in 12, 4.9:
@@ -404,7 +397,7 @@ async def test_a_missed_reminder_is_not_published():
 
 @pytest.mark.parametrize(("early_ms", "mail_works"), [(60_000, True), (24 * HOUR_MS, False)])
 async def test_two_reminders_never_arrive_together(early_ms, mail_works):
-    """The first was decided a minute before the second, or its mail has waited until then."""
+    """Either the first reminder is decided a minute before the second, or its mail is delayed until then."""
     stage, event = await a_course((10, 11), reminders=(48, 24))
     await stage.register(event)
     await new_mails(stage)
@@ -416,24 +409,22 @@ async def test_two_reminders_never_arrive_together(early_ms, mail_works):
     assert len(mails + await new_mails(stage)) == 1
 
 
-@pytest.mark.parametrize(("count", "how"), [(8, "open each"), (12, "import the")])
-async def test_mails_about_several_days_explain_their_calendar_files(count, how):
-    """The entries keep their UIDs. A mail about one day needs no explanation."""
+@pytest.mark.parametrize(("count", "instruction"), [(8, "open each"), (12, "import the")])
+async def test_mails_about_several_days_explain_their_calendar_files(count, instruction):
     stage, event = await a_course(range(10, 10 + count))
     registration = await stage.register(event)
     ((*_, body, added),) = await new_mails(stage)
-    assert f"To add the dates to your calendar, {how}" in body
+    assert f"To add the dates to your calendar, {instruction}" in body
     await stage.ask(MoveDay("day-2", *times(40)), event)
     assert "calendar" not in (await new_mails(stage))[0][2]
     await stage.ask(Cancel(registration.id), event)
     ((*_, body, removed),) = await new_mails(stage)
-    assert f"your calendar, {how}" in body
+    assert f"your calendar, {instruction}" in body
     assert "To add" not in body
     assert {entry.uid for entry in removed} == {entry.uid for entry in added}
 
 
-async def test_a_volunteer_hears_only_of_their_own_shift():
-    """Its calendar entry follows a swap, a move and the cancellation. Other days bring no reminder."""
+async def test_volunteer_gets_mails_and_calendar_updates_only_for_their_shift():
     stage, event = await a_course()
     spec = (await stage.ledger.event(event)).event.spec
     kinds = (
@@ -441,7 +432,7 @@ async def test_a_volunteer_hears_only_of_their_own_shift():
         Category("shift", text("Shift"), ("all",), addon_to=()),
     )
 
-    async def plan(time="18:00", **row):
+    async def set_programme(time="18:00", **row):
         shifts = SlotRow("bar", 30, 3, 1, ("shift",), text("Tent"), day="day-2", **row)
         item = ProgrammeItem(time, text("Bar"), slots=shifts)
         changed = replace(spec, categories=spec.categories + kinds, programme=(item,))
@@ -449,7 +440,7 @@ async def test_a_volunteer_hears_only_of_their_own_shift():
             ChangeEvent(changed, (await stage.ledger.event(event)).event.version), event, actor=Actor.SYSTEM
         )
 
-    await plan()
+    await set_programme()
     ada = await stage.register(event, "Ada", "crew")
     await stage.register(event, "Bo", "crew")
     await new_mails(stage)
@@ -458,11 +449,11 @@ async def test_a_volunteer_hears_only_of_their_own_shift():
     assert "18:00 to 18:30, Tent)" in body
     await stage.ask(Move(ada.id, 3, "shift", slot="bar/2"), event)
     ((*_, (swapped,)),) = await new_mails(stage)
-    await plan("18:10")
+    await set_programme("18:10")
     ((name, subject, _, (moved,)),) = await new_mails(stage)
     assert (name, subject.partition(":")[0]) == ("Ada", "New time or place")
     assert await reminders(stage, event, 17) == [(16, 17)]
-    await plan("18:10", closed=(2,))
+    await set_programme("18:10", closed=(2,))
     await stage.ask(Cancel(ada.id, 3), event, actor=Actor.SYSTEM)
     ((_, _, body, (ended,)),) = await new_mails(stage)
     assert "has cancelled this time slot. Please choose another time" in body
@@ -474,12 +465,12 @@ async def test_a_volunteer_hears_only_of_their_own_shift():
 
 
 async def test_the_mail_about_a_moved_slot_names_the_slot_and_a_new_overlap():
-    """Slots of different tickets do not overlap."""
+    """Bo's slots belong to different tickets, so they do not count as overlapping."""
     stage, event = await a_course((10, 17))
     spec = (await stage.view(event)).spec
     categories = (*spec.categories, Category("talk", text("Talk"), ("all",), addon_to=()))
 
-    async def plan(**times):
+    async def set_programme(**times):
         items = tuple(
             ProgrammeItem(time, text(key.title()), slots=SlotRow(key, 10, 1, 2, ("talk",), day="day-1"))
             for key, time in times.items()
@@ -487,13 +478,13 @@ async def test_the_mail_about_a_moved_slot_names_the_slot_and_a_new_overlap():
         changed = replace(spec, categories=categories, programme=items)
         await stage.ask(ChangeEvent(changed, (await stage.view(event)).version), event)
 
-    await plan(art="18:00", maths="18:30")
+    await set_programme(art="18:00", maths="18:30")
     for name, second in ("Ada", 0), ("Bo", 1):
         order = await stage.register(event, name, "free", "free")
         await stage.ask(ChooseAddOn(order.id, order.seats[0].number, "talk", "art/1"), event)
         await stage.ask(ChooseAddOn(order.id, order.seats[second].number, "talk", "maths/1"), event)
     await new_mails(stage)
-    await plan(art="18:25", maths="18:30")
+    await set_programme(art="18:25", maths="18:30")
     bodies = {name: body for name, _, body, _ in await new_mails(stage)}
     for body in bodies.values():
         assert re.search(r"Art \([^)]*18:25 to 18:35\) · Instead of [^:]*18:00", body)
@@ -502,7 +493,7 @@ async def test_the_mail_about_a_moved_slot_names_the_slot_and_a_new_overlap():
 
 
 async def test_a_ticket_for_a_cancelled_day_is_not_invited_to_the_other_days():
-    """Its confirmation may be written after the cancellation."""
+    """The confirmation mail is rendered after the day was cancelled."""
     stage = await Stage().begin()
     await stage.ask(AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
     ticket = Category("std", text("Day ticket"), ("all",), valid_days=("day-2",))
@@ -515,8 +506,8 @@ async def test_a_ticket_for_a_cancelled_day_is_not_invited_to_the_other_days():
     assert not any(f"{TODAY + timedelta(10):%A}" in body for _, _, body, _ in mails)
 
 
-async def test_an_unpaid_order_for_a_cancelled_day_is_told_why_it_ends():
-    """The day's refund leaves nothing to pay, but confirms nothing."""
+async def test_mail_explains_why_an_unpaid_order_for_a_cancelled_day_is_cancelled():
+    """The refund leaves nothing to pay, but must not confirm the order."""
     stage = await Stage().begin()
     await stage.ask(AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
     ticket = Category("std", text("Day ticket"), ("all",), 3_000, valid_days=("day-2",))
@@ -533,7 +524,6 @@ async def test_an_unpaid_order_for_a_cancelled_day_is_told_why_it_ends():
 
 
 async def test_a_lapsed_waiting_order_gets_one_mail_that_names_only_its_own_day():
-    """The text and the calendar file leave out the two days that remain."""
     stage = await Stage().begin()
     await stage.ask(AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
     tickets = (Category("std", text("Day ticket"), ("all",), valid_days=("day-1",)),)

@@ -1,4 +1,6 @@
-"""Direct mails, which registration stores for notification."""
+"""Tests for direct mails, such as sign-in links, which the registration service renders and queues for the
+notification service to send.
+"""
 
 from __future__ import annotations
 
@@ -25,8 +27,8 @@ from veltrix.ports.notification.previews import CalendarEntry, Letter
 KEY = b"s" * 32
 
 
-async def test_an_order_of_release_0_1_reaches_the_right_domain():
-    """It holds the address as it was typed; the mail server gets the domain in ASCII."""
+async def test_mail_queued_by_release_0_1_is_sent_to_the_ascii_domain():
+    """Release 0.1 stored the address as it was typed."""
     content = msgspec.msgpack.encode(("me@straße.de", b"Subject: x\r\n\r\n"))
     payload = encrypt_secret(content, KEY, b"n" * 12, "acme", AdminActionKind.DIRECT_MAIL)
     notification_settings, action = (
@@ -41,7 +43,7 @@ async def test_an_order_of_release_0_1_reaches_the_right_domain():
 
 
 async def test_a_withdrawn_mail_is_suppressed_and_a_damaged_one_fails():
-    """Revoking an invitation removes its queued mail, which is no failure for the operator to look into."""
+    """Revoking an invitation removes its queued mail, which must not show up as a failure."""
     settings, action = (
         MemoryNotificationSettings(),
         AdminAction(AdminActionKind.DIRECT_MAIL, "acme", 1, payload=b"x" * 40),
@@ -54,8 +56,7 @@ async def test_a_withdrawn_mail_is_suppressed_and_a_damaged_one_fails():
     ).status is NoticeStatus.SUPPRESSED
 
 
-async def test_a_mail_to_sign_in_expires_with_its_link():
-    """It is no test mail in lists, and is not sent when its link is over. Invitations last longer."""
+async def test_sign_in_mail_expires_with_its_link_and_other_direct_mails_do_not():
     action = AdminAction(AdminActionKind.DIRECT_MAIL, "acme", 1_000, seq=1)
     for kind, expires_ms in ((NoticeKind.SIGN_IN, 901_000), (NoticeKind.INVITATION, None), ("", None)):
         notice = notice_for_direct_mail(replace(action, target=kind), "email")
@@ -76,9 +77,9 @@ def in_the_format_of_release_0_8(content: bytes) -> bytes:
     return mail.as_bytes()
 
 
-@pytest.mark.parametrize("stored", [bytes, in_the_format_of_release_0_8])
-def test_a_stored_mail_gets_the_calendar_files_of_its_account(stored):
-    """They equal those of a mail that was written for the account. A text that looks like one is kept."""
+@pytest.mark.parametrize("to_stored_format", [bytes, in_the_format_of_release_0_8])
+def test_changing_the_sender_rewrites_calendar_attachments(to_stored_format):
+    """The body text imitates a calendar part, and must not be mistaken for one."""
     entries = [CalendarEntry(event(), uid, 1) for uid in "ab"]
     text = "\n--=_veltrix_mixed\nContent-Type: text/calendar; x\n\nHello\n"
     letter = Letter("Subject", text, text, "en", "Ada", entries, Branding("Töpferei mailto: " * 5))
@@ -86,5 +87,5 @@ def test_a_stored_mail_gets_the_calendar_files_of_its_account(stored):
         TemplatePreviews(SENDER, TEXTS).letter(replace(letter, sender=sender), "ada@example.org", "ltr_1", 0)
         for sender in ("", "box@club.example")
     )
-    sent = with_sender(Mail("ntc_1", "", "ada@example.org", stored(queued)), "box@club.example")
+    sent = with_sender(Mail("ntc_1", "", "ada@example.org", to_stored_format(queued)), "box@club.example")
     assert calendars(sent.content) == calendars(expected) != calendars(queued)

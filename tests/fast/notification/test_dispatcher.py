@@ -1,4 +1,7 @@
-"""The dispatcher: every outcome of an attempt, and what follows from it."""
+"""Tests for the dispatcher, which claims due notices (planned mails), sends them and records each outcome.
+
+`stage` is an in-memory test environment, and each `stage.parts()` acts as a separate notification process.
+"""
 
 from __future__ import annotations
 
@@ -26,37 +29,30 @@ from veltrix.ports.notification.notices import BOOKED_TOGETHER, NoticeStatus, Pl
 
 
 class Meters:
-    """Keeps the calls."""
-
     def __init__(self) -> None:
         self.outcomes: list[str] = []
         self.delays_s: list[float] = []
         self.counts: list[tuple[dict[str, int], float]] = []
 
     def planned(self, kind: str, notices: int) -> None:
-        """Not looked at."""
+        """Ignore planning metrics."""
 
     def attempted(self, channel: str, outcome: str, seconds: float) -> None:
-        """An attempt."""
         self.outcomes.append(str(outcome))
 
     def delivered(self, seconds: float) -> None:
-        """A delivery."""
         self.delays_s.append(seconds)
 
     def notices(self, by_status, oldest_pending_s) -> None:
-        """A look at the store."""
         self.counts.append((dict(by_status), oldest_pending_s))
 
 
 @pytest.fixture
 async def stage():
-    """A new stage."""
     return await Stage().begin()
 
 
-async def test_a_mail_goes_to_its_person(stage):
-    """What is planned is written in the person's language and accepted, with the metrics to show it."""
+async def test_mail_is_sent_in_the_recipients_language_and_measured(stage):
     meters = Meters()
     event = await stage.event()
     jo = await stage.register(event, "Jo", locale="de")
@@ -74,13 +70,12 @@ async def test_a_mail_goes_to_its_person(stage):
     assert meters.delays_s == [1.5]
 
 
-async def test_many_go_out_in_bounded_batches(stage):
-    """Every notice is sent once; claims are limited in size, and the throttle is awaited in between."""
-    asked = 0
+async def test_many_notices_are_sent_once_in_throttled_batches(stage):
+    throttle_calls = 0
 
     async def throttle() -> None:
-        nonlocal asked
-        asked += 1
+        nonlocal throttle_calls
+        throttle_calls += 1
 
     event = await stage.event(event_spec(pools=(PoolSpec("main", 500),)))
     for number in range(200):
@@ -89,13 +84,12 @@ async def test_many_go_out_in_bounded_batches(stage):
     await stage.parts(throttle=throttle).run()
     assert isinstance(stage.mailbox, MemoryMailbox)
     assert len(stage.mailbox.tries) == len(stage.mailbox.sent) == 200
-    assert asked >= 200 / limits.NOTICE_CHUNK
+    assert throttle_calls >= 200 / limits.NOTICE_CHUNK
     assert (await stage.notices.counts())[NoticeStatus.ACCEPTED] == 200
 
 
 @pytest.mark.parametrize("sent", [Sent.NOT_SENT, Sent.UNKNOWN])
-async def test_what_did_not_arrive_is_tried_again(stage, sent):
-    """After the schedule's delay and no sooner, with the same mail; an unknown outcome is counted as such."""
+async def test_unsent_or_unknown_mail_is_retried_after_the_scheduled_delay(stage, sent):
     meters = Meters()
     stage.mailbox.script(sent)
     event = await stage.event()
@@ -104,8 +98,8 @@ async def test_what_did_not_arrive_is_tried_again(stage, sent):
     parts = stage.parts(metrics=meters)
     await parts.run()
     _, status, attempts, _ = await stage.only(ada)
-    waits = NoticeStatus.UNKNOWN if sent is Sent.UNKNOWN else NoticeStatus.PENDING
-    assert (status, attempts) == (waits, 1)
+    expected_status = NoticeStatus.UNKNOWN if sent is Sent.UNKNOWN else NoticeStatus.PENDING
+    assert (status, attempts) == (expected_status, 1)
     stage.clock.ms += round(limits.MAIL_RETRY_S[1] * (1 - limits.MAIL_RETRY_JITTER) * 1000) - 1
     await parts.dispatch()
     assert len(stage.mailbox.tries) == 1
@@ -117,8 +111,7 @@ async def test_what_did_not_arrive_is_tried_again(stage, sent):
     assert meters.outcomes == [str(sent), "accepted"]
 
 
-async def test_what_is_refused_is_over(stage):
-    """A definite refusal is recorded with its reason and never tried again."""
+async def test_refused_mail_is_not_retried(stage):
     stage.mailbox.script(Attempt(Sent.REFUSED, "RCPT: 550 5.1.1"))
     ada = await stage.register(await stage.event())
     await stage.publish()
@@ -130,8 +123,7 @@ async def test_what_is_refused_is_over(stage):
     assert (status, attempts, detail) == (NoticeStatus.REFUSED, 1, "RCPT: 550 5.1.1")
 
 
-async def test_after_the_last_attempt_it_is_dead(stage):
-    """After the last attempt without success the notice is dead, for an operator to see."""
+async def test_notice_is_dead_after_the_last_attempt(stage):
     stage.mailbox.script(*[Sent.NOT_SENT] * 100)
     ada = await stage.register(await stage.event())
     await stage.publish()
@@ -147,22 +139,20 @@ async def test_after_the_last_attempt_it_is_dead(stage):
     assert [line["level"] for line in lines if line.get("status") == "dead"] == ["warning"]
 
 
-def test_the_schedule_is_spread_and_capped():
-    """Delays follow the schedule within the jitter; what a server asks for counts if longer, up to a cap."""
+def test_retry_delays_have_jitter_and_honour_a_capped_retry_after():
     dice = Dice()
     for attempt in range(1, limits.MAIL_ATTEMPTS_MAX):
         planned_ms = limits.MAIL_RETRY_S[attempt] * 1000
-        drawn = {delay_ms(attempt, dice) for _ in range(50)}
-        assert min(drawn) >= planned_ms * (1 - limits.MAIL_RETRY_JITTER) - 1
-        assert max(drawn) <= planned_ms * (1 + limits.MAIL_RETRY_JITTER) + 1
-        assert len(drawn) > 25
+        delays_ms = {delay_ms(attempt, dice) for _ in range(50)}
+        assert min(delays_ms) >= planned_ms * (1 - limits.MAIL_RETRY_JITTER) - 1
+        assert max(delays_ms) <= planned_ms * (1 + limits.MAIL_RETRY_JITTER) + 1
+        assert len(delays_ms) > 25
     assert delay_ms(1, dice, retry_after_s=60.0) == 60_000
     assert delay_ms(1, dice, retry_after_s=10**9) == limits.MAIL_RETRY_AFTER_MAX_S * 1000
     assert delay_ms(7, dice, retry_after_s=1.0) > 10**7
 
 
-async def test_a_lost_claim_is_taken_again(stage):
-    """The notices of a process that died are claimed by another one when their lease has run out."""
+async def test_notice_is_reclaimed_after_its_lease_expires(stage):
     ada = await stage.register(await stage.event())
     await stage.publish()
     await stage.parts().plan()
@@ -176,8 +166,7 @@ async def test_a_lost_claim_is_taken_again(stage):
     assert (await stage.only(ada))[1:3] == (NoticeStatus.ACCEPTED, 2)
 
 
-async def test_what_kills_every_process_ends(stage):
-    """A notice that is claimed again and again without a result becomes dead."""
+async def test_notice_claimed_repeatedly_without_a_result_becomes_dead(stage):
     ada = await stage.register(await stage.event())
     await stage.publish()
     await stage.parts().plan()
@@ -189,8 +178,7 @@ async def test_what_kills_every_process_ends(stage):
     assert stage.mails() == []
 
 
-async def test_who_is_forgotten_is_not_written_to(stage):
-    """Without the key there is no address: the notice ends as suppressed, not as an error."""
+async def test_notice_to_an_erased_person_is_suppressed(stage):
     ada = await stage.register(await stage.event())
     await stage.publish()
     parts = stage.parts()
@@ -201,8 +189,7 @@ async def test_who_is_forgotten_is_not_written_to(stage):
     assert stage.mails() == []
 
 
-async def test_a_later_date_of_a_booking_is_known_to_be_in_the_mail_about_all(stage):
-    """It has no mails of its own, like those whom the organizer registers without one, for another reason."""
+async def test_notice_for_a_later_booking_date_is_suppressed_as_booked_together(stage):
     ada = await stage.register(await stage.event(), quiet=True, listed=True)
     await stage.publish()
     parts = stage.parts()
@@ -212,9 +199,7 @@ async def test_a_later_date_of_a_booking_is_known_to_be_in_the_mail_about_all(st
     assert (status, detail, stage.mails()) == (NoticeStatus.SUPPRESSED, BOOKED_TOGETHER, [])
 
 
-async def test_one_bad_box_does_not_stop_the_others(stage):
-    """A notice that cannot be decrypted or written is dead with a reason without personal data; the others
-    are sent."""
+async def test_undecryptable_payload_fails_only_its_own_notice(stage):
     event = await stage.event()
     ada = await stage.register(event, "Ada")
     bad = await stage.register(event, "Bad")
@@ -230,8 +215,7 @@ async def test_one_bad_box_does_not_stop_the_others(stage):
     assert "does not open" in detail
 
 
-async def test_one_failing_text_does_not_stop_the_others(stage, monkeypatch):
-    """An error while writing one mail ends only that notice, and is logged."""
+async def test_rendering_error_fails_only_its_own_notice_and_is_logged(stage, monkeypatch):
     event = await stage.event()
     ada = await stage.register(event, "Ada")
     bob = await stage.register(event, "Bob")
@@ -239,7 +223,7 @@ async def test_one_failing_text_does_not_stop_the_others(stage, monkeypatch):
     parts = stage.parts()
     renderer = parts.dispatcher.channels.senders["email"].renderer
 
-    class Failing:
+    class FailingRenderer:
         def __getattr__(self, name):
             return getattr(renderer, name)
 
@@ -250,7 +234,7 @@ async def test_one_failing_text_does_not_stop_the_others(stage, monkeypatch):
             mail: Mail = renderer.mail(notice_data, files, sender)
             return mail
 
-    parts.dispatcher.channels.senders["email"].renderer = Failing()
+    parts.dispatcher.channels.senders["email"].renderer = FailingRenderer()
     with captured() as lines:
         await parts.run()
     assert (await stage.only(ada))[1:] == (NoticeStatus.DEAD, 0, "no mail can be written: ZeroDivisionError")
@@ -258,8 +242,7 @@ async def test_one_failing_text_does_not_stop_the_others(stage, monkeypatch):
     assert "rendering_failed" in [line["message"] for line in lines]
 
 
-async def test_without_facts_at_hand_they_are_read(stage):
-    """A process that did not plan the notices writes the same mails from the ledger."""
+async def test_process_without_cached_facts_renders_the_same_mails_from_the_ledger(stage):
     event = await stage.event(event_spec(pools=(PoolSpec("main", 200),)))
     for number in range(70):
         registration = await stage.register(event, f"P{number}")
@@ -271,13 +254,12 @@ async def test_without_facts_at_hand_they_are_read(stage):
     await stage.parts().dispatch()
     from_ledger = {mail.notice: mail.content for mail in stage.mails()}
     assert len(from_ledger) == 94
-    again = await Stage(ledger=stage.ledger, vault=stage.vault, clock=stage.clock).begin()
-    await again.parts().run()
-    assert {mail.notice: mail.content for mail in again.mails()} == from_ledger
+    second_stage = await Stage(ledger=stage.ledger, vault=stage.vault, clock=stage.clock).begin()
+    await second_stage.parts().run()
+    assert {mail.notice: mail.content for mail in second_stage.mails()} == from_ledger
 
 
-async def test_a_mail_describes_the_event_as_it_is(stage):
-    """A confirmation that goes out after the venue changed names the new venue."""
+async def test_mail_shows_the_events_current_venue(stage):
     event = await stage.event()
     await stage.register(event)
     await stage.ask(ChangeEvent(event_spec(venue=event_spec().title), 2), event)
@@ -286,8 +268,7 @@ async def test_a_mail_describes_the_event_as_it_is(stage):
     assert "18:00\r\nAutumn Conference & Fair" in opened(stage.mails()[0].content).text
 
 
-async def test_everyone_gets_the_word_of_a_cancelled_event(stage):
-    """The mails of a fan-out are written from the present registrations, each with its own data."""
+async def test_every_registrant_gets_the_event_cancellation_mail(stage):
     event = await stage.event()
     await stage.register(event, "Ada", "std", "stu")
     await stage.register(event, "Bob")
@@ -298,15 +279,14 @@ async def test_everyone_gets_the_word_of_a_cancelled_event(stage):
     await stage.publish()
     await parts.plan()
     await stage.parts().dispatch()
-    told = {mail.recipient: opened(mail.content) for mail in stage.mails()[2:]}
-    assert set(told) == {"ada@example.org", "bob@example.org"}
-    for parsed in told.values():
+    mails = {mail.recipient: opened(mail.content) for mail in stage.mails()[2:]}
+    assert set(mails) == {"ada@example.org", "bob@example.org"}
+    for parsed in mails.values():
         assert parsed.message["subject"] == "Cancelled: Autumn Conference & Fair"
         assert parsed.method == "CANCEL"
 
 
-async def test_who_passed_a_registration_on_hears_no_more_of_it(stage):
-    """If a registration is transferred between fan-out and sending, its former holder gets no mail."""
+async def test_pending_event_mail_is_suppressed_for_a_former_holder(stage):
     event = await stage.event()
     ada = await stage.register(event, "Ada")
     await stage.ask(ChangeEvent(event_spec(starts_local="2027-10-01T09:00"), 2), event)
@@ -321,9 +301,7 @@ async def test_who_passed_a_registration_on_hears_no_more_of_it(stage):
     ]
 
 
-async def test_who_lost_a_hold_and_the_event_is_told_of_one(stage):
-    """However late notification comes to it, nobody is told of both, and nobody of neither: of the hold where
-    that ended first, else of the event."""
+async def test_holder_is_notified_of_expiry_or_cancellation_whichever_came_first(stage):
     event = await stage.event(event_spec(holds=Holds(900)))
     early = await stage.register(event, "Early")
     stage.clock.ms += 600_000
@@ -336,15 +314,15 @@ async def test_who_lost_a_hold_and_the_event_is_told_of_one(stage):
     await stage.ask(ExpireHold(late.id, 1), event, actor=Actor.SYSTEM)
     await stage.publish()
     await stage.parts().run()
-    told = [
-        [kind for kind, _, status in await stage.of(each) if status is NoticeStatus.ACCEPTED]
-        for each in (early, late)
+    sent_kinds = [
+        [kind for kind, _, status in await stage.of(registration) if status is NoticeStatus.ACCEPTED]
+        for registration in (early, late)
     ]
-    assert told == [["held", "expired"], ["held", "event_cancelled"]]
+    assert sent_kinds == [["held", "expired"], ["held", "event_cancelled"]]
 
 
 class Slow(MemoryMailbox):
-    """A transport that waits for a signal before it answers."""
+    """A mailbox whose `send` blocks until `release` is set."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -352,14 +330,12 @@ class Slow(MemoryMailbox):
         self.word = asyncio.Event()
 
     async def send(self, mail: Mail) -> Attempt:
-        """Wait, then accept."""
         self.begun.set()
         await self.word.wait()
         return await super().send(mail)
 
 
-async def test_forgetting_waits_for_what_is_under_way(stage):
-    """A mail that is being sent is finished before it is deleted, so that it does not remain."""
+async def test_forget_waits_for_an_in_flight_mail_and_then_deletes_it(stage):
     stage.mailbox = Slow()
     ada = await stage.register(await stage.event())
     await stage.publish()
@@ -376,21 +352,20 @@ async def test_forgetting_waits_for_what_is_under_way(stage):
     assert stage.mailbox.sent == {}
 
 
-async def test_a_mail_that_names_an_erased_guest_is_written_anew(stage, monkeypatch):
-    """A mail that was prepared from outdated data is not sent but written again."""
+async def test_mail_is_rendered_again_if_a_guest_is_erased_during_preparation(stage, monkeypatch):
     ada = await stage.register(await stage.event())
     await stage.publish()
     parts = stage.parts()
     await parts.plan()
     notice, *_ = await stage.only(ada)
-    honest, reads = stage.vault.keys, list[int]()
+    original_keys, reads = stage.vault.keys, list[int]()
 
     async def keys(key_ids):
-        found = await honest(key_ids)
-        reads.append(len(found))
+        loaded_keys = await original_keys(key_ids)
+        reads.append(len(loaded_keys))
         if len(reads) == 1:
             await parts.dispatcher.forget([], [notice.id])
-        return found
+        return loaded_keys
 
     monkeypatch.setattr(stage.vault, "keys", keys)
     await parts.dispatch()
@@ -398,49 +373,44 @@ async def test_a_mail_that_names_an_erased_guest_is_written_anew(stage, monkeypa
     assert [mail.notice for mail in stage.mails()] == [notice.id]
 
 
-async def test_stopping_finishes_what_is_under_way(stage):
-    """A stop waits for the mail that is being sent, and records that it was accepted."""
+async def test_stop_waits_for_the_in_flight_mail(stage):
     stage.mailbox = Slow()
     ada = await stage.register(await stage.event())
     await stage.publish()
     parts = stage.parts()
     await parts.plan()
-    running = asyncio.create_task(parts.dispatcher.run())
+    task = asyncio.create_task(parts.dispatcher.run())
     await stage.mailbox.begun.wait()
     parts.dispatcher.stop()
     await asyncio.sleep(0)
     stage.mailbox.word.set()
-    await asyncio.wait_for(running, 5)
+    await asyncio.wait_for(task, 5)
     assert (await stage.only(ada))[1] is NoticeStatus.ACCEPTED
 
 
-async def test_stopping_does_not_wait_for_ever(stage, monkeypatch):
-    """After the time limit a mail that is being sent is cancelled: its outcome is unknown, and it is tried
-    again."""
+async def test_stop_times_out_and_marks_the_in_flight_mail_unknown(stage, monkeypatch):
     monkeypatch.setattr("veltrix.domain.limits.DRAIN_MAX_S", 0.01)
     stage.mailbox = Slow()
     ada = await stage.register(await stage.event())
     await stage.publish()
     parts = stage.parts()
     await parts.plan()
-    running = asyncio.create_task(parts.dispatcher.run())
+    task = asyncio.create_task(parts.dispatcher.run())
     await stage.mailbox.begun.wait()
     parts.dispatcher.stop()
-    await asyncio.wait_for(running, 5)
+    await asyncio.wait_for(task, 5)
     _, status, _, detail = await stage.only(ada)
     assert (status, detail) == (NoticeStatus.UNKNOWN, "stopped while it was being sent")
 
 
 class Raising(MemoryMailbox):
-    """A transport that raises an error."""
+    """A mailbox that violates the channel contract by raising an error."""
 
     async def send(self, mail: Mail) -> Attempt:
-        """Break the channel's promise not to raise."""
         raise RuntimeError("defect")
 
 
 async def test_a_channel_that_raises_leaves_the_outcome_unknown(stage):
-    """The attempt is recorded as unknown and tried again."""
     stage.mailbox = Raising()
     ada = await stage.register(await stage.event())
     await stage.publish()
@@ -451,20 +421,18 @@ async def test_a_channel_that_raises_leaves_the_outcome_unknown(stage):
 
 
 class Forgetful(MemoryNotices):
-    """A store whose first recording of results fails."""
+    """A notice store whose first `finish` call fails."""
 
     fails = 1
 
     async def finish(self, results) -> int:
-        """Fail as often as said."""
         if self.fails:
             self.fails -= 1
             raise Unavailable("no")
         return await super().finish(results)
 
 
-async def test_results_are_kept_until_they_are_recorded():
-    """If the store fails for a moment no result is lost: the mail is sent once and recorded as accepted."""
+async def test_result_survives_a_store_failure_without_resending():
     stage = await Stage(notices=Forgetful()).begin()
     ada = await stage.register(await stage.event())
     await stage.publish()
@@ -480,8 +448,7 @@ async def test_results_are_kept_until_they_are_recorded():
     assert len(stage.mailbox.tries) == 1
 
 
-async def test_what_cannot_be_read_keeps_nobody_waiting(stage, monkeypatch):
-    """Others are sent although one registration is missing in the ledger and one kind has no text."""
+async def test_missing_registration_or_unknown_kind_does_not_block_other_notices(stage, monkeypatch):
     event = await stage.event()
     ada = await stage.register(event, "Ada")
     bob = await stage.register(event, "Bob")
@@ -489,20 +456,20 @@ async def test_what_cannot_be_read_keeps_nobody_waiting(stage, monkeypatch):
     await stage.publish()
     await stage.parts().plan()
     known = (await stage.notices.of_registration(bob.id))[0][0]
-    odd = replace(known, id="ntc_" + "f" * 32, kind="birthday", recipient="other")
-    at = stage.facts[-1].seq
-    await stage.notices.record(0, at, at, Planned([odd]))
-    registration = stage.ledger.registration
+    unknown_kind = replace(known, id="ntc_" + "f" * 32, kind="birthday", recipient="other")
+    position = stage.facts[-1].seq
+    await stage.notices.record(0, position, position, Planned([unknown_kind]))
+    read_registration = stage.ledger.registration
 
-    async def without_ada(wanted):
-        return None if wanted == ada.id else await registration(wanted)
+    async def without_ada(registration_id):
+        return None if registration_id == ada.id else await read_registration(registration_id)
 
     monkeypatch.setattr(stage.ledger, "registration", without_ada)
     await stage.parts().dispatch()
     statuses = [
         (notice.kind, status, detail)
-        for each in (ada, bob)
-        for notice, status, _, detail in await stage.notices.of_registration(each.id)
+        for registrant in (ada, bob)
+        for notice, status, _, detail in await stage.notices.of_registration(registrant.id)
     ]
     assert statuses == [
         ("confirmed", NoticeStatus.ACCEPTED, ""),
@@ -513,8 +480,7 @@ async def test_what_cannot_be_read_keeps_nobody_waiting(stage, monkeypatch):
     ]
 
 
-async def test_no_more_are_in_flight_than_is_said(stage):
-    """The limit of mails in flight also limits claims."""
+async def test_in_flight_limit_also_limits_claims(stage):
     stage.mailbox = Slow()
     event = await stage.event(event_spec(pools=(PoolSpec("main", 100),)))
     for number in range(50):
@@ -531,46 +497,44 @@ async def test_no_more_are_in_flight_than_is_said(stage):
     assert len(stage.mails()) == 50
 
 
-async def test_while_the_ledger_is_away_nothing_is_lost(stage, monkeypatch):
-    """Notices that could not be prepared are put back for later, and go out then."""
+async def test_notices_are_requeued_during_a_ledger_outage(stage, monkeypatch):
     event = await stage.event()
     ada = await stage.register(event)
     await stage.publish()
     await stage.parts().plan()
     parts = stage.parts()
-    away = True
-    facts = stage.ledger.facts
+    is_down = True
+    read_facts = stage.ledger.facts
 
-    async def failing(partition, after_seq, limit):
-        if away:
+    async def flaky_facts(partition, after_seq, limit):
+        if is_down:
             raise Unavailable("the ledger is away")
-        return await facts(partition, after_seq, limit)
+        return await read_facts(partition, after_seq, limit)
 
-    monkeypatch.setattr(stage.ledger, "facts", failing)
+    monkeypatch.setattr(stage.ledger, "facts", flaky_facts)
     with pytest.raises(Unavailable):
         await parts.dispatcher.step()
     await parts.dispatcher.flush()
     _, status, _, detail = await stage.only(ada)
     assert (status, detail) == (NoticeStatus.PENDING, "it could not be prepared")
-    away = False
+    is_down = False
     stage.clock.ms += 60_000
     await parts.dispatch()
     assert (await stage.only(ada))[1] is NoticeStatus.ACCEPTED
 
 
-async def test_who_alone_cannot_prepare_keeps_nobody_waiting(stage, monkeypatch):
-    """A process that cannot read the ledger puts its notices back at once, for other processes."""
+async def test_process_cut_off_from_the_ledger_releases_its_notices_to_others(stage, monkeypatch):
     event = await stage.event()
     ada = await stage.register(event)
     await stage.publish()
     await stage.parts().plan()
     cut_off = stage.parts()
 
-    async def away(partition, after_seq, limit):
+    async def unavailable_facts(partition, after_seq, limit):
         raise Unavailable("the ledger is away")
 
     with monkeypatch.context() as patch:
-        patch.setattr(stage.ledger, "facts", away)
+        patch.setattr(stage.ledger, "facts", unavailable_facts)
         for _ in range(20):
             with pytest.raises(Unavailable):
                 await cut_off.dispatcher.step()
@@ -581,8 +545,8 @@ async def test_who_alone_cannot_prepare_keeps_nobody_waiting(stage, monkeypatch)
     assert (await stage.only(ada))[1] is NoticeStatus.ACCEPTED
 
 
-async def test_nor_where_its_clock_is_ahead(stage, monkeypatch):
-    """It would always claim them first, so it pauses, longer each time."""
+async def test_cut_off_process_with_a_fast_clock_does_not_starve_others(stage, monkeypatch):
+    """That process would always claim first, so it must back off after each failure."""
     event = await stage.event()
     ada = await stage.register(event)
     await stage.publish()
@@ -591,23 +555,21 @@ async def test_nor_where_its_clock_is_ahead(stage, monkeypatch):
     behind = Stage(clock=ManualClock(stage.clock.ms))
     other.dispatcher.clock = SharedClock(behind.clock, behind.now_ms)
 
-    async def away(partition, after_seq, limit):
+    async def unavailable_facts(partition, after_seq, limit):
         raise Unavailable("the ledger is away")
 
     for _ in range(120):
         stage.clock.ms += 1_000
         behind.clock.ms = stage.clock.ms - 10_000
         with monkeypatch.context() as patch, suppress(Unavailable):
-            patch.setattr(stage.ledger, "facts", away)
+            patch.setattr(stage.ledger, "facts", unavailable_facts)
             await cut_off.dispatcher.step()
         await cut_off.dispatcher.flush()
         await other.dispatch()
     assert (await stage.only(ada))[1] is NoticeStatus.ACCEPTED
 
 
-async def test_a_clock_that_is_ahead_takes_nothing_from_others(stage):
-    """A notice that another process is sending is not claimed although this machine's clock is minutes
-    ahead."""
+async def test_process_with_a_fast_clock_does_not_steal_leased_notices(stage):
     await stage.register(await stage.event())
     await stage.publish()
     await stage.parts().plan()
@@ -622,8 +584,7 @@ async def test_a_clock_that_is_ahead_takes_nothing_from_others(stage):
     assert len(stage.mails()) == 1
 
 
-async def test_counts_are_told_now_and_then(stage):
-    """The store is counted at most every few seconds, with the age of the oldest that is due."""
+async def test_notice_counts_are_reported_once_per_gauge_interval(stage):
     meters = Meters()
     event = await stage.event()
     await stage.register(event)
@@ -639,13 +600,12 @@ async def test_counts_are_told_now_and_then(stage):
 
 
 @given(data=st.data())
-def test_every_notice_comes_to_a_definite_end(data):
-    """With any outcomes and crashes each notice gets a final status after a limited number of attempts."""
+def test_every_notice_reaches_a_final_status_despite_failures_and_crashes(data):
     asyncio.run(dispatch_at_random(data))
 
 
 async def dispatch_at_random(data: st.DataObject) -> None:
-    """Let attempts end at random, and processes die with notices in flight."""
+    """Dispatch with random send outcomes and crashes, and check each notice's final status."""
     stage = await Stage().begin()
     mailbox = stage.mailbox
     assert isinstance(mailbox, MemoryMailbox)
@@ -654,11 +614,11 @@ async def dispatch_at_random(data: st.DataObject) -> None:
     await stage.publish()
     await stage.parts().plan()
     mailbox.script(*data.draw(st.lists(st.sampled_from(Sent), max_size=25)))
-    for dies in [*data.draw(st.lists(st.booleans(), max_size=12)), *[False] * limits.MAIL_ATTEMPTS_MAX]:
+    for crashes in [*data.draw(st.lists(st.booleans(), max_size=12)), *[False] * limits.MAIL_ATTEMPTS_MAX]:
         parts = stage.parts()
         await parts.dispatcher.step()
         await asyncio.sleep(0)
-        if not dies:  # else it ends before it recorded anything
+        if not crashes:  # a crashed process records no results
             await parts.dispatch()
         stage.clock.ms += 60_001 + 2 * round(max(limits.MAIL_RETRY_S) * 1000)
     for registration in people:
@@ -668,11 +628,12 @@ async def dispatch_at_random(data: st.DataObject) -> None:
         assert tries <= 2 * limits.MAIL_ATTEMPTS_MAX
         if status is NoticeStatus.ACCEPTED:
             assert notice.id in mailbox.sent
-    assert {mail.notice for mail in mailbox.tries} == {(await stage.only(each))[0].id for each in people}
+    assert {mail.notice for mail in mailbox.tries} == {
+        (await stage.only(registration))[0].id for registration in people
+    }
 
 
-async def test_mails_go_out_in_order(stage):
-    """A cancellation before its confirmation was sent: both go out, in the order in which they happened."""
+async def test_confirmation_is_sent_before_a_later_cancellation(stage):
     ada = await stage.register(await stage.event())
     await stage.ask(Cancel(ada.id), ada.event)
     await stage.publish()
@@ -682,7 +643,7 @@ async def test_mails_go_out_in_order(stage):
 
 
 class Gated(MemoryMailbox):
-    """Takes a mail when the gate is open."""
+    """A mailbox that counts sends and blocks them until `gate` is set."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -690,15 +651,16 @@ class Gated(MemoryMailbox):
         self.asked = 0
 
     async def send(self, mail: Mail) -> Attempt:
-        """Wait, and take it."""
         self.asked += 1
         await self.middleware.wait()
         return await super().send(mail)
 
 
-async def test_a_clock_that_jumps_has_nothing_sent_twice(stage):
-    """After a machine slept, its own claims look lost to it. What it is still sending it does not send again,
-    and what comes of it counts for the newer claim."""
+async def test_clock_jump_does_not_resend_an_in_flight_mail(stage):
+    """After a machine wakes from sleep, its own leases appear expired.
+
+    The running send must count for the new claim.
+    """
     stage.mailbox = mailbox = Gated()
     await stage.register(await stage.event(), "Jo")
     await stage.publish()
@@ -717,14 +679,13 @@ async def test_a_clock_that_jumps_has_nothing_sent_twice(stage):
 
 
 class Busy(MemoryNotices):
-    """Somebody registers while it answers a claim, just too late for it."""
+    """A notice store that delays its first successful claim, so that another notice can arrive meanwhile."""
 
     def __init__(self) -> None:
         super().__init__()
         self.meanwhile = asyncio.Event()
 
     async def claim(self, *args, **kwargs):
-        """Claim, and let others go on."""
         claimed = await super().claim(*args, **kwargs)
         if claimed and not self.meanwhile.is_set():
             self.meanwhile.set()
@@ -732,14 +693,13 @@ class Busy(MemoryNotices):
         return claimed
 
 
-async def test_a_notice_that_comes_during_a_claim_waits_for_no_poll(monkeypatch):
-    """A wake-up during a claim leads to another claim at once."""
+async def test_notice_planned_during_a_claim_is_sent_without_waiting_for_a_poll(monkeypatch):
     monkeypatch.setattr(limits, "NOTICE_POLL_S", 60.0)
     store, mailbox = Busy(), MemoryMailbox()
     stage = await Stage(notices=store, mailbox=mailbox).begin()
     event = await stage.event()
     parts = stage.parts()
-    running = asyncio.create_task(parts.dispatcher.run())
+    task = asyncio.create_task(parts.dispatcher.run())
     async with asyncio.timeout(10):
         for name in ("Jo", "Eve"):
             await stage.register(event, name)
@@ -749,11 +709,11 @@ async def test_a_notice_that_comes_during_a_claim_waits_for_no_poll(monkeypatch)
         while len(mailbox.sent) < 2:  # noqa: ASYNC110 - a mailbox has no event
             await asyncio.sleep(0.01)
         parts.dispatcher.stop()
-        await running
+        await task
 
 
-async def test_who_gave_no_address_gets_no_mail(stage):
-    """People who were registered at the door may have none."""
+async def test_notice_to_a_person_without_an_address_is_suppressed(stage):
+    """People registered at the door may have no address."""
     guest = await stage.register(await stage.event(), "Guest", email="")
     await stage.publish()
     parts = stage.parts()

@@ -1,4 +1,6 @@
-"""An entrant is asked to confirm, gets a receipt, and then exactly one result."""
+"""Tests for the mails of a draw (ticket lottery): a request to verify the address, a receipt, then exactly
+one result.
+"""
 
 from dataclasses import replace
 
@@ -41,7 +43,7 @@ TRANSFER = PaymentTerms(transfer=BankTransfer("Friends of Autumn", "DE0212030000
 
 
 async def a_draw(**changes):
-    """A stage with a draw for one seat."""
+    """Return a test environment and the id of an event with a draw for one seat."""
     stage = await Stage().begin()
     await stage.ask(AdoptRules(limits.NEWEST_RULES))
     spec = event_spec(**{"draw": DRAW, "waitlist": Waitlist(10), **changes})
@@ -56,7 +58,7 @@ async def enter(stage, event_id, name):
 
 
 async def draw(stage, event_id):
-    """Run the draw; the registrations in the order of its decisions."""
+    """Run the draw, and return the registrations in the order in which they were decided."""
     stage.clock.ms = max(stage.clock.ms, DRAW.closes_ms)
     facts = []
     for command in (CloseDraw(), RevealDraw(SECRET), ContinuePromotions()):
@@ -65,7 +67,7 @@ async def draw(stage, event_id):
 
 
 async def new_mails(stage):
-    """Subject and text of the mails that are sent now."""
+    """Send pending mails, and return the subject and text of each."""
     before = len(stage.mails())
     await stage.publish()
     await stage.parts().run()
@@ -79,7 +81,7 @@ async def change(stage, event_id, **changes):
 
 
 async def test_an_unverified_address_gets_only_the_request_to_confirm():
-    """It may be a stranger's, who also reads nothing that was typed in the form."""
+    """The address may belong to a stranger, so the mail also omits what was typed in the form."""
     stage, event_id = await a_draw()
     ada = await stage.register(event_id)
     await change(stage, event_id, draw=replace(DRAW, closes_ms=DRAW.closes_ms + 60_000))
@@ -90,7 +92,6 @@ async def test_an_unverified_address_gets_only_the_request_to_confirm():
 
 
 async def test_a_corrected_address_is_asked_to_confirm_and_a_confirmed_former_one_is_notified():
-    """The former one gets no link. An address that never confirmed hears nothing more."""
     stage, event_id = await a_draw()
     entry = await enter(stage, event_id, "Ada")
     await new_mails(stage)
@@ -109,7 +110,6 @@ async def test_a_corrected_address_is_asked_to_confirm_and_a_confirmed_former_on
 
 
 async def test_the_receipt_has_entry_id_and_commitment():
-    """And no request to pay."""
     stage, event_id = await a_draw(payment=TRANSFER)
     entry_id = draw_protocol.entry_id((await enter(stage, event_id, "Ada")).id)
     _, receipt = await new_mails(stage)
@@ -118,10 +118,9 @@ async def test_the_receipt_has_entry_id_and_commitment():
 
 
 @pytest.mark.parametrize(
-    ("payment", "says"), [(None, "Ticket code"), (ONLINE, "Please pay"), (TRANSFER, "DE02")]
+    ("payment", "expected_text"), [(None, "Ticket code"), (ONLINE, "Please pay"), (TRANSFER, "DE02")]
 )
-async def test_winners_hear_first_and_other_mail_passes_the_waitlist(payment, says):
-    """Each gets one result, with their place."""
+async def test_winner_mail_goes_first_and_waitlist_results_are_delayed(payment, expected_text):
     stage, event_id = await a_draw(payment=payment)
     other_event = await stage.event(event_spec(slug="other"))
     for name in ("Ada", "Bob", "Cy"):
@@ -130,7 +129,7 @@ async def test_winners_hear_first_and_other_mail_passes_the_waitlist(payment, sa
     await draw(stage, event_id)
     await stage.register(other_event, "Eve")
     won, other = await new_mails(stage)
-    assert "You won the draw" in won and "place 1 of 3" in won and says in won
+    assert "You won the draw" in won and "place 1 of 3" in won and expected_text in won
     assert ("next in line" in " ".join(won.split())) is (payment is not None)
     assert "You are registered" in other
     stage.clock.ms += 3 * limits.DRAW_RESULT_GAP_MS
@@ -139,8 +138,7 @@ async def test_winners_hear_first_and_other_mail_passes_the_waitlist(payment, sa
     assert await new_mails(stage) == []
 
 
-async def test_nobody_hears_of_the_waitlist_after_leaving_it():
-    """Here the winner cancels before the next one's result is due."""
+async def test_delayed_waitlist_result_is_dropped_after_a_promotion():
     stage, event_id = await a_draw()
     for name in ("Ada", "Bob"):
         await enter(stage, event_id, name)
@@ -152,8 +150,7 @@ async def test_nobody_hears_of_the_waitlist_after_leaving_it():
     assert sorted(subjects) == ["Order cancelled", "You are in", "You won the draw"]
 
 
-async def test_a_late_entry_has_neither_receipt_nor_place():
-    """It hears that it comes after the draw, and then the usual result."""
+async def test_late_entry_is_told_that_it_comes_after_the_draw():
     stage, event_id = await a_draw()
     stage.clock.ms = DRAW.closes_ms
     await stage.register(event_id)
@@ -163,8 +160,7 @@ async def test_a_late_entry_has_neither_receipt_nor_place():
     assert result.startswith("You are registered")
 
 
-async def test_entrants_hear_once_of_each_change():
-    """Other terms of the draw are no news."""
+async def test_entrant_gets_one_mail_per_relevant_change():
     stage, event_id = await a_draw()
     ada = await enter(stage, event_id, "Ada")
     await new_mails(stage)
@@ -181,8 +177,7 @@ async def test_entrants_hear_once_of_each_change():
     assert withdrawn.startswith("Entry withdrawn")
 
 
-async def test_entrants_hear_of_a_cancelled_event():
-    """They have no tickets to lose, and no refund to wait for."""
+async def test_cancellation_mail_to_entrants_mentions_no_refund():
     stage, event_id = await a_draw(payment=ONLINE)
     await enter(stage, event_id, "Ada")
     await new_mails(stage)
@@ -193,14 +188,13 @@ async def test_entrants_hear_of_a_cancelled_event():
 
 @pytest.mark.parametrize(("kind", "is_used"), [(NoticeKind.EVENT_CHANGED, False), (NoticeKind.ENTERED, True)])
 def test_templates_for_ticket_holders_are_not_sent_to_entrants(kind, is_used):
-    """Only those that were written for a draw are."""
     entry = registration(RegistrationStatus.ENTERED, entry=Entry("mailbox", 1, listed=True))
     text = mail_text(kind, entry, event(draw=DRAW), NOW_MS, "Ours: {{ commitment }} {{ entry_id }}")
     assert (text == f"Ours: {DRAW.commitment} {draw_protocol.entry_id(entry.id)}") is is_used
 
 
 async def test_results_say_that_the_beacon_was_given_up():
-    """A late arrival is not told that the waitlist goes by the order of joining."""
+    """The beacon is the draw's public source of randomness. Cy enters late, so only two mails mention it."""
     commitment = draw_protocol.commitment(SECRET, draw_protocol.QUICKNET.chain_hash)
     stage, event_id = await a_draw(draw=replace(DRAW, beacon=True, commitment=commitment))
     for name in ("Ada", "Bob"):
@@ -219,8 +213,7 @@ async def test_results_say_that_the_beacon_was_given_up():
     assert not any("order they joined" in mail for mail in mails)
 
 
-async def test_an_unpaid_winner_reads_the_new_place_beside_the_old_one():
-    """How to pay follows below."""
+async def test_venue_change_mail_to_an_unpaid_winner_has_both_venues_and_payment_details():
     stage, event_id = await a_draw(payment=TRANSFER, venue=Text("en", {"en": "School"}))
     await enter(stage, event_id, "Ada")
     await draw(stage, event_id)
@@ -232,7 +225,6 @@ async def test_an_unpaid_winner_reads_the_new_place_beside_the_old_one():
 
 @pytest.mark.parametrize("reason", Reason)
 async def test_only_a_manual_block_is_ignored_for_confirmed_entrants(reason):
-    """They hear of a cancellation and of their result. An address that never confirmed stays blocked."""
     stage, event_id = await a_draw()
     removed, _ = await enter(stage, event_id, "Ada"), await enter(stage, event_id, "Bob")
     earlier, stores = len(await new_mails(stage)), stores_of(stage.notices)

@@ -1,5 +1,6 @@
-"""Notices through a real mail server that fails: each gets a final status, and duplicates are accounted
-for."""
+"""Tests for the final status of notices sent through a local SMTP server that rejects mails or drops
+connections.
+"""
 
 from __future__ import annotations
 
@@ -18,8 +19,7 @@ from veltrix.ports.notification.settings import Reason, Suppression
 HASHES = AddressHashes.from_secret(SIGNER.secret)
 
 
-async def test_who_does_not_exist_gets_nothing_more():
-    """550 5.1.1 suppresses the address: the next notice to it is not even tried, and others are."""
+async def test_unknown_mailbox_suppresses_later_notices():
     async with mailing(MailServer(answers={"RCPT": "550 5.1.1 unknown"})) as (stage, parts, _):
         event = await stage.event()
         ada = await stage.register(event)
@@ -37,10 +37,9 @@ async def test_who_does_not_exist_gets_nothing_more():
         assert "bounced" in rows[1][3]
 
 
-@pytest.mark.parametrize("answer", ["552 5.2.2 full", "550 5.7.1 spam", "554 5.7.1 no"])
-async def test_a_refusal_of_another_kind_suppresses_nobody(answer):
-    """A full mailbox or a suspicion is that mail's end alone; the next notice goes out."""
-    server = MailServer(answers={"RCPT": answer})
+@pytest.mark.parametrize("reply", ["552 5.2.2 full", "550 5.7.1 spam", "554 5.7.1 no"])
+async def test_full_mailbox_or_policy_rejection_does_not_suppress_later_notices(reply):
+    server = MailServer(answers={"RCPT": reply})
     async with mailing(server) as (stage, parts, _):
         event = await stage.event()
         ada = await stage.register(event)
@@ -56,8 +55,8 @@ async def test_a_refusal_of_another_kind_suppresses_nobody(answer):
         assert [status for _, status, _, _ in rows] == [NoticeStatus.REFUSED, NoticeStatus.ACCEPTED]
 
 
-async def test_hold_waits_for_an_operator():
-    """With `on_unknown = hold` a mail that may have arrived is not sent again by itself."""
+async def test_unknown_outcome_is_not_retried_in_hold_mode():
+    """With `on_unknown = hold`, an operator decides about a mail that may have arrived."""
     server = MailServer(drop="DATA")
     async with mailing(server) as (stage, _, notification_settings):
         notices = stage.notices
@@ -75,8 +74,7 @@ async def test_hold_waits_for_an_operator():
         assert (status, attempts, len(server.accepted)) == (NoticeStatus.UNKNOWN, 1, 1)
 
 
-async def test_what_was_chosen_a_moment_ago_counts():
-    """A suppression that comes after a notice was planned keeps its mail from being sent."""
+async def test_suppression_added_after_planning_still_applies():
     server = MailServer()
     async with mailing(server) as (stage, parts, notification_settings):
         event = await stage.event()

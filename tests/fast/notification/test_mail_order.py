@@ -1,4 +1,4 @@
-"""The mails of one order arrive in the order of what happened, whichever process sends them."""
+"""Tests that the mails about one order are sent chronologically, whichever process sends them."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from veltrix.ports.notification.notices import NoticeStatus, Wanted
 
 
 class Greylisting(MemoryMailbox):
-    """Defers the first mail."""
+    """A mailbox that defers the first mail."""
 
     has_deferred = False
 
@@ -29,7 +29,6 @@ class Greylisting(MemoryMailbox):
 
 
 async def test_a_cancellation_waits_for_the_deferred_confirmation():
-    """Whichever of two processes claims."""
     stage = await Stage(mailbox=Greylisting()).begin()
     event = await stage.event()
     registration = await stage.register(event)
@@ -46,7 +45,6 @@ async def test_a_cancellation_waits_for_the_deferred_confirmation():
 
 
 async def test_a_held_mail_is_dropped_if_a_later_one_has_overtaken_it():
-    """The confirmation of the other registration is sent."""
     stage = await Stage().begin()
     event, parts = await stage.event(), stage.parts()
     cancelled, kept = await stage.register(event), await stage.register(event, "Bo")
@@ -67,7 +65,7 @@ async def test_a_held_mail_is_dropped_if_a_later_one_has_overtaken_it():
 
 
 async def direct_mail_before_its_predecessor_is_planned():
-    """The runner of admin actions catches up before the planner."""
+    """Plan a direct mail while the order's earlier confirmation is neither published nor planned."""
     stage, actions = await Stage().begin(), MemoryNotificationSettings()
     parts = stage.parts(NotificationStores(actions, stage.notices, stage.notices, None, b"k" * 32))
     registration = await stage.register(await stage.event())
@@ -86,7 +84,6 @@ async def is_waiting(stage: Stage) -> bool:
 
 
 async def test_a_direct_mail_waits_until_earlier_facts_are_planned_and_sent():
-    """The confirmation is not even published at first."""
     stage, parts = await direct_mail_before_its_predecessor_is_planned()
     await parts.dispatch()
     assert await is_waiting(stage)
@@ -101,8 +98,7 @@ async def test_a_direct_mail_waits_until_earlier_facts_are_planned_and_sent():
     assert not await is_waiting(stage)
 
 
-async def test_a_mail_does_not_wait_for_ever_for_stuck_planning():
-    """The earlier fact is never published."""
+async def test_direct_mail_stops_waiting_if_the_earlier_fact_is_never_planned():
     stage, parts = await direct_mail_before_its_predecessor_is_planned()
     for _ in range(limits.MAIL_ORDER_CLAIMS_MAX + 1):
         stage.clock.ms += limits.MAIL_ORDER_POLL_MS

@@ -1,4 +1,7 @@
-"""The texts and the form of mails, as recipients get them."""
+"""Tests for rendered mails: wording, languages, headers, MIME structure and calendar attachments.
+
+On a parsed mail, `text` is the plain part and `seen` is the visible text of the HTML part.
+"""
 
 from __future__ import annotations
 
@@ -49,19 +52,18 @@ TICKETS = [SIGNER.ticket(EVENT, seat.number, seat.holder) for seat in SEATS]
 
 @pytest.mark.parametrize("person", [ADA, ANNA], ids=["en", "de"])
 @pytest.mark.parametrize("kind", TEMPLATED)
-def test_every_kind_in_every_language(kind, person):
-    """Each kind has a text in each language: event, when and where, no id or offset, nothing left blank."""
+def test_every_mail_kind_renders_completely_in_english_and_german(kind, person):
     parsed = rendered(notice_data(kind, person))
     german = person is ANNA
     title = "Herbsttagung & Messe" if german else "Autumn Conference & Fair"
     when = "Freitag, 1. Oktober, 10:00 bis 18:00 Uhr" if german else "Friday 1 October, 10:00 to 18:00"
     assert title in parsed.message["subject"]
     assert parsed.message["content-language"] == ("de" if german else "en")
-    for shown in (parsed.text, parsed.seen.replace("\u00a0", " ")):
-        assert title in shown
-        assert when in shown
-        assert ("Alte Brauerei" if german else "Old Brewery") in shown
-        assert not re.search(r"[{}\ue000\ue001]|None|undefined|reg_|UTC", shown)
+    for body in (parsed.text, parsed.seen.replace("\u00a0", " ")):
+        assert title in body
+        assert when in body
+        assert ("Alte Brauerei" if german else "Old Brewery") in body
+        assert not re.search(r"[{}\ue000\ue001]|None|undefined|reg_|UTC", body)
     assert "http" not in parsed.seen
     if kind.spec.layout.link and kind is not NoticeKind.TICKET:  # it went to somebody without a link
         assert LINK in parsed.text
@@ -75,7 +77,7 @@ def test_every_kind_in_every_language(kind, person):
 
 
 def unsubscribing(parsed: ParsedMail) -> str:
-    """The URL in the header that lets a mail program unsubscribe with a POST (RFC 8058)."""
+    """Check the one-click unsubscribe headers (RFC 8058), and return their URL."""
     assert parsed.message["list-unsubscribe-post"] == "List-Unsubscribe=One-Click"
     url = parsed.message["list-unsubscribe"]
     assert url.startswith("<https://tickets.example/u/org_1/reminder/u1")
@@ -84,8 +86,7 @@ def unsubscribing(parsed: ParsedMail) -> str:
 
 
 @pytest.mark.parametrize("kind", TEMPLATED)
-def test_only_what_one_can_do_without_can_be_unsubscribed_from(kind):
-    """A reminder says in a header and in both texts how to stop it; what is due to people never does."""
+def test_only_optional_mails_have_unsubscribe_headers(kind):
     parsed = rendered(notice_data(kind))
     if not spec_of(kind).category:
         assert parsed.message["list-unsubscribe"] is None
@@ -100,62 +101,55 @@ def test_only_what_one_can_do_without_can_be_unsubscribed_from(kind):
     assert address == AddressHashes.from_secret(SIGNER.secret).of("org_1", "ada@example.org")
 
 
-def test_every_ticket_is_a_picture_too():
-    """The QR code of each ticket is in the mail itself, and shown where its seat is listed."""
+def test_confirmation_embeds_a_qr_code_per_ticket():
     parsed = rendered(notice_data(NoticeKind.CONFIRMED))
     assert [f"<{source.removeprefix('cid:')}>" for source in parsed.images] == list(parsed.pictures)
     assert list(parsed.pictures.values()) == [
         ticket_qr_code("https://tickets.example", notice_data(NoticeKind.CONFIRMED).event.id, ticket).png()
         for ticket in TICKETS
     ]
-    assert all(f"{'cd' * 16}@tickets.example>" in each for each in parsed.pictures)
+    assert all(f"{'cd' * 16}@tickets.example>" in content_id for content_id in parsed.pictures)
 
 
 @pytest.mark.parametrize("kind", [NoticeKind.HELD, NoticeKind.WAITLISTED, NoticeKind.CANCELLED])
-def test_no_ticket_no_picture(kind):
-    """Who has no ticket (yet, or any more) gets a mail without pictures, and without room for them."""
+def test_mail_without_valid_tickets_has_no_images(kind):
     parsed = rendered(notice_data(kind))
     assert parsed.images == []
     assert parsed.pictures == {}
     assert "multipart/related" not in [part.get_content_type() for part in parsed.message.walk()]
 
 
-def test_reports_come_back_to_the_notice():
-    """With an address for bounces, the envelope's sender names the notice in a way that nobody can forge;
-    without one, it is the sender."""
-    of = notice_data(NoticeKind.CONFIRMED)
-    plain = Renderer(SENDER, SIGNER, TEXTS).mail(of)
+def test_envelope_sender_has_a_signed_notice_id_if_a_bounce_address_is_set():
+    data = notice_data(NoticeKind.CONFIRMED)
+    plain = Renderer(SENDER, SIGNER, TEXTS).mail(data)
     assert plain.sender == "no-reply@tickets.example"
-    named = Renderer(replace(SENDER, bounces="bounces@tickets.example"), SIGNER, TEXTS).mail(of)
-    local, _, domain = named.sender.partition("@")
+    tagged = Renderer(replace(SENDER, bounces="bounces@tickets.example"), SIGNER, TEXTS).mail(data)
+    local, _, domain = tagged.sender.partition("@")
     assert (local[:8], domain) == ("bounces+", "tickets.example")
     assert len(local) <= 64
-    assert SIGNER.read_bounce(local[8:]) == of.notice.id
-    assert SIGNER.read_bounce(local[8:].upper()) == of.notice.id
+    assert SIGNER.read_bounce(local[8:]) == data.notice.id
+    assert SIGNER.read_bounce(local[8:].upper()) == data.notice.id
     assert SIGNER.read_bounce(local[8:-1] + ("a" if local[-1] != "a" else "b")) is None
 
 
-def test_a_confirmation_has_all_that_one_comes_with():
-    """Seats with categories, prices, names and ticket codes, their total, the link and the invitation."""
+def test_confirmation_has_tickets_prices_total_and_calendar_invitation():
     person = replace_attendees(ADA, None, "Grace Hopper")
     parsed = rendered(notice_data(NoticeKind.CONFIRMED, person))
     assert parsed.message["subject"] == "You are registered: Autumn Conference & Fair"
     assert ("€49.00" in parsed.text, "€49.00" in parsed.seen) == (False, True), "only HTML has columns"
-    for shown in (parsed.text, parsed.seen):
+    for body in (parsed.text, parsed.seen):
         for expected in ("Standard", "€49", "Student", "€19.50", "Grace Hopper"):
-            assert expected in shown
-        assert "€68.50" in shown
-        assert all(ticket in shown for ticket in TICKETS)
+            assert expected in body
+        assert "€68.50" in body
+        assert all(ticket in body for ticket in TICKETS)
     assert parsed.method == "REQUEST"
 
 
 def replace_attendees(person: Person, *names: str | None) -> Person:
-    """The person, with these on their seats."""
     return Person(person.name, person.email, person.locale, attendees(*names))
 
 
-def test_headers_of_a_mail():
-    """Who, to whom, when and what, with an id that is the notice's; answering machines stay silent."""
+def test_confirmation_has_the_expected_headers_and_mime_structure():
     parsed = rendered(notice_data(NoticeKind.CONFIRMED))
     message = parsed.message
     assert message["from"] == "Autumn Tickets <no-reply@tickets.example>"
@@ -166,8 +160,8 @@ def test_headers_of_a_mail():
     assert message["mime-version"] == "1.0"
     assert message["reply-to"] is None
     assert message.get_content_type() == "multipart/mixed"
-    shapes = [part.get_content_type() for part in message.walk()]
-    assert shapes == [
+    content_types = [part.get_content_type() for part in message.walk()]
+    assert content_types == [
         "multipart/mixed",
         "multipart/alternative",
         "text/plain",
@@ -179,36 +173,32 @@ def test_headers_of_a_mail():
     ]
 
 
-def test_answers_go_where_the_organizer_reads_them():
-    """A Reply-To is given where one is set."""
+def test_configured_reply_to_is_set():
     renderer = Renderer(replace(SENDER, reply_to="hello@organizer.example"), SIGNER, TEXTS)
     assert (
         rendered(notice_data(NoticeKind.CONFIRMED), renderer).message["reply-to"] == "hello@organizer.example"
     )
 
 
-def test_the_same_notice_is_the_same_mail():
-    """A second attempt sends the same bytes."""
+def test_rendering_a_notice_twice_gives_the_same_bytes():
     assert rendered(notice_data(NoticeKind.CONFIRMED)).raw == rendered(notice_data(NoticeKind.CONFIRMED)).raw
 
 
-async def test_mails_look_like_the_organizer():
-    """The name sends them, replies go to the contact address, and both parts have the links. The next mail
-    of somebody else has none of it."""
+async def test_branding_sets_sender_logo_and_links_without_leaking_into_other_mails():
     branding = Branding(
         "Müller & Söhne", "/images/org_1/a-640x160.png", 640, 160, "#ffee00",
         "events@example.org", "https://www.example.org/imprint?a=1&b=2", "https://www.example.org/privacy",
     )  # fmt: skip
 
-    class Found:
+    class FakeBrandingStore:
         async def find(self, organizer, event=""):
             return branding if (organizer, event) == ("org_1", EVENT) else NO_BRANDING
 
-    renderer = Renderer(SENDER, SIGNER, TEXTS, brandings=MailBrandings(Found()))
+    renderer = Renderer(SENDER, SIGNER, TEXTS, brandings=MailBrandings(FakeBrandingStore()))
     plain = rendered(notice_data(NoticeKind.CONFIRMED), renderer)
-    told = notice_data(NoticeKind.CONFIRMED)
-    await renderer.brandings.prepare([told.notice])
-    parsed = rendered(told, renderer)
+    data = notice_data(NoticeKind.CONFIRMED)
+    await renderer.brandings.prepare([data.notice])
+    parsed = rendered(data, renderer)
     assert parsed.message["from"] == f"Müller & Söhne <{SENDER.address}>"
     assert parsed.message["reply-to"] == "Müller & Söhne <events@example.org>"
     logo = '<img class="logo" src="https://tickets.example/images/org_1/a-640x160.png"'
@@ -218,7 +208,7 @@ async def test_mails_look_like_the_organizer():
         assert link in parsed.text
         assert link.replace("&", "&amp;") in parsed.html
     renderer.brandings = MailBrandings()
-    assert rendered(told, renderer).raw == plain.raw
+    assert rendered(data, renderer).raw == plain.raw
 
 
 CANCELLED_DATE = {
@@ -233,145 +223,141 @@ CANCELLED_DATE = {
 
 
 @pytest.mark.parametrize("language", CANCELLED_DATE)
-def test_only_one_date_of_a_series_is_cancelled(language):
-    """The mail names it in its subject and text, and says that the others stay. Whoever has the registration
-    reads that they can take another one."""
-    day, others, another = CANCELLED_DATE[language]
+def test_mail_about_a_cancelled_series_date_says_that_other_dates_remain(language):
+    """Only the contact is offered rebooking, not a guest."""
+    day, other_dates_text, rebooking_text = CANCELLED_DATE[language]
     reader = Person("Ada", "ada@example.org", language)
-    of = event(series=OfSeries("srs_1"))
-    parsed = rendered(notice_data(NoticeKind.EVENT_CANCELLED, reader, of=of))
+    mail_event = event(series=OfSeries("srs_1"))
+    parsed = rendered(notice_data(NoticeKind.EVENT_CANCELLED, reader, of=mail_event))
     assert day in parsed.message["subject"]
-    for shown in (parsed.text, parsed.seen):
-        lead = " ".join(shown.replace("\u00a0", " ").split())
+    for body in (parsed.text, parsed.seen):
+        lead = " ".join(body.replace("\u00a0", " ").split())
         assert re.match(r"\w+,? \S+ \w+", day)[0] in lead
-        assert others in lead
-        assert another in lead
-    guest = rendered(notice_data(NoticeKind.EVENT_CANCELLED, reader, of=of, single=True, about=WITH_GUEST))
-    assert others in " ".join(guest.text.split())
-    assert another not in " ".join(guest.text.split())
+        assert other_dates_text in lead
+        assert rebooking_text in lead
+    guest = rendered(
+        notice_data(NoticeKind.EVENT_CANCELLED, reader, of=mail_event, single=True, about=WITH_GUEST)
+    )
+    assert other_dates_text in " ".join(guest.text.split())
+    assert rebooking_text not in " ".join(guest.text.split())
 
 
 @pytest.mark.parametrize("language", CANCELLED_DATE)
-def test_a_date_of_a_series_that_moved_is_named_as_people_know_it(language):
-    """By the time before the change, if that is what changed, also if it has moved again since."""
+def test_mail_identifies_a_moved_series_date_by_its_previous_time(language):
     reader = Person("Ada", "ada@example.org", language)
-    of = event(series=OfSeries("srs_1", moved_from="2027-09-24T10:00"))
-    told = notice_data(
+    mail_event = event(series=OfSeries("srs_1", moved_from="2027-09-24T10:00"))
+    data = notice_data(
         NoticeKind.EVENT_CHANGED, reader, of=event(series=OfSeries("srs_1", None, "2027-09-30T10:00"))
     )
     for reason, day in (("starts_local,venue", "24"), ("venue", "1")):
-        told.fact = replace(told.fact, event_after=of, reason=reason)
-        parsed = rendered(told)
-        named = re.search(r"\((.+)\)$", parsed.message["subject"])
-        assert named is not None
-        assert day in re.findall(r"\d+", named[1])
-        for shown in (parsed.text, parsed.seen):
-            assert named[1] in " ".join(shown.replace("\u00a0", " ").split())
+        data.fact = replace(data.fact, event_after=mail_event, reason=reason)
+        parsed = rendered(data)
+        date_match = re.search(r"\((.+)\)$", parsed.message["subject"])
+        assert date_match is not None
+        assert day in re.findall(r"\d+", date_match[1])
+        for body in (parsed.text, parsed.seen):
+            assert date_match[1] in " ".join(body.replace("\u00a0", " ").split())
 
 
 @pytest.mark.parametrize(
-    ("language", "words", "others"),
+    ("language", "expected", "unexpected"),
     [
         ("en", "returns to your pass", "as long as there is room"),
         ("de", "Ihrer Mehrfachkarte gutgeschrieben", "solange Platz ist"),
         ("fr", "recréditée sur votre carnet", "tant qu’il y a de la place"),
     ],
 )
-def test_a_visit_goes_back_to_its_card(language, words, others):
-    """Whoever booked the cancelled date with a card chooses another one there."""
-    about = registration(visit=CardVisit("vis_1", "reg_card"))
-    reader, of = Person("Ada", "ada@example.org", language), event(series=OfSeries("srs_1"))
-    told = " ".join(rendered(notice_data(NoticeKind.EVENT_CANCELLED, reader, about, of=of)).text.split())
-    assert (words in told, others in told) == (True, False)
+def test_cancelled_date_mail_says_that_the_visit_returns_to_the_pass(language, expected, unexpected):
+    order = registration(visit=CardVisit("vis_1", "reg_card"))
+    reader, mail_event = Person("Ada", "ada@example.org", language), event(series=OfSeries("srs_1"))
+    body = " ".join(
+        rendered(notice_data(NoticeKind.EVENT_CANCELLED, reader, order, of=mail_event)).text.split()
+    )
+    assert (expected in body, unexpected in body) == (True, False)
 
 
 def said(kind, about=None, person=ADA, **changes):
-    """The text of a mail about a date of a series, in one line."""
-    of = event(series=OfSeries("srs_1"), **changes)
-    return " ".join(rendered(notice_data(kind, person, about, of=of)).text.split())
+    """Return the text of a mail about a series date, with whitespace collapsed."""
+    mail_event = event(series=OfSeries("srs_1"), **changes)
+    return " ".join(rendered(notice_data(kind, person, about, of=mail_event)).text.split())
 
 
-def test_mails_about_a_visit_speak_of_its_card_and_not_of_money():
-    """It only goes back if the date was given back in time."""
-    visit, back = CardVisit("vis_1", "reg_card"), "visit returns to your pass"
+def test_mails_about_a_pass_visit_mention_the_pass_instead_of_money():
+    """The visit is returned only if the date was cancelled in time."""
+    visit, return_text = CardVisit("vis_1", "reg_card"), "visit returns to your pass"
     assert "If you’ve paid" not in said(NoticeKind.EVENT_CANCELLED, registration(visit=visit))
     assert "with your pass" in said(NoticeKind.EVENT_CHANGED, registration(visit=visit))
-    gone = [
-        registration(RegistrationStatus.CANCELLED, visit=each) for each in (visit, replace(visit, spent=True))
+    cancelled = [
+        registration(RegistrationStatus.CANCELLED, visit=variant)
+        for variant in (visit, replace(visit, spent=True))
     ]
-    assert [back in said(NoticeKind.CANCELLED, each) for each in gone] == [True, False]
+    assert [return_text in said(NoticeKind.CANCELLED, variant) for variant in cancelled] == [True, False]
 
 
 @pytest.mark.parametrize("kind", [NoticeKind.CANCELLED, NoticeKind.EVENT_CANCELLED, NoticeKind.EVENT_CHANGED])
-def test_mails_promise_no_visit_to_whoever_has_transferred_the_pass(kind):
-    """The visit returns to the pass, which somebody else has now."""
+def test_mails_do_not_mention_a_pass_that_was_transferred(kind):
     status = RegistrationStatus.CANCELLED if kind is NoticeKind.CANCELLED else RegistrationStatus.CONFIRMED
-    about = registration(status, visit=CardVisit("vis_1", "reg_card"))
-    data = notice_data(kind, ADA, about, of=event(series=OfSeries("srs_1")))
+    order = registration(status, visit=CardVisit("vis_1", "reg_card"))
+    data = notice_data(kind, ADA, order, of=event(series=OfSeries("srs_1")))
     mails = [rendered(replace(data, pass_is_gone=is_gone)).text for is_gone in (False, True)]
     assert ["your pass" in " ".join(mail.split()) for mail in mails] == [True, False]
 
 
-def test_mails_about_a_date_that_moved_or_is_cancelled_name_both_ways():
-    """Another date, or the money."""
+def test_moved_or_cancelled_date_mail_offers_rebooking_or_a_refund():
     for kind in (NoticeKind.EVENT_CHANGED, NoticeKind.EVENT_CANCELLED):
         assert re.search("switch to another date.* refund", said(kind))
 
 
 @pytest.mark.parametrize("kind", [NoticeKind.CONFIRMED, NoticeKind.HELD])
-def test_the_mail_about_another_date_names_the_one_before(kind):
-    """No other mail tells that it is gone."""
+def test_rebooking_mail_names_the_replaced_date(kind):
+    """No separate mail is sent about the replaced date."""
     moved = Person("Ada", "ada@example.org", instead_of=DateBefore("2027-09-24T10:00", booked=False))
     assert "replaces the one on Friday 24 September, 10:00." in said(kind, person=moved)
 
 
 @pytest.mark.parametrize("method", [PaymentMethod.TRANSFER, PaymentMethod.AT_DOOR])
-def test_no_mail_asks_for_the_price_of_one_date_of_several(method):
-    """Their page has the sum and the reference for all. A single date that was taken instead has its own."""
+def test_reminder_for_a_booking_does_not_ask_for_a_single_dates_price(method):
+    """The booking's page has the total and reference. A single replacement date is paid separately."""
     terms = PaymentTerms(transfer=BankTransfer("Acme", "DE02120300000000202051", days=7), at_door=True)
-    about = registration(booking="bok_1", payment=Payment(method))
-    told = said(NoticeKind.REMINDER, about, payment=terms)
-    assert ("68.50" in told, "Reference" in told, "for all dates" in told) == (False, False, True)
+    order = registration(booking="bok_1", payment=Payment(method))
+    body = said(NoticeKind.REMINDER, order, payment=terms)
+    assert ("68.50" in body, "Reference" in body, "for all dates" in body) == (False, False, True)
     moved = Person("Ada", "ada@example.org", instead_of=DateBefore("2027-09-24T10:00", booked=False))
-    assert "68.50" in said(NoticeKind.REMINDER, about, moved, payment=terms)
+    assert "68.50" in said(NoticeKind.REMINDER, order, moved, payment=terms)
 
 
-def test_dates_that_share_a_payment_expire_together():
-    """Only the first one has a mail."""
-    about = registration(RegistrationStatus.EXPIRED)
-    told = [
-        rendered(notice_data(NoticeKind.EXPIRED, about=each)).text
-        for each in (about, replace(about, booking="bok_1"))
+def test_expiry_mail_for_a_booking_mentions_the_other_dates():
+    """Only the booking's first date gets a mail."""
+    order = registration(RegistrationStatus.EXPIRED)
+    bodies = [
+        rendered(notice_data(NoticeKind.EXPIRED, about=variant)).text
+        for variant in (order, replace(order, booking="bok_1"))
     ]
-    assert ["other dates" in each for each in told] == [False, True]
+    assert ["other dates" in body for body in bodies] == [False, True]
 
 
-def test_a_cancelled_date_of_several_says_that_it_is_only_this_one():
-    """The tickets for the others still work."""
-    about = registration(RegistrationStatus.CANCELLED)
-    told = [said(NoticeKind.CANCELLED, each) for each in (about, replace(about, booking="bok_1"))]
-    assert ["only about this date" in each for each in told] == [False, True]
+def test_cancellation_mail_in_a_booking_says_that_it_covers_only_one_date():
+    order = registration(RegistrationStatus.CANCELLED)
+    bodies = [said(NoticeKind.CANCELLED, variant) for variant in (order, replace(order, booking="bok_1"))]
+    assert ["only about this date" in body for body in bodies] == [False, True]
 
 
-def test_a_card_for_a_series_is_no_date():
-    """When its sale is called off, no date is."""
+def test_cancelled_pass_sale_has_no_date_in_the_subject():
     card = Category("ten", text("Ten visits"), ("main",), 9000, card=CardTerms(10, 12, "std"))
-    of = event(series=OfSeries("srs_1"), categories=(card,))
-    about = registration(seats=(Seat(1, "ten", 9000, "EUR"),))
-    parsed = rendered(notice_data(NoticeKind.EVENT_CANCELLED, about=about, of=of))
+    mail_event = event(series=OfSeries("srs_1"), categories=(card,))
+    order = registration(seats=(Seat(1, "ten", 9000, "EUR"),))
+    parsed = rendered(notice_data(NoticeKind.EVENT_CANCELLED, about=order, of=mail_event))
     assert parsed.message["subject"] == "Cancelled: Autumn Conference & Fair"
 
 
-def test_events_share_no_words():
-    """What was written for one event leaves no word in another one's mail, and both are escaped alike."""
+def test_render_cache_does_not_leak_text_between_event_versions():
     renderer = Renderer(SENDER, SIGNER, TEXTS)
     for version, title in enumerate(("Tea & Cake", "<b>50 %</b>", "Größte {{ title }}", "Tea & Cake")):
-        told = notice_data(NoticeKind.CONFIRMED, of=replace(event(title=text(title)), version=version))
-        assert renderer.mail(told) == Renderer(SENDER, SIGNER, BuiltInTexts()).mail(told)
+        data = notice_data(NoticeKind.CONFIRMED, of=replace(event(title=text(title)), version=version))
+        assert renderer.mail(data) == Renderer(SENDER, SIGNER, BuiltInTexts()).mail(data)
 
 
-def test_the_wire_form():
-    """Only CRLF ends lines, none is longer than RFC 5322 allows, and all is ASCII."""
+def test_raw_mail_is_ascii_with_crlf_and_short_lines():
     for kind in TEMPLATED:
         raw = rendered(notice_data(kind, ANNA)).raw
         assert raw.isascii()
@@ -382,57 +368,51 @@ def test_the_wire_form():
         assert raw.endswith(b"--\r\n")
 
 
-def test_a_hold_says_until_when():
-    """The deadline stands in the event's zone; whoever may confirm is asked to."""
+def test_hold_mail_shows_the_local_deadline_and_asks_for_confirmation():
     parsed = rendered(notice_data(NoticeKind.HELD))
-    for shown in (parsed.text, parsed.seen.replace("\u00a0", " ")):
-        assert "until 15 January, 09:15." in shown
-        assert "Confirm your order" in shown
-        assert TICKETS[0] not in shown
+    for body in (parsed.text, parsed.seen.replace("\u00a0", " ")):
+        assert "until 15 January, 09:15." in body
+        assert "Confirm your order" in body
+        assert TICKETS[0] not in body
     assert parsed.message["subject"].startswith("Please confirm")
     assert parsed.calendar is None
 
 
-def test_a_hold_that_the_organizer_confirms():
-    """The recipient is not asked to confirm if only the organizer may."""
-    of = event(holds=Holds(900, registrant_may_confirm=False))
-    parsed = rendered(notice_data(NoticeKind.HELD, of=of))
+def test_hold_mail_asks_for_nothing_if_only_the_organizer_can_confirm():
+    mail_event = event(holds=Holds(900, registrant_may_confirm=False))
+    parsed = rendered(notice_data(NoticeKind.HELD, of=mail_event))
     assert parsed.message["subject"].startswith("Tickets reserved")
     assert "Confirm" not in parsed.text
     assert "The organizer still has to confirm it" in parsed.text
 
 
-def test_a_hold_outlasts_the_event_s_holds():
-    """An event that holds no seats any more still has holds from before: who has one may confirm it."""
+def test_existing_hold_can_be_confirmed_after_the_event_disables_holds():
     parsed = rendered(notice_data(NoticeKind.HOLD_EXTENDED, of=event(holds=None)))
     assert "Confirm your order" in parsed.text
 
 
-def test_free_seats_have_no_total():
-    """What costs nothing has no price."""
-    of = event(categories=(Category("std", text("Standard"), ("main",)),))
+def test_free_tickets_show_no_price_or_total():
+    mail_event = event(categories=(Category("std", text("Standard"), ("main",)),))
     seats = (Seat(1, "std", 0, "EUR"), Seat(2, "std", 0, "EUR"))
-    parsed = rendered(notice_data(NoticeKind.CONFIRMED, about=registration(seats=seats), of=of))
+    parsed = rendered(notice_data(NoticeKind.CONFIRMED, about=registration(seats=seats), of=mail_event))
     assert "€" not in parsed.text
     assert "Total" not in parsed.text
 
 
-def test_a_seat_that_was_passed_on_is_anothers():
-    """The contact sees that the seat was passed on, but neither its ticket nor its holder."""
-    about = registration(seats=(SEATS[0], GUEST_SEAT))
+def test_contact_sees_neither_code_nor_holder_of_a_transferred_ticket():
+    order = registration(seats=(SEATS[0], GUEST_SEAT))
     person = replace_attendees(ADA, None, "Grace Hopper")
-    parsed = rendered(notice_data(NoticeKind.CONFIRMED, person, about))
-    guests = SIGNER.ticket(EVENT, 18, 2)
-    for shown in (parsed.text, parsed.seen):
-        assert "passed on" in shown
-        assert guests not in shown
-        assert TICKETS[1] not in shown
-        assert "Grace Hopper" not in shown
-        assert TICKETS[0] in shown
+    parsed = rendered(notice_data(NoticeKind.CONFIRMED, person, order))
+    guest_code = SIGNER.ticket(EVENT, 18, 2)
+    for body in (parsed.text, parsed.seen):
+        assert "passed on" in body
+        assert guest_code not in body
+        assert TICKETS[1] not in body
+        assert "Grace Hopper" not in body
+        assert TICKETS[0] in body
 
 
-def test_the_holder_of_a_single_seat_sees_only_that():
-    """Their ticket, and no link: it is the contact's, and could cancel everyone's seats. No price either."""
+def test_single_ticket_holder_sees_only_their_ticket_and_no_price():
     parsed = rendered(notice_data(NoticeKind.TICKET, Person("Bob", "bob@example.org")))
     assert SIGNER.ticket(EVENT, 18, 2) in parsed.text
     assert "Standard" not in parsed.text
@@ -441,25 +421,23 @@ def test_the_holder_of_a_single_seat_sees_only_that():
     assert parsed.calendar["uid"] == f"{REGISTRATION}-18"
 
 
-def test_a_seat_that_was_cancelled_is_marked():
-    """The cancelled seat stands in the mail that tells of it, without a ticket and out of the total."""
+def test_cancelled_ticket_is_marked_and_excluded_from_the_total():
     seats = (SEATS[0], replace(SEATS[1], active=False))
-    of = notice_data(
+    data = notice_data(
         NoticeKind.SEAT_CANCELLED,
         about=registration(seats=seats),
         fact=FactKind.REGISTRATION_SEAT_CANCELLED,
         seat=18,
     )
-    parsed = rendered(of)
+    parsed = rendered(data)
     assert "- Student, €19.50 (cancelled)" in parsed.text
     assert TICKETS[1] not in parsed.text
     assert "Total: €49\r" in parsed.text
 
 
-def test_a_seat_that_was_moved_is_marked():
-    """The seat that has another category now is pointed out."""
-    of = notice_data(NoticeKind.MOVED, fact=FactKind.REGISTRATION_MOVED, seat=17)
-    assert "- Standard, €49 (changed)" in rendered(of).text
+def test_ticket_with_a_changed_type_is_marked():
+    data = notice_data(NoticeKind.MOVED, fact=FactKind.REGISTRATION_MOVED, seat=17)
+    assert "- Standard, €49 (changed)" in rendered(data).text
 
 
 @pytest.mark.parametrize(
@@ -483,16 +461,14 @@ def test_a_seat_that_was_moved_is_marked():
         (NoticeKind.EVENT_CANCELLED, HELD, ""),
     ],
 )
-def test_what_calendars_are_told(kind, status, method):
-    """An entry is made for what is confirmed, taken out when that ends, and touched by nothing else."""
+def test_calendar_method_depends_on_mail_kind_and_registration_status(kind, status, method):
     parsed = rendered(notice_data(kind, about=registration(status), of=event(holds=HOLDS)))
     assert parsed.method == method
     if parsed.calendar is not None:
         assert parsed.calendar["status"] == ("CANCELLED" if method == "CANCEL" else "CONFIRMED")
 
 
-def test_an_event_over_a_change_of_clocks():
-    """A mail has the local times, and the calendar file the very instants, on the night of the change."""
+def test_times_are_correct_across_a_daylight_saving_change():
     night = event(starts_local="2027-10-30T20:00", ends_local="2027-10-31T04:00")
     parsed = rendered(notice_data(NoticeKind.CONFIRMED, ANNA, of=night))
     when = "Sa., 30. Okt. 2027, 20:00 bis 04:00 Uhr"
@@ -503,21 +479,19 @@ def test_an_event_over_a_change_of_clocks():
     assert parsed.calendar.end == datetime(2027, 10, 31, 3, tzinfo=UTC)
 
 
-def test_copied_text_in_a_mail():
-    """No word is torn apart in subject, text, HTML or calendar file, whatever is stored in it."""
-    of = event(title=text("Donau\u00addampf\u200bschiff"), venue=text("Halle\ufeff 3"))
+def test_invisible_characters_are_removed_from_every_part():
+    mail_event = event(title=text("Donau\u00addampf\u200bschiff"), venue=text("Halle\ufeff 3"))
     parsed = rendered(
-        notice_data(NoticeKind.CONFIRMED, Person("An\u00adna\u200b", "anna@example.org"), of=of)
+        notice_data(NoticeKind.CONFIRMED, Person("An\u00adna\u200b", "anna@example.org"), of=mail_event)
     )
     assert parsed.calendar is not None
-    shown = parsed.message["subject"], parsed.text, parsed.seen, str(parsed.calendar["summary"])
-    assert all("Donaudampfschiff" in each for each in shown)
+    parts = parsed.message["subject"], parsed.text, parsed.seen, str(parsed.calendar["summary"])
+    assert all("Donaudampfschiff" in part for part in parts)
     assert "You’re going, Anna\r\n" in parsed.text
     assert parsed.calendar["location"] == "Halle 3"
 
 
-def test_an_entry_in_the_calendar():
-    """One entry for a registration, whatever mail it comes with; every later fact has a higher SEQUENCE."""
+def test_calendar_entry_has_a_stable_uid_rising_sequence_and_no_secrets():
     first = rendered(notice_data(NoticeKind.CONFIRMED, ANNA, seq=42)).calendar
     last = rendered(notice_data(NoticeKind.EVENT_CANCELLED, ANNA, seq=43)).calendar
     assert first is not None
@@ -533,9 +507,9 @@ def test_an_entry_in_the_calendar():
     assert first["attendee"] == "mailto:anna@example.org"
     assert first["attendee"].params["CN"] == "Anna Müller"
     assert first["url"] == f"https://tickets.example/e/{EVENT}"
-    whole = first.to_ical().decode()
-    assert "/r/" not in whole
-    assert not any(ticket in whole for ticket in TICKETS)
+    ical_text = first.to_ical().decode()
+    assert "/r/" not in ical_text
+    assert not any(ticket in ical_text for ticket in TICKETS)
 
 
 @given(
@@ -545,12 +519,13 @@ def test_an_entry_in_the_calendar():
     ),
     kind=st.sampled_from([NoticeKind.CONFIRMED, NoticeKind.EVENT_CANCELLED, NoticeKind.REMINDER]),
 )
-def test_a_calendar_file_is_itip(name, local, kind):
-    """RFC 5545: lines of at most 75 octets that end with CRLF. RFC 5546, 3.2.2 and 3.2.5: what a REQUEST and
-    a CANCEL must have, once each. RFC 6068: the attendee's URI is their address and nothing else."""
+def test_calendar_attachment_is_valid_itip(name, local, kind):
+    """Checks line format (RFC 5545), the required properties of REQUEST and CANCEL (RFC 5546, 3.2.2 and
+    3.2.5), and the escaping of the attendee's URI (RFC 6068).
+    """
     email = f"{local}@example.org"
     message = rendered(notice_data(kind, Person(name, email))).message
-    [part] = [each for each in message.walk() if each.get_content_type() == "text/calendar"]
+    [part] = [mime_part for mime_part in message.walk() if mime_part.get_content_type() == "text/calendar"]
     raw = part.get_payload(decode=True)
     assert isinstance(raw, bytes)
     assert raw.endswith(b"END:VCALENDAR\r\n")
@@ -562,9 +537,19 @@ def test_a_calendar_file_is_itip(name, local, kind):
     method = "CANCEL" if kind is NoticeKind.EVENT_CANCELLED else "REQUEST"
     assert calendar["method"] == method
     assert entry.errors == []
-    once = {"UID", "DTSTAMP", "DTSTART", "DTEND", "SUMMARY", "ORGANIZER", "ATTENDEE", "SEQUENCE", "STATUS"}
-    assert once <= set(entry.keys())
-    assert all(not isinstance(entry[key], list) for key in once)
+    required = {
+        "UID",
+        "DTSTAMP",
+        "DTSTART",
+        "DTEND",
+        "SUMMARY",
+        "ORGANIZER",
+        "ATTENDEE",
+        "SEQUENCE",
+        "STATUS",
+    }
+    assert required <= set(entry.keys())
+    assert all(not isinstance(entry[key], list) for key in required)
     assert entry["status"] == ("CANCELLED" if method == "CANCEL" else "CONFIRMED")
     assert unquote(str(entry["attendee"])) == f"mailto:{email}"
     assert not {"?", "#", "&"} & set(str(entry["attendee"]))
@@ -590,8 +575,7 @@ HOSTILE = [
     name=st.one_of(st.sampled_from(HOSTILE), st.text(st.characters(exclude_categories=["Cs"]), max_size=80)),
     kind=st.sampled_from([NoticeKind.CONFIRMED, NoticeKind.TICKET, NoticeKind.EVENT_CANCELLED]),
 )
-def test_no_name_breaks_a_mail(name, kind):
-    """Whatever people call themselves: one recipient, three parts, one entry, no tag or line of theirs."""
+def test_name_cannot_inject_headers_html_or_calendar_properties(name, kind):
     person = Person(name, "ada@example.org", "en", attendees(name, name))
     parsed = rendered(notice_data(kind, person))
     assert [address.addr_spec for address in parsed.message["to"].addresses] == ["ada@example.org"]
@@ -608,18 +592,16 @@ def test_no_name_breaks_a_mail(name, kind):
 @given(
     title=st.one_of(st.sampled_from(HOSTILE), st.text(st.characters(exclude_categories=["Cs"]), max_size=200))
 )
-def test_no_title_breaks_a_mail(title):
-    """An organizer's texts are text too: never headers, tags, blanks or template code."""
-    of = event(title=text(title or "x"), venue=text(title or "x"))
-    parsed = rendered(notice_data(NoticeKind.CONFIRMED, of=of))
+def test_event_title_cannot_inject_headers_html_or_links(title):
+    mail_event = event(title=text(title or "x"), venue=text(title or "x"))
+    parsed = rendered(notice_data(NoticeKind.CONFIRMED, of=mail_event))
     assert parsed.message["bcc"] is None
     assert "<script" not in parsed.html
     assert [link for link in parsed.links if link != title] == [LINK]
     assert "49" in parsed.text
 
 
-def test_a_nameless_person_is_called_by_their_address():
-    """A name that is empty once cleaned leaves no hole in the greeting."""
+def test_greeting_falls_back_to_the_address_if_the_name_is_empty():
     assert (
         "You’re going, ada@example.org"
         in rendered(notice_data(NoticeKind.CONFIRMED, Person("\u202e", "ada@example.org"))).text
@@ -630,8 +612,7 @@ def test_a_nameless_person_is_called_by_their_address():
     "address",
     ["xyz", "ada@b\r\nBcc: c@d", "a b@example.org", "x" * 388 + "@example.org", "ada@example.org> SIZE=1"],
 )
-def test_no_mail_to_what_is_no_address(address):
-    """An invalid address ends the notice, with a reason that does not contain it."""
+def test_invalid_address_raises_an_error_that_omits_the_address(address):
     with pytest.raises(MailImpossible) as caught:
         rendered(notice_data(NoticeKind.CONFIRMED, Person("Ada", address)))
     assert str(caught.value) == "invalid e-mail address"
@@ -648,19 +629,20 @@ def test_no_mail_to_what_is_no_address(address):
         ("", ""),
     ],
 )
-def test_locales_with_the_same_effect_share_a_letter(locale, tag):
-    """Locales are reduced to what makes a difference, so that invented ones cannot fill the memory."""
-    of = event(title=text("Fair"), venue=None)
+def test_locale_is_reduced_to_one_that_the_event_has_texts_for(locale, tag):
+    """Otherwise made-up locales could fill the render cache."""
+    mail_event = event(title=text("Fair"), venue=None)
     values = {"en": "Fair", "de": "Messe", "de-CH": "Mäss", "fr": "Foire"}
-    of = replace(of, spec=replace(of.spec, title=replace(of.spec.title, values=values)))
-    assert locale_of(of, locale) == tag
-    assert of.spec.title.best(tag) == of.spec.title.best(locale)
+    mail_event = replace(
+        mail_event, spec=replace(mail_event.spec, title=replace(mail_event.spec.title, values=values))
+    )
+    assert locale_of(mail_event, locale) == tag
+    assert mail_event.spec.title.best(tag) == mail_event.spec.title.best(locale)
 
 
-def test_texts_fall_back_by_themselves():
-    """A German gets a German mail about an event that has English texts only, and the other way round."""
-    of = event(title=text("Fair"), venue=text("Hall"))
-    parsed = rendered(notice_data(NoticeKind.CONFIRMED, ANNA, of=of))
+def test_mail_language_and_event_texts_fall_back_independently():
+    mail_event = event(title=text("Fair"), venue=text("Hall"))
+    parsed = rendered(notice_data(NoticeKind.CONFIRMED, ANNA, of=mail_event))
     assert parsed.message["subject"] == "Sie sind angemeldet: Fair"
     italian = rendered(notice_data(NoticeKind.CONFIRMED, Person("Zoe", "zoe@example.org", "it")))
     assert italian.message["subject"].startswith("You are registered")
@@ -679,29 +661,26 @@ GOLDEN_MAILS = {
 
 
 @pytest.mark.parametrize("name", GOLDEN_MAILS)
-def test_golden_mails(name, goldens):
-    """Mails equal the reviewed golden files."""
+def test_mail_matches_its_golden_file(name, goldens):
     raw = rendered(GOLDEN_MAILS[name]).raw.replace(b"\r\n", b"\n")
     # Each zlib packs a picture in its own way; test_qr_codes.py looks at the pixels.
     raw = re.sub(rb'(filename="ticket-\d+\.png"\n\n)[A-Za-z0-9+/=\n]+?(?=\n--)', rb"\1(a picture)", raw)
     goldens.check(f"mail/{name}.eml", raw)
 
 
-def test_a_ticket_can_be_kept_in_a_wallet():
-    """The mail leads there if the operator has set wallets up, and there is a valid ticket."""
-    able = Renderer(replace(SENDER, wallet=True), SIGNER, TEXTS)
+def test_wallet_link_needs_wallet_support_and_a_valid_ticket():
+    wallet_renderer = Renderer(replace(SENDER, wallet=True), SIGNER, TEXTS)
     offered = {
         kind
         for kind in (NoticeKind.CONFIRMED, NoticeKind.WAITLISTED, NoticeKind.CANCELLED)
-        if LINK + "/wallet" in rendered(notice_data(kind), able).text
+        if LINK + "/wallet" in rendered(notice_data(kind), wallet_renderer).text
     }
     assert offered == {NoticeKind.CONFIRMED}
-    assert "/wallet" in rendered(notice_data(NoticeKind.CONFIRMED), able).html
+    assert "/wallet" in rendered(notice_data(NoticeKind.CONFIRMED), wallet_renderer).html
     assert "/wallet" not in rendered(notice_data(NoticeKind.CONFIRMED)).text
 
 
 def test_an_online_event_has_its_time_zone_and_a_link():
-    """Its address is not written out in the HTML."""
     url = "https://meet.example.org/room/1?key=a&b"
     parsed = rendered(notice_data(NoticeKind.HELD, of=event(venue=text(url))))
     assert url in parsed.text and url in parsed.links
@@ -709,8 +688,7 @@ def test_an_online_event_has_its_time_zone_and_a_link():
     assert "09:15 Berlin time (UTC+1)" in parsed.seen
 
 
-def test_a_date_has_its_year_by_the_day_of_its_notice():
-    """A process that has written mails for months gives each notice the same mail as a new one."""
+def test_year_is_shown_based_on_the_notice_date_despite_the_render_cache():
     renderer, recent = Renderer(SENDER, SIGNER, TEXTS), notice_data(NoticeKind.CONFIRMED)
     early = replace(recent, notice=replace(recent.notice, created_ms=NOW_MS - 200 * 24 * 3_600_000))
     assert "1 October 2027, 10:00" in rendered(early, renderer).text

@@ -1,4 +1,4 @@
-"""The cache of facts between planning a notice and sending it."""
+"""Tests for `RecentFacts`, which caches a notice's fact between planning and sending."""
 
 from __future__ import annotations
 
@@ -7,8 +7,7 @@ from typing import Any
 from veltrix.notification.notice_data import RecentFacts
 
 
-def test_the_oldest_goes_first():
-    """When the cache is full the oldest entry is dropped."""
+def test_full_cache_evicts_the_oldest_entry():
     recent = RecentFacts(most=3)
     fact: Any = object()
     for notice in ("one", "two", "three"):

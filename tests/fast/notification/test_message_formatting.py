@@ -1,4 +1,4 @@
-"""Messages are formatted like descriptions."""
+"""Tests that organizers' messages support the same markup as event descriptions."""
 
 from __future__ import annotations
 
@@ -11,8 +11,7 @@ from veltrix.notification.mail.mime import encoded
 from veltrix.ports.notification.previews import Draft
 
 
-def test_both_parts_of_a_message_are_formatted():
-    """Personal values work within the markup, and the footer keeps its link."""
+def test_markup_and_placeholders_render_in_text_and_html():
     source = "**{{ name }}** <u>\r\n\uf0b7\tShoes\r\n\r\n\uf0b7\t[Tickets]({{ link }})\n\n{{ seats }}"
     mail = message_text(Draft(NoticeKind.MESSAGE, "en", "Hi", source)).rendered(
         next(samples(NoticeKind.MESSAGE))

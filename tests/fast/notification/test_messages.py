@@ -1,4 +1,6 @@
-"""Messages that organizers write to people of an event, from the admin action to the mail."""
+"""Tests for how the notification service turns an organizer's message, queued as admin actions, into
+mails.
+"""
 
 from __future__ import annotations
 
@@ -38,7 +40,7 @@ WORDS = (
 
 
 class Post:
-    """An event with Ada, Bob and Eve, and a message to some of them."""
+    """A helper that queues messages for one event and collects the resulting mails."""
 
     def __init__(self, stage: Stage, event: str) -> None:
         self.stage, self.event = stage, event
@@ -50,7 +52,7 @@ class Post:
         )
 
     async def begin(self, texts: tuple[MessageText, ...] = WORDS, expires_ms: int = 0) -> int:
-        """Begin a message; returns its number."""
+        """Store a message's texts, and return its number."""
         content = msgspec.msgpack.encode(MessageContent(texts, expires_ms))
         payload = encrypt_secret(content, KEY, b"n" * 12, ORGANIZER, AdminActionKind.MESSAGE)
         action = AdminAction(
@@ -59,7 +61,7 @@ class Post:
         return await self.settings.add_action(action)
 
     async def plan(self, number: int, people: dict[str, str]) -> None:
-        """Send a message to these people, by the names of people and the ids of their registrations."""
+        """Plan the message for `people`, which maps names to registration ids."""
         wanted = Wanted(event=self.event, ids=tuple(people.values()))
         hashes = tuple(map(person_of, people))
         action = AdminAction(
@@ -70,35 +72,33 @@ class Post:
             pass
 
     async def sent(self) -> dict[str, str]:
-        """The texts of all mails, by recipient."""
+        """Send pending mails, and return their texts by recipient."""
         await self.parts.dispatch()
-        found = [(each.recipient, opened(each.content).text) for each in self.stage.mails()]
-        assert len(found) == len(dict(found)), "nobody gets a message twice"
-        return dict(found)
+        mails = [(mail.recipient, opened(mail.content).text) for mail in self.stage.mails()]
+        assert len(mails) == len(dict(mails)), "nobody gets a message twice"
+        return dict(mails)
 
     async def statuses(self, number: int) -> dict[NoticeStatus, int]:
-        """How the mails of a message are doing."""
+        """Return the number of the message's notices in each status."""
         notices: Any = self.stage.notices
         return await notices.statuses(MESSAGE_PARTITION, number)
 
 
 @pytest.fixture
 async def post():
-    """An open event."""
     stage = await Stage().begin()
     return Post(stage, await stage.event())
 
 
 async def test_each_person_gets_a_message_once_in_their_language(post):
-    """Whatever is repeated, and whichever of their registrations is named. It offers to end such mails."""
     ada = await post.stage.register(post.event, "Ada")
-    again = await post.stage.register(post.event, "Ada")
+    ada_second = await post.stage.register(post.event, "Ada")
     bob = await post.stage.register(post.event, "Bob", locale="de-AT")
     await post.stage.register(post.event, "Eve")
     number = await post.begin()
     await post.plan(number, {"Ada": ada.id, "Bob": bob.id})
     await post.plan(number, {"Ada": ada.id, "Bob": bob.id})
-    await post.plan(number, {"Ada": again.id})
+    await post.plan(number, {"Ada": ada_second.id})
     sent = await post.sent()
     assert sent.keys() == {address_of("Ada"), address_of("Bob")}
     assert "Hello Ada,\r\n\r\nbring a <b>cup</b>." in sent[address_of("Ada")]
@@ -111,8 +111,7 @@ async def test_each_person_gets_a_message_once_in_their_language(post):
     assert await post.statuses(number) == {NoticeStatus.ACCEPTED: 2}
 
 
-async def test_a_message_without_its_text_reaches_nobody_any_more(post):
-    """An organizer stopped it after it was planned, or it is too late."""
+async def test_stopped_or_expired_message_is_suppressed(post):
     ada = await post.stage.register(post.event, "Ada")
     stopped, late = await post.begin(), await post.begin(expires_ms=post.stage.clock.ms)
     for number in (stopped, late):
@@ -123,8 +122,7 @@ async def test_a_message_without_its_text_reaches_nobody_any_more(post):
         assert await post.statuses(number) == {NoticeStatus.SUPPRESSED: 1}
 
 
-async def test_who_wants_no_messages_gets_none(post):
-    """Their choice counts for messages only, and also after a message was planned."""
+async def test_unsubscribing_after_planning_suppresses_the_message(post):
     ada = await post.stage.register(post.event, "Ada")
     number = await post.begin()
     await post.plan(number, {"Ada": ada.id})
@@ -134,20 +132,21 @@ async def test_who_wants_no_messages_gets_none(post):
     assert await post.statuses(number) == {NoticeStatus.SUPPRESSED: 1}
 
 
-async def test_a_message_has_the_organizers_logo():
-    """Above the text, as in other mails; without a logo there is the name."""
-    found = Branding("Tea & Co", "/images/a.png", 640, 160)
+async def test_message_starts_with_the_organizers_logo_or_name():
+    branding = Branding("Tea & Co", "/images/a.png", 640, 160)
 
-    class Found:
+    class FakeBrandingStore:
         async def find(self, organizer, event=""):
-            return found
+            return branding
 
-    told = notice_data(NoticeKind.MESSAGE)
-    told.notice = replace(told.notice, seq=0)
+    data = notice_data(NoticeKind.MESSAGE)
+    data.notice = replace(data.notice, seq=0)
     messages = MessageTexts.of([Draft(NoticeKind.MESSAGE, "en", "News", "Hello {{ name }}")])
     for logo, start in (("/images/a.png", '<img src="https://tickets.example/images/a.png"'), ("", "<b>")):
-        found = replace(found, logo=logo)
-        renderer = Renderer(SENDER, SIGNER, TEXTS, messages=messages, brandings=MailBrandings(Found()))
-        await renderer.brandings.prepare([told.notice])
-        html = rendered(told, renderer).html
+        branding = replace(branding, logo=logo)
+        renderer = Renderer(
+            SENDER, SIGNER, TEXTS, messages=messages, brandings=MailBrandings(FakeBrandingStore())
+        )
+        await renderer.brandings.prepare([data.notice])
+        html = rendered(data, renderer).html
         assert html.index(start) < html.index("Tea &amp; Co") < html.index("Hello")

@@ -1,4 +1,6 @@
-"""The parts of a mail: quoted-printable templates, headers, names and addresses."""
+"""Tests for the MIME helpers: quoted-printable templates with placeholders ("blanks"), header encoding and
+name sanitizing.
+"""
 
 from __future__ import annotations
 
@@ -16,12 +18,12 @@ from veltrix.notification.mail import mime
 from veltrix.notification.mail.mime import EncodedTemplate, blank, encoded, in_both
 
 ANY_TEXT = st.text(st.characters(exclude_categories=["Cs"]), max_size=300)
-# What organizers and templates write: no carriage returns or other line separators than line feeds.
+# Text as organizers and templates write it, with line feeds as the only line separator.
 LINES = st.text(st.characters(exclude_categories=["Cs", "Cc", "Zl", "Zp"], include_characters="\n\t"))
 
 
 def decoded(quoted: str) -> str:
-    """What a mail program shows of quoted-printable text."""
+    """Decode quoted-printable text."""
     return quopri.decodestring(quoted.encode("ascii")).decode().replace("\r\n", "\n")
 
 
@@ -32,11 +34,10 @@ def decoded(quoted: str) -> str:
 @example(before="x" * 72 + "=x", value="x" * 74 + " x", after="")
 @example(before="x" * 76, value="=", after="\n")
 @example(before="é" * 40 + "\n", value=" lead and trail ", after=" ")
-def test_what_is_filled_in_is_what_is_read(before, value, after):
-    """A form's text with its value is read back unchanged, from lines of at most 76 characters."""
+def test_filled_template_round_trips_within_the_line_limit(before, value, after):
     before, after = mime.without_blanks(before), mime.without_blanks(after)
-    form = EncodedTemplate(f"{before}{blank('value')}{after}")
-    quoted = form.fill({"value": encoded(value)})
+    template = EncodedTemplate(f"{before}{blank('value')}{after}")
+    quoted = template.fill({"value": encoded(value)})
     assert decoded(quoted) == f"{before}{value}{after}"
     assert quoted.isascii()
     lines = quoted.split("\r\n")
@@ -46,18 +47,16 @@ def test_what_is_filled_in_is_what_is_read(before, value, after):
 
 @given(value=LINES)
 def test_values_in_html_are_escaped(value):
-    """No personal value can open a tag, an entity or an attribute."""
     text = decoded(EncodedTemplate(f'<a href="{blank("value")}">').fill({"value": in_both(value)[1]}))
     inner = text.removeprefix('<a href="').removesuffix('">')
     assert not set(inner) & set("<>\"'")
 
 
-def test_a_form_knows_its_blanks():
-    """A missing value is a KeyError."""
-    form = EncodedTemplate(f"Hello {blank('name')}, {blank('seats')}")
-    assert form.blanks == {"name", "seats"}
+def test_template_lists_its_placeholders_and_requires_all_values():
+    template = EncodedTemplate(f"Hello {blank('name')}, {blank('seats')}")
+    assert template.blanks == {"name", "seats"}
     with pytest.raises(KeyError):
-        form.fill({"name": encoded("Ada")})
+        template.fill({"name": encoded("Ada")})
 
 
 HOSTILE = [
@@ -79,15 +78,14 @@ HOSTILE = [
 
 
 def header_value(rendered: str, name: str = "To") -> email.message.EmailMessage:
-    """The header as the standard library's parser sees it, with all others that came of it."""
+    """Parse a message with this header, so that any injected headers show up too."""
     raw = f"{name}: {rendered}\r\n\r\nbody".encode()
     return email.message_from_bytes(raw, policy=email.policy.default)
 
 
 @given(name=st.one_of(st.sampled_from(HOSTILE), ANY_TEXT))
 @example(name="\r\nBcc: victim@example.org")
-def test_no_name_escapes_its_header(name):
-    """Whatever the name is, there is one header with one address, in lines that every server takes."""
+def test_display_name_cannot_inject_headers_or_addresses(name):
     rendered = mime.mailbox(name, "ada@example.org")
     message = header_value(rendered)
     assert message.keys() == ["To"]
@@ -100,18 +98,16 @@ def test_no_name_escapes_its_header(name):
 
 
 @given(name=ANY_TEXT)
-def test_names_arrive_as_they_are_shown(name):
-    """A name is read back as its cleaned form, at most as long as names may be."""
-    said = mime.phrase(name)
-    # Not by the address parser of newer policies: it keeps the space between encoded words (RFC 2047, 6.2).
-    quoted = said.startswith('"')
-    read = unquote(said) if quoted else str(make_header(decode_header(said.replace("\r\n", ""))))
-    assert read == mime.clean(name)[:200]
+def test_display_name_round_trips_cleaned_and_truncated(name):
+    phrase = mime.phrase(name)
+    # Avoid the newer address parser: it keeps the space between encoded words (RFC 2047, 6.2).
+    quoted = phrase.startswith('"')
+    decoded_name = unquote(phrase) if quoted else str(make_header(decode_header(phrase.replace("\r\n", ""))))
+    assert decoded_name == mime.clean(name)[:200]
 
 
 @given(subject=ANY_TEXT)
-def test_subjects_arrive(subject):
-    """A subject is read back as its cleaned form and cannot end its header."""
+def test_subject_round_trips_and_cannot_inject_headers(subject):
     message = header_value(mime.unstructured(subject), "Subject")
     assert message.keys() == ["Subject"]
     assert all(len(line) <= 76 for line in f"Subject: {mime.unstructured(subject)}".split("\r\n"))
@@ -119,30 +115,26 @@ def test_subjects_arrive(subject):
 
 
 @given(text=ANY_TEXT)
-def test_cleaning_leaves_one_plain_line(text):
-    """A cleaned text has no controls, line ends, overrides or marks of blanks, and stays clean."""
-    shown = mime.clean(text)
-    assert shown == mime.clean(shown)
-    assert shown == " ".join(shown.split())
-    assert not any(char in shown for char in "\r\n\x00\u2028\u2029\u202e\ue000\ue001")
-    assert shown.count("\u2069") == sum(map(shown.count, "\u2066\u2067\u2068"))
+def test_clean_returns_one_line_without_control_characters(text):
+    cleaned = mime.clean(text)
+    assert cleaned == mime.clean(cleaned)
+    assert cleaned == " ".join(cleaned.split())
+    assert not any(char in cleaned for char in "\r\n\x00\u2028\u2029\u202e\ue000\ue001")
+    assert cleaned.count("\u2069") == sum(map(cleaned.count, "\u2066\u2067\u2068"))
 
 
-def test_cleaning_keeps_what_names_are_made_of():
-    """Letters of all scripts, joiners of emoji and of Persian, and punctuation of names stay."""
+def test_clean_keeps_letters_joiners_and_punctuation():
     for name in ("Zoë O’Neill-García", "ناصر\u200cخان", "👩‍🚀 Ada", "Anne-Marie, Ph.D."):
         assert mime.clean(name) == name
 
 
-def test_right_to_left_names_keep_to_themselves():
-    """In plain text a right-to-left name is isolated, so that it does not turn the line; others are bare."""
+def test_only_right_to_left_names_are_wrapped_in_bidi_isolates():
     assert mime.isolated("עדה") == "\u2068עדה\u2069"
     assert mime.isolated("Zoë") == "Zoë"
 
 
 @given(raw=st.binary(max_size=500))
-def test_base64_lines(raw):
-    """Base64 comes in lines of 76 characters and is read back unchanged."""
+def test_base64_round_trips_within_the_line_limit(raw):
     text = mime.base64_lines(raw)
     assert all(len(line) <= 76 for line in text.split("\r\n"))
     message = email.message_from_string(f"Content-Transfer-Encoding: base64\r\n\r\n{text}")

@@ -1,4 +1,6 @@
-"""The mail "Please pay" for an online payment waits some minutes, and is sent only if it is still needed."""
+"""Tests for the "Please pay" mail of an online payment, which is delayed by a few minutes and sent only if
+the order is still unpaid.
+"""
 
 from dataclasses import replace
 
@@ -27,7 +29,6 @@ ACCOUNT = BankTransfer("Friends of Autumn", "DE02120300000000202051", 14)
 
 
 async def order(stage, event, method=PaymentMethod.ONLINE):
-    """Ada orders a ticket."""
     box = await stage.box(event, Person("Ada", address_of("Ada")))
     body = Register(person_of("Ada"), box, ("std",), 1, payment=method)
     [held] = await stage.ask(body, event, actor=Actor.REGISTRANT)
@@ -35,7 +36,7 @@ async def order(stage, event, method=PaymentMethod.ONLINE):
 
 
 async def held_order(method=PaymentMethod.ONLINE, minutes=30, rules=limits.NEWEST_RULES):
-    """A stage with one unpaid order."""
+    """Return a test environment and an unpaid order in it."""
     stage = await Stage().begin()
     await stage.ask(AdoptRules(rules))
     terms = PaymentTerms(transfer=ACCOUNT, online=OnlinePayment(minutes))
@@ -43,13 +44,13 @@ async def held_order(method=PaymentMethod.ONLINE, minutes=30, rules=limits.NEWES
 
 
 async def pay(stage, held):
-    """The provider reports the payment."""
+    """Record the provider's payment for the order."""
     body = RecordPayment(held.id, person_of("Ada"), 4900, "pay_" + held.id[4:], MoneySource.PROVIDER)
     await stage.ask(body, held.event)
 
 
 async def subjects_after(stage, wait_ms):
-    """The subjects of all mails so far, without the title. A newly started process sends them."""
+    """Advance the clock, run a new process, and return all subjects so far without the event title."""
     stage.clock.ms += wait_ms
     await stage.publish()
     await stage.parts().run()
@@ -57,8 +58,7 @@ async def subjects_after(stage, wait_ms):
 
 
 @pytest.mark.parametrize(("minutes", "delay_ms"), [(30, DELAY_MS), (5, 100_000)])
-async def test_an_unpaid_order_is_asked_for_once(minutes, delay_ms):
-    """Not sooner after a restart, well before the hold ends, and before the confirmation."""
+async def test_unpaid_order_gets_one_payment_request_after_the_delay(minutes, delay_ms):
     stage, held = await held_order(minutes=minutes)
     assert await subjects_after(stage, 0) == []
     assert await subjects_after(stage, delay_ms - 1) == []
@@ -68,8 +68,7 @@ async def test_an_unpaid_order_is_asked_for_once(minutes, delay_ms):
 
 
 @pytest.mark.parametrize("planned_before", [True, False])
-async def test_who_pays_at_once_gets_only_the_confirmation(planned_before):
-    """It does not wait for the request. The same holds if notification was down meanwhile."""
+async def test_prompt_payer_gets_only_the_confirmation(planned_before):
     stage, held = await held_order()
     if planned_before:
         assert await subjects_after(stage, 0) == []
@@ -80,7 +79,7 @@ async def test_who_pays_at_once_gets_only_the_confirmation(planned_before):
 
 @pytest.mark.parametrize(("wait_ms", "mails"), [(0, 0), (DELAY_MS, 2)])
 async def test_a_replaced_order_ends_silently_unless_it_was_mailed(wait_ms, mails):
-    """Its address may be the one that the buyer has corrected."""
+    """The buyer may have replaced the order to correct a wrong address."""
     stage, held = await held_order()
     await subjects_after(stage, wait_ms)
     await stage.ask(ReleaseHold(held.id), held.event)
@@ -88,8 +87,7 @@ async def test_a_replaced_order_ends_silently_unless_it_was_mailed(wait_ms, mail
 
 
 @pytest.mark.parametrize("whole_event", [True, False])
-async def test_nobody_is_asked_to_pay_for_what_is_cancelled(whole_event):
-    """The mail about the cancellation is the last."""
+async def test_no_payment_request_is_sent_after_cancellation(whole_event):
     stage, held = await held_order()
     await subjects_after(stage, 0)
     await stage.ask(CancelEvent() if whole_event else Cancel(held.id), held.event)
@@ -98,7 +96,6 @@ async def test_nobody_is_asked_to_pay_for_what_is_cancelled(whole_event):
 
 
 async def test_one_request_covers_a_ticket_that_was_added():
-    """It has the price of both."""
     stage, held = await held_order()
     await stage.ask(AddTicket(held.id, "std"), held.event)
     assert await subjects_after(stage, 0) == []
@@ -109,14 +106,13 @@ async def test_one_request_covers_a_ticket_that_was_added():
 @pytest.mark.parametrize(
     ("method", "rules"), [(PaymentMethod.TRANSFER, limits.NEWEST_RULES), (PaymentMethod.ONLINE, 10)]
 )
-async def test_other_requests_go_out_at_once(method, rules):
+async def test_request_is_immediate_for_bank_transfers_and_under_old_rules(method, rules):
     """Bank details are needed to pay, and release 0.7.0 would send a delayed request after the payment."""
     stage, _ = await held_order(method, rules=rules)
     assert await subjects_after(stage, 0) == ["Please pay"]
 
 
 async def test_the_confirmation_mentions_an_earlier_order():
-    """No mail before it could."""
     stage, first = await held_order()
     await pay(stage, first)
     await pay(stage, await order(stage, first.event))
@@ -124,8 +120,7 @@ async def test_the_confirmation_mentions_an_earlier_order():
     assert [len(opened(mail.content).links) for mail in stage.mails()] == [1, 2]
 
 
-async def test_the_delayed_request_is_the_one_notice_of_its_fact():
-    """The law counts it, misses it, wants it to end, and allows no other notice to be delayed."""
+async def test_invariant_checks_count_the_delayed_request_as_its_facts_notice():
     stage, held = await held_order()
     await pay(stage, held)
     await subjects_after(stage, 0)

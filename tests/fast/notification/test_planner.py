@@ -1,4 +1,8 @@
-"""From facts to recorded notices: once each, whatever is lost, repeated or restarted."""
+"""Tests for the planner, which turns ledger facts into exactly one notice per recipient.
+
+It receives facts as hints from an unreliable feed and reads the ledger to fill gaps. A fan-out notifies
+everybody registered for an event.
+"""
 
 from __future__ import annotations
 
@@ -44,7 +48,7 @@ ADA, BOB, EVE = (person_of(name) for name in ("Ada", "Bob", "Eve"))
 
 @pytest.fixture(params=["memory", "sqlite"])
 async def stage(request, tmp_path):
-    """A stage over each store of notices."""
+    """Yield a test environment for each notice store implementation."""
     store = (
         MemoryNotices() if request.param == "memory" else await SqliteNotices.open(tmp_path / "notices.db")
     )
@@ -52,8 +56,7 @@ async def stage(request, tmp_path):
     await store.close()
 
 
-async def test_the_life_of_a_registration(stage):
-    """Each fact of a registration's life is told to its holder once, in order; check-ins are not."""
+async def test_each_registration_change_except_check_in_gets_one_notice(stage):
     event = await stage.event()
     ada = await stage.register(event, "Ada", "std", "std")
     await stage.ask(Move(ada.id, 1, "stu"), event)
@@ -77,8 +80,7 @@ async def test_the_life_of_a_registration(stage):
     ]
 
 
-async def test_holds_and_waitlist(stage):
-    """A hold is told until it ends, and a promotion to the one who waited."""
+async def test_hold_and_waitlist_changes_get_notices(stage):
     event = await stage.event(event_spec(pools=(PoolSpec("main", 1),), holds=HOLDS))
     ada = await stage.register(event, "Ada")
     bob = await stage.register(event, "Bob")
@@ -95,8 +97,7 @@ async def test_holds_and_waitlist(stage):
     assert await stage.told(eve) == [("waitlisted", EVE), ("promoted_held", EVE), ("confirmed", EVE)]
 
 
-async def test_the_holder_of_a_single_seat_is_found_again(stage):
-    """Later facts about a seat that was passed on reach its holder, whom the transfer's notice named."""
+async def test_later_facts_reach_the_holder_of_a_transferred_ticket(stage):
     event = await stage.event(event_spec(holds=HOLDS))
     ada = await stage.register(event, "Ada", "std", "std")
     await stage.transfer(ada, "Bob", 2)
@@ -117,8 +118,7 @@ async def test_the_holder_of_a_single_seat_is_found_again(stage):
     ]
 
 
-async def test_a_seat_that_is_passed_on_twice(stage):
-    """Whoever had the seat in between is told that it is gone, though no fact names them."""
+async def test_second_transfer_notifies_the_intermediate_holder(stage):
     event = await stage.event()
     ada = await stage.register(event, "Ada", "std", "std")
     await stage.transfer(ada, "Bob", 2)
@@ -132,26 +132,24 @@ async def test_a_seat_that_is_passed_on_twice(stage):
     ]
 
 
-async def test_an_event_that_is_called_off_is_told_to_all_who_had_a_part(stage):
-    """One fact becomes one notice for everyone with an active registration, and for nobody else."""
+async def test_event_cancellation_notifies_only_active_registrations(stage):
     event = await stage.event(event_spec(pools=(PoolSpec("main", 2),)))
     ada = await stage.register(event, "Ada", "std")
-    gone = await stage.register(event, "Gone", "std")
+    cancelled = await stage.register(event, "Gone", "std")
     waiting = await stage.register(event, "Eve", "std")
     await stage.transfer(ada, "Bob", 1)
-    await stage.ask(Cancel(gone.id), event)
+    await stage.ask(Cancel(cancelled.id), event)
     await stage.ask(CancelEvent(), event)
     await stage.publish()
     parts = stage.parts()
     await parts.plan()
     assert (await stage.told(ada))[-2:] == [("event_cancelled", ADA), ("event_cancelled", BOB)]
     assert (await stage.told(waiting))[-1] == ("event_cancelled", EVE)
-    assert (await stage.told(gone))[-1][0] == "cancelled"
+    assert (await stage.told(cancelled))[-1][0] == "cancelled"
     assert await stage.notices.jobs(10) == []
 
 
-async def test_only_changes_of_time_and_place_are_told(stage):
-    """Everyone hears of another venue; those who come later read it in their own confirmation."""
+async def test_time_change_notifies_existing_registrations_but_a_limit_change_does_not(stage):
     event = await stage.event()
     ada = await stage.register(event, "Ada")
     await stage.ask(ChangeEvent(event_spec(seats_per_registration=3), 2), event)
@@ -167,11 +165,10 @@ async def test_only_changes_of_time_and_place_are_told(stage):
     assert await stage.told(bob) == [("confirmed", BOB)]
 
 
-async def test_a_fan_out_goes_on_where_it_stopped(stage, monkeypatch):
-    """Pages are recorded with the job's place, so another process ends what one began and repeats nothing."""
+async def test_interrupted_fan_out_resumes_without_duplicates(stage, monkeypatch):
     monkeypatch.setattr("veltrix.domain.limits.FAN_OUT_PAGE", 2)
     event = await stage.event(event_spec(pools=(PoolSpec("main", 50),)))
-    all_of_them = [await stage.register(event, f"P{number}") for number in range(7)]
+    registrations = [await stage.register(event, f"P{number}") for number in range(7)]
     await stage.ask(CancelEvent(), event)
     await stage.publish()
     first = stage.parts()
@@ -180,15 +177,13 @@ async def test_a_fan_out_goes_on_where_it_stopped(stage, monkeypatch):
         pass
     await first.fan_outs.step()
     [job] = await stage.notices.jobs(10)
-    assert job.after_arrival == all_of_them[1].arrival
+    assert job.after_arrival == registrations[1].arrival
     await stage.parts().plan()
-    for registration in all_of_them:
+    for registration in registrations:
         assert [kind for kind, _ in await stage.told(registration)] == ["confirmed", "event_cancelled"]
 
 
-async def test_a_person_who_is_erased_gets_nothing_more(stage):
-    """Open notices are suppressed and spooled mails deleted; later registrations of the person get notices
-    again."""
+async def test_erasure_suppresses_pending_notices_but_not_later_registrations(stage):
     event = await stage.event()
     parts = stage.parts()
     ada = await stage.register(event, "Ada")
@@ -198,7 +193,7 @@ async def test_a_person_who_is_erased_gets_nothing_more(stage):
     assert len(stage.mails()) == 2
     await stage.ask(Move(ada.id, 1, "stu"), event)
     await stage.ask(ErasePerson(ADA), event)
-    again = await stage.register(event, "Ada")
+    second_registration = await stage.register(event, "Ada")
     await stage.publish()
     await parts.run()
     assert await stage.of(ada) == [
@@ -206,12 +201,11 @@ async def test_a_person_who_is_erased_gets_nothing_more(stage):
         ("moved", ADA, NoticeStatus.SUPPRESSED),
     ]
     assert await stage.of(bob) == [("confirmed", BOB, NoticeStatus.ACCEPTED)]
-    assert await stage.of(again) == [("confirmed", ADA, NoticeStatus.ACCEPTED)]
+    assert await stage.of(second_registration) == [("confirmed", ADA, NoticeStatus.ACCEPTED)]
     assert sorted(mail.recipient for mail in stage.mails()) == ["ada@example.org", "bob@example.org"]
 
 
-async def test_mails_that_name_an_erased_guest_are_forgotten(stage):
-    """The contact still gets what is pending, written from what is left of the data."""
+async def test_erasing_a_guest_deletes_sent_mails_and_omits_them_from_pending_ones(stage):
     event = await stage.event()
     await stage.ask(AdoptRules(NEWEST_RULES))
     ada = await stage.register(event, "Ada", "std", "std", attendees=attendees(None, "Gina"))
@@ -223,8 +217,8 @@ async def test_mails_that_name_an_erased_guest_are_forgotten(stage):
     await stage.ask(Move(ada.id, 1, "stu"), event)
     await stage.publish()
     await parts.plan()
-    left = await stage.box(event, Person("Ada", address_of("Ada")))
-    await stage.ask(RemoveAttendee(ada.id, ada.person, left), event, actor=Actor.SYSTEM)
+    remaining_payload = await stage.box(event, Person("Ada", address_of("Ada")))
+    await stage.ask(RemoveAttendee(ada.id, ada.person, remaining_payload), event, actor=Actor.SYSTEM)
     await stage.ask(AttributeKey(person_of("Gina"), ada.box.key_id, ada.id), event, actor=Actor.SYSTEM)
     await stage.ask(ErasePerson(person_of("Gina")), event)
     await stage.vault.destroy([ada.box.key_id])
@@ -240,7 +234,10 @@ async def test_mails_that_name_an_erased_guest_are_forgotten(stage):
 
 @pytest.mark.parametrize("is_transferred", [False, True])
 async def test_a_guests_pending_mail_outlives_the_deletion_of_answers(stage, is_transferred):
-    """That replaces everybody's keys. The mail never goes to a later holder of the seat."""
+    """Deleting answers replaces everybody's encryption keys.
+
+    The mail must not go to a later ticket holder.
+    """
     event = await stage.event()
     await stage.ask(AdoptRules(NEWEST_RULES))
     old, new = [
@@ -265,7 +262,7 @@ async def test_a_guests_pending_mail_outlives_the_deletion_of_answers(stage, is_
 
 
 class ForgetsOnce:
-    """A mailbox whose first `forget` fails, as a disk may."""
+    """A mailbox whose first `forget` call fails."""
 
     def __init__(self, mailbox) -> None:
         self.mailbox = mailbox
@@ -274,15 +271,13 @@ class ForgetsOnce:
         self.send = mailbox.send
 
     async def forget(self, notices: list[str]) -> None:
-        """Fail once."""
         if self.fails:
             self.fails = False
             raise Unavailable("the disk says no")
         await self.mailbox.forget(notices)
 
 
-async def test_an_erasure_is_not_passed_before_all_is_forgotten(stage):
-    """The position stays at the erasure until the mails are deleted, so that a crash repeats it."""
+async def test_planner_does_not_advance_past_an_erasure_until_mails_are_deleted(stage):
     event = await stage.event()
     await stage.register(event, "Ada")
     await stage.publish()
@@ -302,8 +297,8 @@ async def test_an_erasure_is_not_passed_before_all_is_forgotten(stage):
     assert mailbox.sent == {}
 
 
-async def test_what_is_not_published_is_not_planned(stage):
-    """Facts are planned once they are published: before that, an erased person's keys may still exist."""
+async def test_unpublished_facts_are_not_planned(stage):
+    """Before a fact is published, an erased person's keys may still exist."""
     event = await stage.event()
     ada = await stage.register(event, "Ada")
     parts = stage.parts()
@@ -314,8 +309,7 @@ async def test_what_is_not_published_is_not_planned(stage):
     assert await stage.told(ada) == [("confirmed", ADA)]
 
 
-async def test_what_a_failover_took_back_is_planned_again():
-    """A position that a failover set back is noticed, even without new facts."""
+async def test_notices_lost_in_a_failover_are_planned_again():
     stage = await Stage(notices=MemoryNotices()).begin()
     ada = await stage.register(await stage.event(), "Ada")
     await stage.publish()
@@ -335,13 +329,11 @@ class Counting(MemoryLedger):
     reads = 0
 
     async def facts(self, partition: int, after_seq: int, limit: int) -> list[NumberedFact]:
-        """Facts, counted."""
         self.reads += 1
         return await super().facts(partition, after_seq, limit)
 
 
-async def test_hints_without_a_gap_need_no_ledger():
-    """Facts from the feed without a gap are planned directly; after a gap the ledger is read."""
+async def test_ledger_is_read_only_after_a_gap_in_the_feed():
     ledger = Counting()
     stage = await Stage(ledger=ledger).begin()
     parts = stage.parts()
@@ -365,8 +357,7 @@ async def test_hints_without_a_gap_need_no_ledger():
         assert [kind for kind, _ in await stage.told(registration)] == ["confirmed"]
 
 
-async def test_the_service_follows_the_feed(stage):
-    """A published fact is planned and sent by running parts, woken by the feed alone."""
+async def test_running_planner_is_woken_by_the_feed(stage):
     parts = stage.parts()
     running = asyncio.create_task(parts.planner.run())
     event = await stage.event()
@@ -382,22 +373,21 @@ async def test_the_service_follows_the_feed(stage):
 
 
 def runs(facts: Sequence[NumberedFact], data: st.DataObject) -> list[Sequence[NumberedFact]]:
-    """What a feed may make of facts: runs of them, some lost, some again, some out of order."""
-    found = []
+    """Return slices of the facts that may have gaps, overlap or be out of order."""
+    batches = []
     for _ in range(data.draw(st.integers(0, 8))):
         start = data.draw(st.integers(0, len(facts)))
-        found.append(facts[start : data.draw(st.integers(start, len(facts)))])
-    return found
+        batches.append(facts[start : data.draw(st.integers(start, len(facts)))])
+    return batches
 
 
 @given(data=st.data())
-def test_exactly_one_notice_a_fact_recipient_and_channel(data):
-    """Under lost, repeated and reordered hints, restarts and two planners at once: never zero, never two."""
+def test_each_notice_is_planned_once_despite_an_unreliable_feed_and_restarts(data):
     asyncio.run(deliver_at_random(data))
 
 
 async def deliver_at_random(data: st.DataObject) -> None:
-    """Decide a few things, and let planners learn of them in every way they may."""
+    """Run random commands, deliver their facts unreliably to two planners, and check the notices."""
     stage = await Stage().begin()
     event = await stage.event(event_spec(pools=(PoolSpec("main", 2),)))
     planners = [stage.parts(), stage.parts()]
@@ -405,12 +395,12 @@ async def deliver_at_random(data: st.DataObject) -> None:
     for number in range(data.draw(st.integers(1, 6))):
         registration = await stage.register(event, f"P{number}", "std", "std")
         registrations.append(registration)
-        after = data.draw(st.sampled_from(["nothing", "cancel", "transfer", "seat"]))
-        if after == "cancel":
+        follow_up = data.draw(st.sampled_from(["nothing", "cancel", "transfer", "seat"]))
+        if follow_up == "cancel":
             await stage.ask(Cancel(registration.id), event)
-        elif after == "transfer":
+        elif follow_up == "transfer":
             await stage.transfer(registration, f"Q{number}")
-        elif after == "seat" and stage.facts[-1].fact.registration is not None:
+        elif follow_up == "seat" and stage.facts[-1].fact.registration is not None:
             await stage.transfer(
                 registration, f"Q{number}", stage.facts[-1].fact.registration.seats[0].number
             )
@@ -428,7 +418,7 @@ async def deliver_at_random(data: st.DataObject) -> None:
 
 
 async def step(parts) -> None:
-    """One step of a planner; another one may have been faster."""
+    """Run one planner step, ignoring `Fenced` if the other planner was faster."""
     try:
         await parts.planner.step()
     except Unavailable:
@@ -438,21 +428,20 @@ async def step(parts) -> None:
 
 
 async def finish(parts) -> None:
-    """Let a planner come to the end of what is published."""
+    """Run a planner until it has processed all published facts."""
     parts.planner.sweep()
     for _ in range(50):
         await step(parts)
 
 
 async def check(stage: Stage) -> None:
-    """Compare what is recorded with what follows from the facts themselves."""
     expected = set()
     holders: dict[str, str] = {}
     for numbered in stage.facts:
-        for each in addressees(numbered.fact):
-            if each.recipient is not None:
-                holders[each.key_id] = each.recipient
-            expected.add((numbered.seq, each.recipient or holders[each.key_id]))
+        for addressee in addressees(numbered.fact):
+            if addressee.recipient is not None:
+                holders[addressee.key_id] = addressee.recipient
+            expected.add((numbered.seq, addressee.recipient or holders[addressee.key_id]))
     recorded = []
     for registration in {fact.fact.registration.id for fact in stage.facts if fact.fact.registration}:
         for notice, *_ in await stage.notices.of_registration(registration):

@@ -1,4 +1,6 @@
-"""Several planners: one plans a partition, the others wait."""
+"""Tests for competing notice planners: one plans a partition, and the others stand by until its position
+stops advancing.
+"""
 
 from __future__ import annotations
 
@@ -9,30 +11,27 @@ from veltrix.adapters.memory import MemoryNotices
 
 
 class CountedNotices(MemoryNotices):
-    """Counts how often somebody looked at the inbox, and tried to move it."""
+    """A notice store that counts calls to `position` and `record`."""
 
     looks = 0
     tries = 0
 
     async def position(self, *args, **kwargs):
-        """Count, and say."""
         self.looks += 1
         return await super().position(*args, **kwargs)
 
     async def record(self, *args, **kwargs):
-        """Count, and record."""
         self.tries += 1
         return await super().record(*args, **kwargs)
 
 
 @pytest.fixture
 async def stage():
-    """A stage whose notices count."""
     return await Stage(notices=CountedNotices()).begin()
 
 
 async def met(stage):
-    """Two planners, the second of which was fenced by the first."""
+    """Return an event, the active planner, and a planner that it has fenced off."""
     event = await stage.event()
     await stage.register(event, "Ada")
     await stage.publish()
@@ -45,21 +44,19 @@ async def met(stage):
     return event, first, second
 
 
-async def test_who_was_fenced_leaves_the_partition_to_the_other(stage):
-    """While the position moves, the other planner does not try to record."""
+async def test_fenced_planner_does_not_write_while_the_other_advances(stage):
     event, first, second = await met(stage)
     for name in ("Eve", "Dan", "Kim"):
-        tries = stage.notices.tries
-        ada = await stage.register(event, name)
+        record_calls = stage.notices.tries
+        registration = await stage.register(event, name)
         await stage.publish()
         await first.plan()
         await second.plan()
-        assert stage.notices.tries == tries + 1
-        assert len(await stage.told(ada)) == 1
+        assert stage.notices.tries == record_calls + 1
+        assert len(await stage.told(registration)) == 1
 
 
-async def test_an_inbox_that_stands_still_is_taken_up(stage):
-    """If the planner is gone, the other one notices that facts wait and the position does not move."""
+async def test_standby_takes_over_when_the_position_stops_advancing(stage):
     event, _, second = await met(stage)
     await second.plan()
     dan = await stage.register(event, "Dan")
@@ -70,26 +67,24 @@ async def test_an_inbox_that_stands_still_is_taken_up(stage):
     kim = await stage.register(event, "Kim")
     await stage.publish()
     await second.plan()
-    assert len(await stage.told(kim)) == 1, "from there on it is this one's"
+    assert len(await stage.told(kim)) == 1, "the second planner now owns the partition"
 
 
-async def test_an_inbox_that_moves_is_left_alone_though_facts_wait(stage):
-    """A planner that is behind keeps its partition as long as the position moves between two checks."""
+async def test_standby_does_not_take_over_from_a_lagging_but_advancing_planner(stage):
     event, first, second = await met(stage)
     for name in ("Dan", "Kim", "Lea"):
         await stage.register(event, name)
         await stage.publish()
-        tries = stage.notices.tries
+        record_calls = stage.notices.tries
         await second.plan()
-        assert stage.notices.tries == tries
+        assert stage.notices.tries == record_calls
         await first.plan()
 
 
-async def test_hints_wake_nobody_who_stands_by(stage):
-    """Published facts of a partition that another process plans are ignored."""
+async def test_standby_ignores_facts_from_the_feed(stage):
     event, _, second = await met(stage)
     await stage.register(event, "Dan")
     second.planner.receive(stage.hint(stage.facts[-1:]))
-    looks = stage.notices.looks
+    position_reads = stage.notices.looks
     assert not await second.planner.step()
-    assert stage.notices.looks == looks
+    assert stage.notices.looks == position_reads

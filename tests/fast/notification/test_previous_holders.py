@@ -1,4 +1,7 @@
-"""A payer gets one mail whenever their money changes, also after they have transferred the tickets."""
+"""Tests that a payer is notified of changes to their money even after transferring the tickets.
+
+Ada buys and transfers to Bo either one ticket (`way="seat"`) or the whole registration (`way="all"`).
+"""
 
 import pytest
 
@@ -20,58 +23,56 @@ TO_PAYER = "What someone else paid is refunded to them."
 
 
 async def transferred(scene, way, paid_minor=4000, *, invoice=False):
-    """Bo's registration id, Ada's link and Bo's link."""
+    """Let Ada buy a ticket and transfer it, and return Bo's registration id, Ada's link and Bo's link."""
     registration, link = await scene.register("std", invoice=invoice)
     if paid_minor:
         await scene.pay(registration, paid_minor)
     return await scene.pass_on(way, link)
 
 
-async def mail_to_ada(scene, adas):
-    """It has only her link, and nothing of Bo."""
+async def mail_to_ada(scene, ada_link):
+    """Return Ada's mail, asserting that it has her link and does not name Bo."""
     mail = (await scene.mails())["ada"]
-    assert (link_in(mail), BO["name"] in mail) == (adas, False)
+    assert (link_in(mail), BO["name"] in mail) == (ada_link, False)
     return mail
 
 
 @BOTH_WAYS
-async def test_the_payer_follows_a_cancelled_occurrence_and_its_rebooking(way):
-    """They are notified of the cancellation, of the refund, and that it pays for another occurrence."""
+async def test_payer_is_notified_of_cancellation_refund_and_rebooking(way):
     async with a_scene() as scene:
         _, (scene.event, other_date, *_) = await a_course(scene.house, **EVENT)
-        _, adas, bos = await transferred(scene, way)
+        _, ada_link, bo_link = await transferred(scene, way)
         assert (await scene.house.organizer.post(f"/v1/events/{scene.event}/cancel")).is_success
-        assert "A date you paid for is cancelled" in await mail_to_ada(scene, adas)
+        assert "A date you paid for is cancelled" in await mail_to_ada(scene, ada_link)
         body = {"action": "return_money", "at_once": True}
         path, headers = f"/v1/events/{scene.event}/actions", {"idempotency-key": strong_key()}
         assert (await scene.house.organizer.post(path, json=body, headers=headers)).is_success
 
         async def is_owed():
-            return "You get €40 back" in await scene.page("ada", adas)
+            return "You get €40 back" in await scene.page("ada", ada_link)
 
         await eventually(is_owed)
-        assert "To be refunded: €40" in await mail_to_ada(scene, adas)
-        await take(scene.house, bos, other_date)
+        assert "To be refunded: €40" in await mail_to_ada(scene, ada_link)
+        await take(scene.house, bo_link, other_date)
         sent = await scene.mails()
         assert "This date replaces the one on" in sent["bo"]
-        assert ("now covers other tickets" in sent["ada"], link_in(sent["ada"])) == (True, adas)
+        assert ("now covers other tickets" in sent["ada"], link_in(sent["ada"])) == (True, ada_link)
 
 
 @BOTH_WAYS
 async def test_the_payer_is_notified_when_all_later_occurrences_are_cancelled(way):
-    """The mail about the series leads to their order, and does not offer them another occurrence."""
     async with a_scene() as scene:
         series, (scene.event, *_) = await a_course(scene.house, **EVENT)
-        _, adas, _ = await transferred(scene, way)
+        _, ada_link, _ = await transferred(scene, way)
         body = {"event": scene.event, "what": "cancel"}
         assert (await scene.house.organizer.post(f"/v1/series/{series}/changes", json=body)).is_success
         await settled(scene.house, series)
         (text,) = [text for to, _, text in letters(scene.house) if to == ADA["email"]]
-        assert (link_in(text), "another date" in text) == (adas, False)
+        assert (link_in(text), "another date" in text) == (ada_link, False)
 
 
 async def test_a_buyer_who_kept_a_ticket_gets_only_the_holders_mail_about_a_cancelled_event():
-    """A previous holder who never paid gets none."""
+    """A previous holder who never paid gets no mail."""
     async with a_scene() as scene:
         await transferred(scene, "all")
         await scene.register("std", invoice=False)
@@ -85,67 +86,64 @@ async def test_a_buyer_who_kept_a_ticket_gets_only_the_holders_mail_about_a_canc
 
 @BOTH_WAYS
 async def test_the_payer_is_notified_of_undecided_money_and_the_holder_of_who_gets_it(way):
-    """Without refund terms, the organizer decides."""
+    """Without refund terms, the organizer decides on the refund."""
     async with a_scene(refund_steps=[]) as scene:
-        _, adas, bos = await transferred(scene, way)
-        await scene.post(bos, "cancel")
+        _, ada_link, bo_link = await transferred(scene, way)
+        await scene.post(bo_link, "cancel")
         sent = await scene.mails()
-        assert ("Refund not decided yet: €40" in sent["ada"], link_in(sent["ada"])) == (True, adas)
+        assert ("Refund not decided yet: €40" in sent["ada"], link_in(sent["ada"])) == (True, ada_link)
         assert (MAILED_TO_PAYER in sent["bo"], MAILED_TO_PAYER in sent["ada"]) == (True, False)
-        assert TO_PAYER in await scene.page("bo", bos)
+        assert TO_PAYER in await scene.page("bo", bo_link)
 
 
 @BOTH_WAYS
 async def test_the_payer_is_notified_of_their_later_payment(way):
-    """The new holder gets the confirmation."""
     async with a_scene() as scene:
         registration, link = await scene.register("std")
-        _, adas, _ = await scene.pass_on(way, link)
+        _, ada_link, _ = await scene.pass_on(way, link)
         await scene.post(registration, "payments", {"amount_minor": 4000})
-        assert "We’ve received a payment" in await mail_to_ada(scene, adas)
+        assert "We’ve received a payment" in await mail_to_ada(scene, ada_link)
 
 
 @BOTH_WAYS
-async def test_the_order_page_has_the_present_occurrence(way):
-    """The invoice has it too."""
+async def test_payers_order_page_shows_the_rebooked_date(way):
     async with a_scene() as scene:
         _, (scene.event, other_date, *_) = await a_course(scene.house, **EVENT)
-        _, adas, bos = await transferred(scene, way)
-        await take(scene.house, bos, other_date)
-        page = await scene.page("ada", adas)
+        _, ada_link, bo_link = await transferred(scene, way)
+        await take(scene.house, bo_link, other_date)
+        page = await scene.page("ada", ada_link)
         assert "25 March 2031" in page
         assert way == "seat" or "18 March 2031" not in page
 
 
-async def test_a_credit_note_leads_to_the_present_registration():
-    """Its mail does not show the occurrence that was left."""
+async def test_credit_note_mail_links_to_the_rebooked_registration():
     async with a_scene() as scene:
         _, (scene.event, other_date, *_) = await a_course(scene.house, **EVENT)
         registration, link = await scene.register("std")
         await scene.pay(registration, 4000)
-        present = link_in((await take(scene.house, link, other_date)).headers["location"])
+        current = link_in((await take(scene.house, link, other_date)).headers["location"])
         await scene.document_mailed(link, 3)
-        await scene.post(present, "cancel")
+        await scene.post(current, "cancel")
         await scene.document_mailed(link, 4)
         mail = next(mail for mail in scene.seen["ada"] if "/invoices/4/" in mail)
-        assert (link_in(mail), "18 March" in mail) == (present, False)
-        assert "/invoices/4/" in (await scene.house.public.get(f"/r/{present}/invoice")).text
+        assert (link_in(mail), "18 March" in mail) == (current, False)
+        assert "/invoices/4/" in (await scene.house.public.get(f"/r/{current}/invoice")).text
 
 
-async def test_a_transferred_pass_is_called_a_card_and_its_refund_goes_to_the_payer():
+async def test_transferred_pass_is_called_a_pass_and_is_refunded_to_the_payer():
     """A pass has neither a code for the door nor a date."""
     async with a_scene() as scene:
         _, scene.event = await a_sale(scene.house)
         link = await a_card(scene.house, scene.event)
         await eventually(scene.has_sent_all)
         scene.mailbox.sent.clear()
-        _, adas, bos = await scene.pass_on("all", scene.house.signer.read_link(link).registration)
+        _, ada_link, bo_link = await scene.pass_on("all", scene.house.signer.read_link(link).registration)
         assert "has given you a pass" in scene.seen["bo"][-1]
         assert "QR code" not in scene.seen["bo"][-1] + scene.seen["ada"][-1]
-        page = await scene.page("ada", adas)
+        page = await scene.page("ada", ada_link)
         assert ("2031" in page, "ickets" in page) == (False, False), page
-        assert TO_PAYER in (await scene.house.public.get(f"/r/{bos}/withdraw?lang=en")).text
-        await scene.house.public.post(f"/r/{bos}/withdraw", data=BO | {"key": strong_key()})
+        assert TO_PAYER in (await scene.house.public.get(f"/r/{bo_link}/withdraw?lang=en")).text
+        await scene.house.public.post(f"/r/{bo_link}/withdraw", data=BO | {"key": strong_key()})
         assert MAILED_TO_PAYER in (await scene.mails())["bo"]
 
 
@@ -157,27 +155,24 @@ async def my_tickets(house, person):
 
 @BOTH_WAYS
 @pytest.mark.parametrize(("paid_minor", "invoice"), [(4000, False), (0, True), (0, False)])
-async def test_my_tickets_has_an_order_with_money_or_an_invoice(way, paid_minor, invoice):
-    """It has nothing of the new holder."""
+async def test_my_tickets_mail_lists_a_transferred_order_only_if_paid_or_invoiced(way, paid_minor, invoice):
     async with a_scene() as scene:
-        _, adas, _ = await transferred(scene, way, paid_minor, invoice=invoice)
+        _, ada_link, _ = await transferred(scene, way, paid_minor, invoice=invoice)
         links = [link_in(text) for text in await my_tickets(scene.house, ADA)]
-        assert links == ([adas] if paid_minor or invoice else [])
+        assert links == ([ada_link] if paid_minor or invoice else [])
 
 
 @BOTH_WAYS
-async def test_my_tickets_has_the_order_of_a_holder_in_between(way):
-    """Bo paid for the ticket that he got, and transferred it again."""
+async def test_my_tickets_mail_lists_the_order_of_an_intermediate_holder_who_paid(way):
     async with a_scene() as scene:
-        received, _, bos = await transferred(scene, way, 0)
+        received, _, bo_link = await transferred(scene, way, 0)
         await scene.pay(received, 4000)
-        await scene.post(bos, "transfer", {"contact": {"name": "Cy", "email": "cy@example.org"}})
+        await scene.post(bo_link, "transfer", {"contact": {"name": "Cy", "email": "cy@example.org"}})
         order_link = link_in((await scene.mails())["bo"])
         assert [link_in(text) for text in await my_tickets(scene.house, BO)] == [order_link]
 
 
-async def test_an_invoice_calls_the_fee_for_a_cheaper_ticket_so():
-    """Nothing was cancelled, until the ticket is."""
+async def test_invoice_distinguishes_a_downgrade_fee_from_a_cancellation_fee():
     async with a_scene() as scene:
         registration, link = await scene.register("box")
         await scene.pay(registration, 7400)
@@ -194,14 +189,14 @@ async def test_an_invoice_calls_the_fee_for_a_cheaper_ticket_so():
 
 
 async def test_a_corrected_address_gets_no_request_to_pay_for_a_cancelled_occurrence():
-    """The registration that was left there is still held."""
+    """After the rebooking, the original registration is still held."""
     async with a_scene() as scene:
         _, (scene.event, other_date, *_) = await a_course(scene.house, **EVENT)
         _, link = await scene.register("std", invoice=False)
         await scene.house.organizer.post(f"/v1/events/{scene.event}/cancel")
         await scene.mails()
-        present = (await scene.post(link, "other-dates", {"event": other_date}))["registration"]
+        current = (await scene.post(link, "other-dates", {"event": other_date}))["registration"]
         await scene.mails()
-        await scene.pay(present, 4000)
-        await scene.house.organizer.patch(f"/v1/registrations/{present}", json={"contact": BO})
+        await scene.pay(current, 4000)
+        await scene.house.organizer.patch(f"/v1/registrations/{current}", json={"contact": BO})
         assert "25 March 2031" in (await scene.mails())["bo"]

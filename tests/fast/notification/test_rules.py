@@ -1,4 +1,7 @@
-"""Which fact leads to which notice for whom."""
+"""Tests for the rules that map each ledger fact to notice kinds and recipients.
+
+The contact is the person who registered; a guest holds a single ticket of the registration.
+"""
 
 from __future__ import annotations
 
@@ -27,12 +30,12 @@ CONTACT = ("key_contact", "contact")
 
 
 def box(key_id: str) -> EncryptedPayload:
-    """A box under this key."""
+    """Return an empty encrypted payload under this key."""
     return EncryptedPayload(key_id, "cmd_" + "1" * 32, 1, b"")
 
 
 def registration(status: RegistrationStatus = RegistrationStatus.CONFIRMED, *seats: Seat) -> Registration:
-    """A registration of `contact` with one seat, unless more are given."""
+    """Return a registration with these tickets, by default a single one."""
     return Registration(
         "reg_" + "a" * 32,
         EVENT,
@@ -46,17 +49,18 @@ def registration(status: RegistrationStatus = RegistrationStatus.CONFIRMED, *sea
     )
 
 
-def fact(kind: FactKind, about: Registration | None = None, **more: object) -> Fact:
-    """A fact about a registration."""
-    made = Fact(kind, EVENT, "org_1", about)
-    for name, value in more.items():
-        setattr(made, name, value)
-    return made
+def fact(kind: FactKind, about: Registration | None = None, **fields: object) -> Fact:
+    new_fact = Fact(kind, EVENT, "org_1", about)
+    for name, value in fields.items():
+        setattr(new_fact, name, value)
+    return new_fact
 
 
-def told(of: Fact) -> list[tuple[str, str, str | None]]:
-    """(kind, key, recipient) of everyone whom a fact concerns."""
-    return [(str(each.kind), each.key_id, each.recipient) for each in addressees(of)]
+def told(source_fact: Fact) -> list[tuple[str, str, str | None]]:
+    """Return the notice kind, key id and recipient for each addressee of the fact."""
+    return [
+        (str(addressee.kind), addressee.key_id, addressee.recipient) for addressee in addressees(source_fact)
+    ]
 
 
 SAID = {
@@ -84,55 +88,49 @@ SAID = {
 
 
 @pytest.mark.parametrize("kind", FactKind)
-def test_every_fact_tells_its_contact_or_nobody(kind):
-    """Each kind of fact has exactly one notice for the contact, or none: a new kind must be decided on."""
+def test_each_fact_kind_has_at_most_one_notice_for_the_contact(kind):
     expected = [(SAID[kind], *CONTACT)] if kind in SAID else []
     assert told(fact(kind, registration())) == expected
 
 
-def test_a_promotion_says_what_it_led_to():
-    """One who is promoted to a hold is asked to confirm, not told that all is done."""
+def test_promotion_to_a_hold_has_its_own_notice_kind():
     held = fact(FactKind.REGISTRATION_PROMOTED, registration(RegistrationStatus.HELD))
     assert told(held) == [("promoted_held", *CONTACT)]
 
 
-def test_a_transfer_tells_both():
-    """The new holder and the former one are told, each under their own key."""
+def test_transfer_notifies_the_new_and_the_former_holder():
     before = replace(registration(), person="former", box=box("key_former"))
-    of = fact(FactKind.REGISTRATION_TRANSFERRED, registration(), previous=before, person="contact")
-    assert told(of) == [("received", *CONTACT), ("handed_over", "key_former", "former")]
+    source_fact = fact(FactKind.REGISTRATION_TRANSFERRED, registration(), previous=before, person="contact")
+    assert told(source_fact) == [("received", *CONTACT), ("handed_over", "key_former", "former")]
 
 
-def test_a_transfer_to_oneself_is_told_once():
-    """One person gets one notice of one fact: that of the new link."""
-    of = fact(
+def test_transfer_to_oneself_gives_one_notice():
+    source_fact = fact(
         FactKind.REGISTRATION_TRANSFERRED,
         replace(registration(), box=box("key_new")),
         previous=registration(),
     )
-    assert told(of) == [("received", "key_new", "contact")]
+    assert told(source_fact) == [("received", "key_new", "contact")]
 
 
 SINGLE = Seat(2, "std", 0, "EUR", holder=2, box=box("key_guest"))
 
 
-def test_a_seat_that_changes_hands_tells_guest_and_contact():
-    """The one who gets a seat has a ticket of their own; the contact hears that it is gone."""
-    of = fact(
+def test_ticket_transfer_notifies_guest_and_contact():
+    source_fact = fact(
         FactKind.REGISTRATION_TRANSFERRED,
         registration(RegistrationStatus.CONFIRMED, Seat(1, "std", 0, "EUR"), SINGLE),
         seat=2,
         person="guest",
     )
-    assert told(of) == [("ticket", "key_guest", "guest"), ("seat_handed_over", *CONTACT)]
+    assert told(source_fact) == [("ticket", "key_guest", "guest"), ("seat_handed_over", *CONTACT)]
 
 
-def test_a_seat_that_changes_hands_again_tells_the_former_guest():
-    """Where the fact has the former state, whoever held the seat before hears that it is gone."""
+def test_second_ticket_transfer_also_notifies_the_former_guest():
     before = registration(RegistrationStatus.CONFIRMED, Seat(1, "std", 0, "EUR"), SINGLE)
     after = replace(before, seats=(before.seats[0], replace(SINGLE, holder=3, box=box("key_second"))))
-    of = fact(FactKind.REGISTRATION_TRANSFERRED, after, seat=2, person="second", previous=before)
-    assert told(of) == [
+    source_fact = fact(FactKind.REGISTRATION_TRANSFERRED, after, seat=2, person="second", previous=before)
+    assert told(source_fact) == [
         ("ticket", "key_second", "second"),
         ("seat_handed_over", *CONTACT),
         ("ticket_withdrawn", "key_guest", None),
@@ -140,7 +138,7 @@ def test_a_seat_that_changes_hands_again_tells_the_former_guest():
 
 
 @pytest.mark.parametrize(
-    ("kind", "seat", "said"),
+    ("kind", "seat", "expected_kind"),
     [
         (FactKind.REGISTRATION_CONFIRMED, None, "ticket"),
         (FactKind.REGISTRATION_PROMOTED, None, "ticket"),
@@ -154,11 +152,12 @@ def test_a_seat_that_changes_hands_again_tells_the_former_guest():
         (FactKind.REGISTRATION_CHANGED, None, None),
     ],
 )
-def test_the_holder_of_a_single_seat_hears_of_their_ticket(kind, seat, said):
-    """Facts that make or unmake the ticket of a seat that was passed on reach its holder, others do not."""
-    about = registration(RegistrationStatus.CONFIRMED, Seat(1, "std", 0, "EUR"), SINGLE)
-    others = [each for each in told(fact(kind, about, seat=seat)) if each[1] != "key_contact"]
-    assert others == ([] if said is None else [(said, "key_guest", None)])
+def test_holder_of_a_transferred_ticket_is_notified_only_about_that_ticket(kind, seat, expected_kind):
+    order = registration(RegistrationStatus.CONFIRMED, Seat(1, "std", 0, "EUR"), SINGLE)
+    guest_notices = [
+        addressee for addressee in told(fact(kind, order, seat=seat)) if addressee[1] != "key_contact"
+    ]
+    assert guest_notices == ([] if expected_kind is None else [(expected_kind, "key_guest", None)])
 
 
 GUEST = Seat(2, "std", 0, "EUR", box=box("key_guest"), person="guest")
@@ -166,7 +165,7 @@ WORKSHOP = Seat(3, "workshop", 0, "EUR", addon=AddOn(2, 7, AddOnStatus.GIVEN))
 
 
 @pytest.mark.parametrize(
-    ("kind", "seat", "said"),
+    ("kind", "seat", "expected_kind"),
     [
         (FactKind.REGISTRATION_CONFIRMED, None, "ticket"),
         (FactKind.REGISTRATION_WAITLISTED, None, "ticket"),
@@ -181,49 +180,45 @@ WORKSHOP = Seat(3, "workshop", 0, "EUR", addon=AddOn(2, 7, AddOnStatus.GIVEN))
         (FactKind.REGISTRATION_HOLD_EXTENDED, None, None),
     ],
 )
-def test_attendees_with_their_own_address_hear_of_their_ticket(kind, seat, said):
-    """They are told what happens to their ticket and its add-ons, but nothing of others' and of payments."""
-    about = registration(RegistrationStatus.CONFIRMED, Seat(1, "std", 0, "EUR"), GUEST, WORKSHOP)
-    others = [each for each in told(fact(kind, about, seat=seat)) if each[1] != "key_contact"]
-    assert others == ([] if said is None else [(said, "key_guest", "guest")])
+def test_guest_is_notified_only_about_their_ticket_and_its_addons(kind, seat, expected_kind):
+    order = registration(RegistrationStatus.CONFIRMED, Seat(1, "std", 0, "EUR"), GUEST, WORKSHOP)
+    guest_notices = [
+        addressee for addressee in told(fact(kind, order, seat=seat)) if addressee[1] != "key_contact"
+    ]
+    assert guest_notices == ([] if expected_kind is None else [(expected_kind, "key_guest", "guest")])
 
 
 @pytest.mark.parametrize("kind", [FactKind.REGISTRATION_HELD, FactKind.REGISTRATION_EXPIRED])
-def test_attendees_hear_of_holds_that_last_for_days(kind):
-    """They are told of a hold, and of its end, if it waits for a transfer, and not while the contact pays."""
+def test_guest_is_notified_only_of_holds_that_await_a_bank_transfer(kind):
     status = RegistrationStatus.HELD if kind is FactKind.REGISTRATION_HELD else RegistrationStatus.EXPIRED
-    short = registration(status, Seat(1, "std", 0, "EUR"), GUEST)
-    assert len(told(fact(kind, short))) == 1
-    long = replace(short, payment=Payment(PaymentMethod.TRANSFER))
-    assert [recipient for _, _, recipient in told(fact(kind, long))] == ["contact", "guest"]
+    short_hold = registration(status, Seat(1, "std", 0, "EUR"), GUEST)
+    assert len(told(fact(kind, short_hold))) == 1
+    long_hold = replace(short_hold, payment=Payment(PaymentMethod.TRANSFER))
+    assert [recipient for _, _, recipient in told(fact(kind, long_hold))] == ["contact", "guest"]
 
 
-def test_an_unpaid_addon_concerns_its_attendee():
-    """Only the attendee whose add-on was given back is told, beside the contact."""
+def test_expired_addon_notifies_only_the_contact_and_its_attendee():
     lost = replace(WORKSHOP, active=False, addon=AddOn(2, 7, AddOnStatus.EXPIRED))
     other = replace(GUEST, number=4, box=box("key_other"), person="other")
-    about = registration(RegistrationStatus.CONFIRMED, Seat(1, "std", 0, "EUR"), GUEST, lost, other)
-    assert told(fact(FactKind.ADDON_EXPIRED, about)) == [
+    order = registration(RegistrationStatus.CONFIRMED, Seat(1, "std", 0, "EUR"), GUEST, lost, other)
+    assert told(fact(FactKind.ADDON_EXPIRED, order)) == [
         ("addon_expired", *CONTACT),
         ("addon_expired", "key_guest", "guest"),
     ]
 
 
-def test_who_changes_their_own_data_is_told_alone():
-    """A change by the link of a single ticket concerns its attendee, and not the contact."""
-    about = registration(RegistrationStatus.CONFIRMED, Seat(1, "std", 0, "EUR"), GUEST)
-    assert told(fact(FactKind.REGISTRATION_CHANGED, about, seat=2)) == [("changed", "key_guest", "guest")]
+def test_guest_changing_their_own_data_is_the_only_one_notified():
+    order = registration(RegistrationStatus.CONFIRMED, Seat(1, "std", 0, "EUR"), GUEST)
+    assert told(fact(FactKind.REGISTRATION_CHANGED, order, seat=2)) == [("changed", "key_guest", "guest")]
 
 
 def test_contact_and_attendee_in_one_person_get_one_notice():
-    """Whoever registers themselves under their own address gets the contact's notice."""
-    theirs = replace(GUEST, person="contact")
-    about = registration(RegistrationStatus.CONFIRMED, theirs)
-    assert told(fact(FactKind.REGISTRATION_CONFIRMED, about)) == [("confirmed", *CONTACT)]
+    own_ticket = replace(GUEST, person="contact")
+    order = registration(RegistrationStatus.CONFIRMED, own_ticket)
+    assert told(fact(FactKind.REGISTRATION_CONFIRMED, order)) == [("confirmed", *CONTACT)]
 
 
 def event(status: EventStatus = EventStatus.OPEN) -> Event:
-    """An event after a fact."""
     return Event(EVENT, "org_1", event_spec(), "key_hash", 0, 0, status)
 
 
@@ -237,52 +232,50 @@ def event(status: EventStatus = EventStatus.OPEN) -> Event:
         (None, EventStatus.OPEN, None),
     ],
 )
-def test_a_change_of_time_or_place_is_told_to_everyone(reason, status, expected):
-    """Everyone hears of another time or place, nobody of another description or of a draft."""
-    of = fact(FactKind.EVENT_CHANGED, event_after=event(status), reason=reason)
-    assert fan_out(of) == expected
-    assert addressees(of) == []
+def test_only_time_or_venue_changes_of_published_events_notify_everyone(reason, status, expected):
+    source_fact = fact(FactKind.EVENT_CHANGED, event_after=event(status), reason=reason)
+    assert fan_out(source_fact) == expected
+    assert addressees(source_fact) == []
 
 
-def test_a_cancelled_event_is_told_to_everyone():
-    """One fact, whatever the size of the event."""
-    of = fact(FactKind.EVENT_CANCELLED, event_after=event(EventStatus.CANCELLED))
-    assert fan_out(of) is NoticeKind.EVENT_CANCELLED
+def test_event_cancellation_notifies_everyone():
+    source_fact = fact(FactKind.EVENT_CANCELLED, event_after=event(EventStatus.CANCELLED))
+    assert fan_out(source_fact) is NoticeKind.EVENT_CANCELLED
 
 
 @pytest.mark.parametrize(
-    ("told", "changed", "cancelled"),
+    ("announced", "changed", "cancelled"),
     [
         (None, NoticeKind.EVENT_CHANGED, NoticeKind.EVENT_CANCELLED),
         (Told.CHANGE, None, NoticeKind.EVENT_CANCELLED),
         (Told.CANCELLATION, None, None),
     ],
 )
-def test_nobody_is_told_twice_what_a_series_tells_itself(told, changed, cancelled):
-    """It tells of a change of many dates with one mail. A date that is cancelled later is told as usual."""
+def test_change_announced_by_the_series_is_not_announced_again(announced, changed, cancelled):
+    """A series sends one mail for a change to many dates."""
     after = event()
-    after = replace(after, spec=replace(after.spec, series=OfSeries("srs_1", told)))
+    after = replace(after, spec=replace(after.spec, series=OfSeries("srs_1", announced)))
     assert fan_out(fact(FactKind.EVENT_CHANGED, event_after=after, reason="venue")) == changed
     assert fan_out(fact(FactKind.EVENT_CANCELLED, event_after=after)) == cancelled
 
 
-def test_everyone_of_a_registration_is_its_contact_and_its_single_holders():
-    """A seat that was cancelled has no holder any more."""
-    gone = replace(SINGLE, number=3, active=False, box=box("key_gone"))
-    about = registration(RegistrationStatus.CONFIRMED, Seat(1, "std", 0, "EUR"), SINGLE, gone)
-    found = [(each.key_id, each.recipient) for each in everyone(about, NoticeKind.EVENT_CANCELLED)]
-    assert found == [CONTACT, ("key_guest", None)]
+def test_fan_out_reaches_the_contact_and_holders_of_active_tickets():
+    cancelled_ticket = replace(SINGLE, number=3, active=False, box=box("key_gone"))
+    order = registration(RegistrationStatus.CONFIRMED, Seat(1, "std", 0, "EUR"), SINGLE, cancelled_ticket)
+    recipients = [
+        (addressee.key_id, addressee.recipient) for addressee in everyone(order, NoticeKind.EVENT_CANCELLED)
+    ]
+    assert recipients == [CONTACT, ("key_guest", None)]
 
 
-def test_only_an_erasure_erases():
-    """The fact names event and person; no other fact does."""
+def test_only_person_erased_facts_count_as_erasures():
     assert erased(fact(FactKind.PERSON_ERASED, person="p")) == (EVENT, "p")
     assert erased(fact(FactKind.REGISTRATION_CHANGED, registration(), person="p")) is None
 
 
 @pytest.mark.parametrize("method", [PaymentMethod.ONLINE, PaymentMethod.TRANSFER])
 def test_a_companion_gets_no_mail_while_the_contact_pays_online(method):
-    """A bank transfer takes days, so they hear of that reservation."""
+    """A bank transfer takes days, so the companion is notified of that reservation."""
     order = registration(RegistrationStatus.HELD, Seat(1, "std", 900, "EUR"), replace(SINGLE, person="guest"))
     notices = told(fact(FactKind.REGISTRATION_HELD, replace(order, payment=Payment(method))))
     assert (("ticket", "key_guest", "guest") in notices) == (method is PaymentMethod.TRANSFER)

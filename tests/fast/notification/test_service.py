@@ -1,4 +1,4 @@
-"""The whole service: start, work and stop."""
+"""Tests for starting, running and stopping the complete notification service."""
 
 from __future__ import annotations
 
@@ -19,7 +19,7 @@ from veltrix.ports.notification.channel import Attempt, Mail
 
 
 class Watched(MemoryMailbox):
-    """A mailbox that says when so many mails are there."""
+    """A mailbox that sets `full` once the expected number of mails has been sent."""
 
     def __init__(self, expected: int) -> None:
         super().__init__()
@@ -27,7 +27,6 @@ class Watched(MemoryMailbox):
         self.full = asyncio.Event()
 
     async def send(self, mail: Mail) -> Attempt:
-        """Send, and look whether that was the last one."""
         attempt = await super().send(mail)
         if len(self.sent) >= self.expected:
             self.full.set()
@@ -35,7 +34,7 @@ class Watched(MemoryMailbox):
 
 
 def service(stage: Stage, requests_first=lambda: False, **changes) -> NotificationService:
-    """A service on this stage, whose time its store has."""
+    """Return a service whose notice store uses the test environment's clock."""
     store: Any = stage.notices
     store.now_ms = stage.now_ms
     return NotificationService(
@@ -56,8 +55,7 @@ def _ready(running: NotificationService) -> bool:
     return running.ready
 
 
-async def test_from_published_facts_to_mails(tmp_path):
-    """What is published reaches everybody's mailbox, and after a stop the next start goes on where it was."""
+async def test_service_mails_published_facts_and_resumes_after_a_restart(tmp_path):
     mailbox = Watched(30)
     store = await SqliteNotices.open(tmp_path / "notices.db")
     stage = await Stage(notices=store, mailbox=mailbox).begin()
@@ -85,61 +83,58 @@ async def test_from_published_facts_to_mails(tmp_path):
     await store.close()
 
 
-async def test_two_services_on_one_store_tell_everybody_once(tmp_path):
-    """Two processes share the work: nobody gets a mail twice."""
+async def test_two_services_on_one_store_send_each_mail_once(tmp_path):
     mailbox = Watched(100)
     store = await SqliteNotices.open(tmp_path / "notices.db")
     stage = await Stage(notices=store, mailbox=mailbox).begin()
     event = await stage.event(event_spec(pools=(PoolSpec("main", 200),)))
     services = [service(stage), service(stage)]
-    for each in services:
-        await each.start()
+    for instance in services:
+        await instance.start()
     for number in range(100):
         await stage.register(event, f"P{number}")
         await stage.publish(stage.facts[-1:])
     await asyncio.wait_for(mailbox.full.wait(), 10)
-    for each in services:
-        await each.stop()
+    for instance in services:
+        await instance.stop()
     assert len(mailbox.tries) == 100
     await store.close()
 
 
-@pytest.mark.parametrize("many", [False, True], ids=["few", "too many to keep"])
-async def test_planning_waits_while_requests_go_first(monkeypatch, many):
-    """Nobody waits for it, unless memory is full."""
-    if many:
+@pytest.mark.parametrize("cache_full", [False, True], ids=["few", "too many to keep"])
+async def test_planning_yields_to_requests_unless_the_fact_cache_is_full(monkeypatch, cache_full):
+    if cache_full:
         monkeypatch.setattr(limits, "NOTICE_RECENT_MAX", 1)
     mailbox = Watched(1)
     stage = await Stage(mailbox=mailbox).begin()
     event = await stage.event()
     await stage.publish()
-    asked, crowd = asyncio.Event(), True
+    polled, is_busy = asyncio.Event(), True
 
     def requests_first() -> bool:
-        asked.set()
-        return crowd
+        polled.set()
+        return is_busy
 
     running = service(stage, requests_first)
     await running.start()
-    await asyncio.wait_for(asked.wait(), 10)
+    await asyncio.wait_for(polled.wait(), 10)
     before = await stage.notices.position(0)
     await stage.register(event)
     await stage.publish()
-    for _ in range(0 if many else 3):
-        asked.clear()
-        await asyncio.wait_for(asked.wait(), 10)
+    for _ in range(0 if cache_full else 3):
+        polled.clear()
+        await asyncio.wait_for(polled.wait(), 10)
         assert await stage.notices.position(0) == before
-    crowd = many
+    is_busy = cache_full
     await asyncio.wait_for(mailbox.full.wait(), 10)
     await running.stop()
 
 
-async def test_it_is_not_settled_while_something_is_owed():
-    """A fact that is not planned, a job that is not done and a notice that is not sent each count."""
+async def test_service_is_not_settled_while_facts_are_unprocessed():
     stage = await Stage().begin()
     event = await stage.event()
-    quiet = service(stage)
-    assert not await quiet.settled()
+    unstarted = service(stage)
+    assert not await unstarted.settled()
     await stage.register(event)
     await stage.publish()
     mailbox = stage.mailbox = Watched(1)
@@ -153,20 +148,19 @@ async def test_it_is_not_settled_while_something_is_owed():
 
 
 @pytest.mark.parametrize(
-    "wrong", [{"sender": "nobody"}, {"sender": "A <a@b\r\nBcc: c@d>"}, {"reply_to": "not an address"}]
+    "invalid_setting",
+    [{"sender": "nobody"}, {"sender": "A <a@b\r\nBcc: c@d>"}, {"reply_to": "not an address"}],
 )
-async def test_wrong_addresses_are_told_at_once(wrong):
-    """An invalid sender is an error when the service is created, not when a mail is due."""
+async def test_invalid_sender_or_reply_to_fails_at_construction(invalid_setting):
     stage = await Stage().begin()
     with pytest.raises(ValueError, match=r"not a valid (sender|address)"):
-        service(stage, **wrong)
+        service(stage, **invalid_setting)
 
 
 @pytest.mark.parametrize("name", ["EncryptedPayload office", "Büro für Karten", ""])
-def test_answers_go_to_somebody_with_a_name(name):
-    """Who is written to sees the name that the operator gave the address for answers."""
+def test_reply_to_keeps_its_display_name(name):
     header = settings(reply_to=f"{name} <office@example.org>").mail_sender().reply_to
     assert header is not None
-    read = message_from_string(f"Reply-To: {header}\r\n\r\n", policy=policy.default)["reply-to"]
-    (answers,) = read.addresses
-    assert (answers.display_name, answers.addr_spec) == (name, "office@example.org")
+    parsed = message_from_string(f"Reply-To: {header}\r\n\r\n", policy=policy.default)["reply-to"]
+    (address,) = parsed.addresses
+    assert (address.display_name, address.addr_spec) == (name, "office@example.org")

@@ -1,4 +1,7 @@
-"""The time by the store's clock, whatever this process' own one says."""
+"""Tests for `SharedClock`, which follows the notice store's time instead of the local clock.
+
+`agree()` synchronizes it with the store.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +19,9 @@ ANSWER_MS = round(limits.NOTICE_CLOCK_ANSWER_S * 1000)
 
 
 class Store:
-    """A store whose clock is `ahead_ms` of the process' own; its answers take a while each way."""
+    """A store whose clock is `ahead_ms` ahead of the local one, with configurable request and response
+    latency.
+    """
 
     def __init__(self, ahead_ms: int = 0) -> None:
         self.own = ManualClock()
@@ -27,26 +32,25 @@ class Store:
         self.clock = SharedClock(self.own, self.now_ms)
 
     async def now_ms(self) -> int:
-        """Its time, at the moment when the question is there."""
+        """Return the store's time at the moment the request arrives."""
         self.asked += 1
         if self.away:
             raise Unavailable("the store is away")
-        there_ms, back_ms = self.ways_ms
-        self.own.ms += there_ms
-        told_ms = self.own.ms + self.ahead_ms
-        self.own.ms += back_ms
-        return told_ms
+        request_ms, response_ms = self.ways_ms
+        self.own.ms += request_ms
+        store_ms = self.own.ms + self.ahead_ms
+        self.own.ms += response_ms
+        return store_ms
 
     async def off_ms(self) -> int:
-        """How far the shared clock is from the store's, once that was asked again."""
+        """Synchronize again, and return the shared clock's offset from the store's clock."""
         self.own.ms += FRESH_MS
         await self.clock.agree()
         return self.clock.now_ms() - self.own.ms - self.ahead_ms
 
 
 @pytest.mark.parametrize("ahead_ms", [0, 3 * MINUTE_MS, -3 * MINUTE_MS])
-async def test_the_store_is_right(ahead_ms):
-    """Minutes ahead or behind: the time is the store's, and goes on between two questions."""
+async def test_clock_follows_the_store_and_advances_between_syncs(ahead_ms):
     store = Store(ahead_ms)
     await store.clock.agree()
     assert store.clock.now_ms() == NOW_MS + ahead_ms
@@ -55,8 +59,7 @@ async def test_the_store_is_right(ahead_ms):
     assert store.clock.monotonic_s() == store.own.monotonic_s()
 
 
-async def test_it_is_asked_now_and_then():
-    """Who agrees before each claim asks every few seconds, and then follows a clock that was put forward."""
+async def test_store_is_queried_only_when_the_last_sync_is_stale():
     store = Store()
     for _ in range(3):
         await store.clock.agree()
@@ -66,28 +69,25 @@ async def test_it_is_asked_now_and_then():
     assert store.asked == 2
 
 
-async def test_it_is_as_exact_as_answers_are_quick():
-    """Off by no more than a slow answer took, whichever way was slow; the next quick one puts that right."""
+async def test_error_is_bounded_by_the_round_trip_time():
     store = Store(MINUTE_MS)
-    for ways_ms in ((900, 0), (0, 900), (500, 400)):
-        store.ways_ms = ways_ms
-        assert abs(await store.off_ms()) <= sum(ways_ms)
+    for latencies_ms in ((900, 0), (0, 900), (500, 400)):
+        store.ways_ms = latencies_ms
+        assert abs(await store.off_ms()) <= sum(latencies_ms)
     store.ways_ms = (2, 0)
     assert abs(await store.off_ms()) <= 2
 
 
-async def test_jitter_does_not_move_it():
-    """While answers fit what is known, the time goes on like the own clock, no faster and no slower."""
+async def test_latency_jitter_does_not_move_the_clock():
     store = Store(MINUTE_MS)
-    off_ms = {await store.off_ms()}
-    for ways_ms in ((5, 0), (0, 7), (300, 20), (1, 400)):
-        store.ways_ms = ways_ms
-        off_ms.add(await store.off_ms())
-    assert off_ms == {0}
+    errors_ms = {await store.off_ms()}
+    for latencies_ms in ((5, 0), (0, 7), (300, 20), (1, 400)):
+        store.ways_ms = latencies_ms
+        errors_ms.add(await store.off_ms())
+    assert errors_ms == {0}
 
 
-async def test_an_answer_that_comes_too_late_tells_nothing():
-    """It is trouble like any other, and the store is asked again; but not where it fits what is known."""
+async def test_slow_response_raises_unless_it_matches_the_known_offset():
     store = Store(MINUTE_MS)
     store.ways_ms = (ANSWER_MS, 1)
     with pytest.raises(Unavailable, match="to say what time it is"):
@@ -102,8 +102,7 @@ async def test_an_answer_that_comes_too_late_tells_nothing():
         await store.off_ms()
 
 
-async def test_it_waits_for_a_clock_that_was_put_back_a_little():
-    """It never runs backward by some seconds, but stands still until the store's clock is there again."""
+async def test_clock_pauses_instead_of_following_a_small_step_back():
     back_ms = limits.TIME_BACK_MIN_MS
     store = Store(back_ms)
     await store.clock.agree()
@@ -115,9 +114,8 @@ async def test_it_waits_for_a_clock_that_was_put_back_a_little():
     assert store.clock.now_ms() == store.own.ms
 
 
-async def test_it_follows_a_clock_that_was_wrong():
-    """Where the store's clock was a day ahead, the right time counts with the next answer; and somebody must
-    look after what was to wait until tomorrow."""
+async def test_clock_follows_a_large_step_back_and_flags_it():
+    """The flag tells callers to revisit work that was scheduled by the wrong time."""
     store = Store(24 * 60 * MINUTE_MS)
     assert store.clock.set_back, "before the start a clock may have been wrong"
     await store.clock.agree()
@@ -128,16 +126,14 @@ async def test_it_follows_a_clock_that_was_wrong():
     assert store.clock.set_back
 
 
-async def test_the_own_clock_does_not_matter():
-    """Between two questions time goes on by the monotonic clock, whatever becomes of the time of day."""
+async def test_local_wall_clock_changes_are_ignored():
     store = Store()
     await store.clock.agree()
     store.own.wrong_ms = -MINUTE_MS
     assert store.clock.now_ms() == NOW_MS
 
 
-async def test_there_is_no_time_before_the_store_was_asked():
-    """While it is away at the start, agreeing fails, and nobody gets this process' own time instead."""
+async def test_clock_is_unreadable_until_the_first_successful_sync():
     store = Store(MINUTE_MS)
     store.away = True
     with pytest.raises(Unavailable):

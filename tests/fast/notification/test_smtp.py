@@ -1,4 +1,6 @@
-"""Mail to a real SMTP server, with and without faults."""
+"""Tests for `SmtpChannel` against a local SMTP server: TLS, login, extensions, error replies and lost
+connections.
+"""
 
 from __future__ import annotations
 
@@ -26,17 +28,15 @@ MAIL = Renderer(SENDER, SIGNER, TEXTS).mail(notice_data(NoticeKind.CONFIRMED))
 
 
 @asynccontextmanager
-async def channel_to(server: MailServer, security: Security = Security.NONE, **more):
-    """A channel to the server, closed at the end."""
-    channel = SmtpChannel("127.0.0.1", server.port, security, **more)
+async def channel_to(server: MailServer, security: Security = Security.NONE, **options):
+    channel = SmtpChannel("127.0.0.1", server.port, security, **options)
     try:
         yield channel
     finally:
         await channel.close()
 
 
-async def test_a_mail_arrives_as_it_was_written():
-    """Byte for byte, from and to whom the envelope says."""
+async def test_mail_arrives_unchanged_with_its_envelope():
     async with serving(MailServer()) as server, channel_to(server) as channel:
         assert await channel.send(MAIL) == ACCEPTED
         [(sender, recipients, content, _)] = server.accepted
@@ -46,15 +46,13 @@ async def test_a_mail_arrives_as_it_was_written():
 
 
 async def test_lines_that_begin_with_a_dot_arrive():
-    """A dot at the beginning of a line does not end the message."""
     content = b".first\r\n\r\n.\r\n..\r\n.last"
     async with serving(MailServer()) as server, channel_to(server) as channel:
         assert (await channel.send(plain(content))).sent is Sent.ACCEPTED
         assert server.accepted[0][2] == content + b"\r\n"
 
 
-async def test_connections_are_kept_and_bounded():
-    """Many mails at once share few connections, one after the other on each."""
+async def test_concurrent_mails_share_a_bounded_connection_pool():
     async with serving(MailServer()) as server, channel_to(server, connections=3) as channel:
         attempts = await asyncio.gather(*(channel.send(plain()) for _ in range(50)))
         assert {attempt.sent for attempt in attempts} == {Sent.ACCEPTED}
@@ -62,31 +60,29 @@ async def test_connections_are_kept_and_bounded():
         assert server.connections <= 3
 
 
-async def test_starttls_and_login(tmp_path):
-    """The connection is encrypted and the login made before any mail."""
-    for_server, for_client = certificate(tmp_path)
+async def test_starttls_and_login_precede_the_mail(tmp_path):
+    server_tls, client_tls = certificate(tmp_path)
     async with (
-        serving(MailServer(), tls=for_server, login=True) as server,
+        serving(MailServer(), tls=server_tls, login=True) as server,
         channel_to(
-            server, Security.STARTTLS, username="tickets", password="secret", tls_context=for_client
+            server, Security.STARTTLS, username="tickets", password="secret", tls_context=client_tls
         ) as channel,
     ):
         assert await channel.send(plain()) == ACCEPTED
         assert server.accepted[0][3] == {"tls": True, "login": True}
 
 
-async def test_tls_from_the_first_byte(tmp_path):
-    """A server that speaks TLS only is spoken to in TLS."""
-    for_server, for_client = certificate(tmp_path)
+async def test_mail_is_sent_over_implicit_tls(tmp_path):
+    server_tls, client_tls = certificate(tmp_path)
     async with (
-        serving(MailServer(), tls=for_server, implicit=True) as server,
-        channel_to(server, Security.TLS, tls_context=for_client) as channel,
+        serving(MailServer(), tls=server_tls, implicit=True) as server,
+        channel_to(server, Security.TLS, tls_context=client_tls) as channel,
     ):
         assert await channel.send(plain()) == ACCEPTED
 
 
 @pytest.mark.parametrize(
-    ("host", "given", "hello"),
+    ("host", "configured_name", "hello"),
     [
         ("tickets.example.org", None, "tickets.example.org"),
         ("tickets", None, "[127.0.0.1]"),
@@ -96,14 +92,16 @@ async def test_tls_from_the_first_byte(tmp_path):
     ],
 )
 @pytest.mark.parametrize("starttls", [True, False])
-async def test_the_name_in_ehlo(tmp_path, monkeypatch, host, given, hello, starttls):
-    """EHLO sends a full domain name or the connection's address (RFC 5321, 4.1.1.1), also after STARTTLS."""
+async def test_ehlo_sends_a_full_domain_name_or_an_address_literal(
+    tmp_path, monkeypatch, host, configured_name, hello, starttls
+):
+    """See RFC 5321, 4.1.1.1."""
     monkeypatch.setattr("socket.gethostname", lambda: host)
-    for_server, for_client = certificate(tmp_path) if starttls else (None, None)
+    server_tls, client_tls = certificate(tmp_path) if starttls else (None, None)
     security = Security.STARTTLS if starttls else Security.NONE
     async with (
-        serving(MailServer(), tls=for_server) as server,
-        channel_to(server, security, tls_context=for_client, hello_name=given) as channel,
+        serving(MailServer(), tls=server_tls) as server,
+        channel_to(server, security, tls_context=client_tls, hello_name=configured_name) as channel,
     ):
         assert await channel.send(plain()) == ACCEPTED
         assert server.hello == hello
@@ -113,16 +111,15 @@ async def test_the_name_in_ehlo(tmp_path, monkeypatch, host, given, hello, start
     ("address", "literal"),
     [("192.0.2.1", "[192.0.2.1]"), ("2001:db8::1", "[IPv6:2001:db8::1]"), ("fe80::1%eth0", "[IPv6:fe80::1]")],
 )
-def test_an_address_in_ehlo(address, literal):
-    """An IPv6 address has a tag and no zone (RFC 5321, 4.1.3)."""
+def test_ipv6_address_literal_has_a_tag_and_no_zone(address, literal):
+    """See RFC 5321, 4.1.3."""
     assert address_literal(address) == literal
 
 
-async def test_no_mail_to_a_server_that_nobody_vouches_for(tmp_path):
-    """A certificate that does not verify ends the attempt before anything is said."""
-    for_server, _ = certificate(tmp_path)
+async def test_untrusted_certificate_prevents_sending(tmp_path):
+    server_tls, _ = certificate(tmp_path)
     async with (
-        serving(MailServer(), tls=for_server) as server,
+        serving(MailServer(), tls=server_tls) as server,
         channel_to(server, Security.STARTTLS) as channel,
     ):
         attempt = await channel.send(plain())
@@ -132,15 +129,15 @@ async def test_no_mail_to_a_server_that_nobody_vouches_for(tmp_path):
 
 
 async def test_a_ca_certificate_without_key_usage_is_explained(tmp_path):
-    """Where Python insists on a key usage, as 3.13 does by default, the attempt says how to make the CA."""
+    """Python 3.13 requires the key usage extension by default."""
     authority = Authority(tmp_path)
-    for_server = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
-    for_server.load_cert_chain(*authority.issue("mail"))
-    for_client = ssl.create_default_context(cafile=authority.file_without_key_usage)
-    for_client.verify_flags |= ssl.VERIFY_X509_STRICT
+    server_tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    server_tls.load_cert_chain(*authority.issue("mail"))
+    client_tls = ssl.create_default_context(cafile=authority.file_without_key_usage)
+    client_tls.verify_flags |= ssl.VERIFY_X509_STRICT
     async with (
-        serving(MailServer(), tls=for_server) as server,
-        channel_to(server, Security.STARTTLS, tls_context=for_client) as channel,
+        serving(MailServer(), tls=server_tls) as server,
+        channel_to(server, Security.STARTTLS, tls_context=client_tls) as channel,
     ):
         attempt = await channel.send(plain())
     assert attempt.sent is Sent.NOT_SENT
@@ -148,29 +145,27 @@ async def test_a_ca_certificate_without_key_usage_is_explained(tmp_path):
     assert "keyUsage=critical,keyCertSign,cRLSign" in attempt.detail
 
 
-async def test_no_mail_in_clear_where_starttls_is_asked_for():
-    """A server without STARTTLS gets nothing, also when somebody in between took it away."""
+async def test_missing_starttls_does_not_fall_back_to_plain_text():
     async with serving(MailServer()) as server, channel_to(server, Security.STARTTLS) as channel:
         assert (await channel.send(plain())).sent is Sent.NOT_SENT
         assert server.accepted == []
 
 
-async def test_a_wrong_password_is_not_the_mails_fault(tmp_path):
-    """If the login is refused, the mail waits for an operator."""
-    for_server, for_client = certificate(tmp_path)
+async def test_failed_or_missing_login_is_not_blamed_on_the_mail(tmp_path):
+    server_tls, client_tls = certificate(tmp_path)
     async with (
-        serving(MailServer(), tls=for_server, login=True) as server,
+        serving(MailServer(), tls=server_tls, login=True) as server,
         channel_to(
-            server, Security.STARTTLS, username="tickets", password="wrong", tls_context=for_client
+            server, Security.STARTTLS, username="tickets", password="wrong", tls_context=client_tls
         ) as channel,
     ):
         attempt = await channel.send(plain())
         assert attempt.sent is Sent.NOT_SENT
         assert attempt.detail.startswith("connect: 535")
-        assert attempt.unreached, "nothing was said about the mail"
+        assert attempt.unreached, "the mail was never offered"
     async with (
-        serving(MailServer(), tls=for_server, login=True) as server,
-        channel_to(server, Security.STARTTLS, tls_context=for_client) as channel,
+        serving(MailServer(), tls=server_tls, login=True) as server,
+        channel_to(server, Security.STARTTLS, tls_context=client_tls) as channel,
     ):
         attempt = await channel.send(plain())
         assert (attempt.sent, attempt.detail) == (Sent.NOT_SENT, "MAIL: 530 5.7.0")
@@ -182,7 +177,7 @@ both_ways = pytest.mark.parametrize("pipelining", [True, False], ids=["in a grou
 
 @both_ways
 @pytest.mark.parametrize(
-    ("step", "answer", "expected"),
+    ("step", "reply", "expected"),
     [
         ("MAIL", "552 5.3.4 too big", Attempt(Sent.REFUSED, "MAIL: 552 5.3.4", code=552, own_fault=True)),
         (
@@ -254,11 +249,14 @@ both_ways = pytest.mark.parametrize("pipelining", [True, False], ids=["in a grou
         ),
     ],
 )
-async def test_what_a_server_says(step, answer, expected, pipelining):
-    """5xx is for good and 4xx for now, at each step; only an address that does not exist bounced, and only
-    what is about the server itself counts against it. The detail has codes only. The next mail goes out."""
-    mails = MailServer(answers={step: answer}, pipelining=pipelining)
-    async with serving(mails) as server, channel_to(server) as channel:
+async def test_error_reply_is_classified_and_the_next_mail_is_sent(step, reply, expected, pipelining):
+    """Only a nonexistent mailbox counts as a bounce, and only errors about the server or account count
+    against the server.
+
+    The detail contains only codes.
+    """
+    mail_server = MailServer(answers={step: reply}, pipelining=pipelining)
+    async with serving(mail_server) as server, channel_to(server) as channel:
         assert await channel.send(plain()) == expected
         assert server.accepted == []
         server.answers.clear()
@@ -268,17 +266,16 @@ async def test_what_a_server_says(step, answer, expected, pipelining):
 
 @both_ways
 @pytest.mark.parametrize(
-    ("step", "answer"),
+    ("step", "reply"),
     [
         ("MAIL", "451 Mails per session limit exceeded."),
         ("MAIL", "421 too many messages in this connection"),
         ("RCPT", "452 4.5.3 too many recipients in this session"),
     ],
 )
-async def test_a_limit_of_mails_per_connection_costs_no_attempt(step, answer, pipelining):
-    """The mail goes on a new connection at once."""
-    mails = MailServer(answers={step: answer}, pipelining=pipelining, free_per_connection=2)
-    async with serving(mails) as server, channel_to(server) as channel:
+async def test_per_connection_limit_reconnects_without_a_failed_attempt(step, reply, pipelining):
+    mail_server = MailServer(answers={step: reply}, pipelining=pipelining, free_per_connection=2)
+    async with serving(mail_server) as server, channel_to(server) as channel:
         assert [await channel.send(plain()) for _ in range(5)] == [ACCEPTED] * 5
         assert (len(server.accepted), server.connections) == (5, 3)
 
@@ -287,35 +284,33 @@ async def test_a_limit_of_mails_per_connection_costs_no_attempt(step, answer, pi
 @pytest.mark.parametrize(
     ("step", "sent"), [("MAIL", Sent.NOT_SENT), ("RCPT", Sent.NOT_SENT), ("DATA", Sent.UNKNOWN)]
 )
-async def test_a_connection_that_is_lost(step, sent, pipelining):
-    """Only between the final dot and its answer is it unknown whether the mail arrived."""
-    mails = MailServer(drop=step, pipelining=pipelining)
-    async with serving(mails) as server, channel_to(server) as channel:
+async def test_lost_connection_gives_unknown_only_after_the_final_dot(step, sent, pipelining):
+    mail_server = MailServer(drop=step, pipelining=pipelining)
+    async with serving(mail_server) as server, channel_to(server) as channel:
         assert (await channel.send(plain())).sent is sent
         server.drop = ""
         assert (await channel.send(plain())).sent is Sent.ACCEPTED
 
 
 @pytest.mark.parametrize("implicit", [True, False], ids=["tls", "starttls"])
-async def test_what_had_left_over_tls_is_unknown(tmp_path, monkeypatch, implicit):
-    """A server that had the whole message may have delivered it, in however many pieces its answers came."""
-    for_server, for_client = certificate(tmp_path)
+async def test_tls_connection_lost_after_the_whole_message_gives_unknown(tmp_path, monkeypatch, implicit):
+    server_tls, client_tls = certificate(tmp_path)
     security = Security.TLS if implicit else Security.STARTTLS
-    heard, receive = asyncio.Event(), Conversation.data_received
+    data_received, receive = asyncio.Event(), Conversation.data_received
 
-    def hear(talk: Conversation, data: bytes) -> None:
-        receive(talk, data)
-        heard.set()
+    def receive_and_signal(conversation: Conversation, data: bytes) -> None:
+        receive(conversation, data)
+        data_received.set()
 
-    monkeypatch.setattr(Conversation, "data_received", hear)
-    mails = MailServer(hang="RCPT", drop="DATA")
+    monkeypatch.setattr(Conversation, "data_received", receive_and_signal)
+    mail_server = MailServer(hang="RCPT", drop="DATA")
     async with (
-        serving(mails, tls=for_server, implicit=implicit) as server,
-        channel_to(server, security, tls_context=for_client) as channel,
+        serving(mail_server, tls=server_tls, implicit=implicit) as server,
+        channel_to(server, security, tls_context=client_tls) as channel,
     ):
         sending = asyncio.create_task(channel.send(plain()))
         await server.reached.wait()
-        await heard.wait()  # MAIL's answer alone; the others come together
+        await data_received.wait()  # MAIL's answer alone; the others come together
         server.release.set()
         attempt = await sending
         assert attempt.sent is Sent.UNKNOWN, attempt.detail
@@ -325,19 +320,17 @@ async def test_what_had_left_over_tls_is_unknown(tmp_path, monkeypatch, implicit
 @pytest.mark.parametrize(
     ("step", "sent"), [("MAIL", Sent.NOT_SENT), ("RCPT", Sent.NOT_SENT), ("DATA", Sent.UNKNOWN)]
 )
-async def test_a_server_that_hangs(step, sent, pipelining):
-    """The attempt ends within its time-out, as what it then is."""
-    mails = MailServer(hang=step, pipelining=pipelining)
-    async with serving(mails) as server, channel_to(server, timeout_s=0.2) as channel:
+async def test_hanging_server_times_out_with_the_outcome_for_that_step(step, sent, pipelining):
+    mail_server = MailServer(hang=step, pipelining=pipelining)
+    async with serving(mail_server) as server, channel_to(server, timeout_s=0.2) as channel:
         assert (await channel.send(plain())).sent is sent
 
 
 @both_ways
 @pytest.mark.parametrize(("step", "sent"), [("RCPT", Sent.NOT_SENT), ("DATA", Sent.UNKNOWN)])
-async def test_a_sender_that_is_stopped(step, sent, pipelining):
-    """Cancelling an attempt leaves no connection that is out of step: the next mail arrives, and alone."""
-    mails = MailServer(hang=step, pipelining=pipelining)
-    async with serving(mails) as server, channel_to(server, connections=1) as channel:
+async def test_cancelled_send_does_not_corrupt_the_next_one(step, sent, pipelining):
+    mail_server = MailServer(hang=step, pipelining=pipelining)
+    async with serving(mail_server) as server, channel_to(server, connections=1) as channel:
         sending = asyncio.create_task(channel.send(plain()))
         await server.reached.wait()
         sending.cancel()
@@ -348,9 +341,8 @@ async def test_a_sender_that_is_stopped(step, sent, pipelining):
         assert server.accepted[-1][2] == b"Subject: second\r\n\r\n"
 
 
-async def test_waiting_for_a_connection_counts():
-    """Who finds every connection busy for half of the time was not sent, and says so: with less than that
-    left, a slow server would keep the mail, and its answer come too late. The relay is not at fault."""
+async def test_send_gives_up_after_waiting_half_its_timeout_for_a_connection():
+    """With less time left, a slow server might accept the mail but reply too late."""
     async with (
         serving(MailServer(hang="MAIL")) as server,
         channel_to(server, timeout_s=4.0, connections=1) as channel,
@@ -363,16 +355,14 @@ async def test_waiting_for_a_connection_counts():
         assert (await first).sent is Sent.ACCEPTED
 
 
-async def test_a_connection_that_was_closed_while_idle():
-    """Servers close what lies idle: the next mail takes a new connection and is sent once."""
+async def test_closed_idle_connection_is_replaced():
     async with serving(MailServer(closes=True)) as server, channel_to(server) as channel:
         for _ in range(5):
             assert (await channel.send(plain())).sent is Sent.ACCEPTED
         assert len(server.accepted) == 5
 
 
-async def test_nobody_listens():
-    """A server that is down is a reason to try again."""
+async def test_refused_connection_gives_not_sent():
     async with serving(MailServer()) as server:
         port = server.port
     channel = SmtpChannel("127.0.0.1", port, Security.NONE)
@@ -382,15 +372,15 @@ async def test_nobody_listens():
     assert attempt.unreached
 
 
-async def test_a_server_without_ehlo():
-    """It gets HELO instead, and no command of an extension (RFC 5321, 3.2)."""
-    heard = []
+async def test_server_without_ehlo_gets_helo_and_no_extensions():
+    """See RFC 5321, 3.2."""
+    commands = []
     ended = asyncio.Event()
 
-    async def old(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def serve_without_ehlo(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         writer.write(b"220 old.example.org\r\n")
         while line := await reader.readline():
-            heard.append(line.decode().strip())
+            commands.append(line.decode().strip())
             if line.startswith(b"DATA"):
                 writer.write(b"354 go on\r\n")
                 await reader.readuntil(b"\r\n.\r\n")
@@ -398,33 +388,31 @@ async def test_a_server_without_ehlo():
         writer.transport.abort()
         ended.set()
 
-    async with await asyncio.start_server(old, "127.0.0.1", 0) as server:
+    async with await asyncio.start_server(serve_without_ehlo, "127.0.0.1", 0) as server:
         port = server.sockets[0].getsockname()[1]
         channel = SmtpChannel("127.0.0.1", port, Security.NONE, hello_name="tickets.example.org")
         attempt = await channel.send(plain())
         await channel.close()
         await ended.wait()
     assert attempt.sent is Sent.ACCEPTED, attempt
-    assert heard[1] == "HELO tickets.example.org"
-    assert heard[2] == "MAIL FROM:<no-reply@tickets.example>"
+    assert commands[1] == "HELO tickets.example.org"
+    assert commands[2] == "MAIL FROM:<no-reply@tickets.example>"
 
 
-async def test_a_server_that_speaks_something_else():
-    """An answer that is not SMTP means that the mail was not sent."""
+async def test_non_smtp_greeting_gives_not_sent():
 
-    async def http(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+    async def serve_http(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         writer.write(b"HTTP/1.1 400 Bad Request\r\n\r\n")
         await writer.drain()
         writer.close()
 
-    listening = await asyncio.start_server(http, "127.0.0.1", 0)
+    listening = await asyncio.start_server(serve_http, "127.0.0.1", 0)
     async with listening:
         channel = SmtpChannel("127.0.0.1", listening.sockets[0].getsockname()[1], Security.NONE)
         assert (await channel.send(plain())).sent is Sent.NOT_SENT
 
 
-async def test_addresses_beyond_ascii():
-    """A local part beyond ASCII goes out with SMTPUTF8, in the envelope and in the header."""
+async def test_non_ascii_address_is_sent_with_smtputf8():
     mail = Renderer(SENDER, SIGNER, TEXTS).mail(
         notice_data(NoticeKind.CONFIRMED, Person("Zoë", "zoë@bücher.example"))
     )
@@ -434,39 +422,36 @@ async def test_addresses_beyond_ascii():
         assert "zoë@xn--bcher-kva.example" in server.accepted[0][2].decode()
 
 
-async def test_no_address_beyond_ascii_where_it_cannot_go():
-    """A server without SMTPUTF8 is not asked; the mail alone is at fault, and the connection goes on."""
+async def test_non_ascii_address_is_refused_without_smtputf8():
     recipient = "zoë@example.org"
-    mails = MailServer(withheld=frozenset({"SMTPUTF8"}))
-    async with serving(mails) as server, channel_to(server) as channel:
+    mail_server = MailServer(withheld=frozenset({"SMTPUTF8"}))
+    async with serving(mail_server) as server, channel_to(server) as channel:
         attempt = await channel.send(plain(recipient=recipient))
         assert (attempt.sent, attempt.own_fault, attempt.bounced) == (Sent.REFUSED, True, False)
         assert "SMTPUTF8" in attempt.detail
         assert await channel.send(plain()) == ACCEPTED
 
 
-async def test_a_head_beyond_ascii_needs_smtputf8_too():
-    """Answers may go to an address beyond ASCII: the message has it, though the envelope does not."""
+async def test_non_ascii_header_also_needs_smtputf8():
     content = "Reply-To: büro@example.org\r\nSubject: x\r\n\r\nHello\r\n".encode()
     async with serving(MailServer()) as server, channel_to(server) as channel:
         assert await channel.send(plain(content)) == ACCEPTED
         assert "SMTPUTF8" in server.options
-    mails = MailServer(withheld=frozenset({"SMTPUTF8"}))
-    async with serving(mails) as server, channel_to(server) as channel:
+    mail_server = MailServer(withheld=frozenset({"SMTPUTF8"}))
+    async with serving(mail_server) as server, channel_to(server) as channel:
         attempt = await channel.send(plain(content))
-        assert (attempt.sent, attempt.unreached) == (Sent.NOT_SENT, True)  # an operator can mend it
+        assert (attempt.sent, attempt.unreached) == (Sent.NOT_SENT, True)  # an operator can fix this
         assert await channel.send(plain()) == ACCEPTED
 
 
-async def test_text_beyond_ascii_is_announced():
-    """A mail with 8-bit text goes out as such (8BITMIME), and not at all to a server that takes none."""
+async def test_8_bit_body_needs_8bitmime():
     content = "Subject: x\r\n\r\nGrüße\r\n".encode()
     async with serving(MailServer()) as server, channel_to(server) as channel:
         assert await channel.send(plain(content)) == ACCEPTED
         assert server.accepted[0][2] == content
         assert "BODY=8BITMIME" in server.options
-    mails = MailServer(withheld=frozenset({"8BITMIME"}))
-    async with serving(mails) as server, channel_to(server) as channel:
+    mail_server = MailServer(withheld=frozenset({"8BITMIME"}))
+    async with serving(mail_server) as server, channel_to(server) as channel:
         attempt = await channel.send(plain(content))
         assert (attempt.sent, attempt.own_fault) == (Sent.REFUSED, True)
         assert "8BITMIME" in attempt.detail
@@ -474,13 +459,12 @@ async def test_text_beyond_ascii_is_announced():
         assert "BODY=8BITMIME" not in server.options
 
 
-async def test_the_size_is_announced_where_it_is_asked_for():
-    """SIZE goes with MAIL, so that a mail that is too big is refused before it is sent."""
+async def test_size_is_declared_only_if_the_server_supports_it():
     async with serving(MailServer()) as server, channel_to(server) as channel:
         assert await channel.send(plain((b"x" * 48 + b"\r\n") * 20)) == ACCEPTED
         assert "SIZE=1000" in server.options
-    mails = MailServer(withheld=frozenset({"SIZE"}))
-    async with serving(mails) as server, channel_to(server) as channel:
+    mail_server = MailServer(withheld=frozenset({"SIZE"}))
+    async with serving(mail_server) as server, channel_to(server) as channel:
         assert await channel.send(plain()) == ACCEPTED
         assert server.options == []
 
@@ -496,8 +480,7 @@ async def test_the_size_is_announced_where_it_is_asked_for():
         ("ada\ud800@example.org", "is not valid text"),
     ],
 )
-async def test_no_address_that_cannot_be_one(recipient, reason):
-    """What could be a command, or is longer than any mailbox, is refused with the reason, and not said."""
+async def test_invalid_recipient_is_refused_before_connecting(recipient, reason):
     async with serving(MailServer()) as server, channel_to(server) as channel:
         attempt = await channel.send(plain(recipient=recipient))
         assert (attempt.sent, attempt.own_fault) == (Sent.REFUSED, True)
@@ -506,10 +489,9 @@ async def test_no_address_that_cannot_be_one(recipient, reason):
         assert server.connections == 0
 
 
-@pytest.mark.parametrize("end", [b"\n.\n", b"\r.\r", b"\n.\r\n", b"\r\n.\n", b"\r\n.\r"])
-async def test_no_message_ends_within(end):
-    """An end of line that servers read differently could end a message early and begin another one."""
-    smuggled = b"Subject: x\r\n\r\na" + end + b"MAIL FROM:<evil@example.org>\r\n"
+@pytest.mark.parametrize("terminator", [b"\n.\n", b"\r.\r", b"\n.\r\n", b"\r\n.\n", b"\r\n.\r"])
+async def test_bare_cr_or_lf_is_refused_to_prevent_smtp_smuggling(terminator):
+    smuggled = b"Subject: x\r\n\r\na" + terminator + b"MAIL FROM:<evil@example.org>\r\n"
     async with serving(MailServer()) as server, channel_to(server) as channel:
         attempt = await channel.send(plain(smuggled))
         assert (attempt.sent, attempt.own_fault) == (Sent.REFUSED, True)
@@ -518,7 +500,6 @@ async def test_no_message_ends_within(end):
 
 
 async def test_a_closed_channel_sends_nothing():
-    """After closing, which may be said twice, a mail was surely not sent."""
     async with serving(MailServer()) as server, channel_to(server) as channel:
         assert (await channel.send(plain())).sent is Sent.ACCEPTED
         await channel.close()

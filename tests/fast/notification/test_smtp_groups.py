@@ -1,4 +1,6 @@
-"""What a mail server may do that a library for servers does not: raw conversations, byte by byte."""
+"""Tests for `SmtpChannel` pipelining against scripted raw servers, which can misbehave in ways that an
+SMTP server library cannot.
+"""
 
 from __future__ import annotations
 
@@ -18,8 +20,8 @@ BIG = b"Subject: big\r\n\r\n" + b"x" * 76 + b"\r\n" + (b"y" * 76 + b"\r\n") * 40
 
 
 @asynccontextmanager
-async def spoken_to(script: Script, **more) -> AsyncIterator[SmtpChannel]:
-    """A channel to a server that greets, offers PIPELINING, and then follows the script."""
+async def spoken_to(script: Script, **options) -> AsyncIterator[SmtpChannel]:
+    """Yield a channel to a server that greets, offers PIPELINING and then runs the script."""
 
     async def serve(reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         writer.write(b"220 raw.test\r\n")
@@ -34,7 +36,7 @@ async def spoken_to(script: Script, **more) -> AsyncIterator[SmtpChannel]:
 
     server = await asyncio.start_server(serve, "127.0.0.1", 0)
     async with server:
-        channel = SmtpChannel("127.0.0.1", server.sockets[0].getsockname()[1], Security.NONE, **more)
+        channel = SmtpChannel("127.0.0.1", server.sockets[0].getsockname()[1], Security.NONE, **options)
         try:
             yield channel
         finally:
@@ -42,17 +44,16 @@ async def spoken_to(script: Script, **more) -> AsyncIterator[SmtpChannel]:
 
 
 async def message(reader: asyncio.StreamReader) -> bytes:
-    """What comes up to the final dot."""
+    """Read the message up to its final dot."""
     return await reader.readuntil(b"\r\n.\r\n")
 
 
 async def envelope(reader: asyncio.StreamReader) -> bytes:
-    """MAIL, RCPT and DATA in one group: nothing is answered before all of it is here."""
+    """Read the pipelined MAIL, RCPT and DATA commands without replying in between."""
     return await reader.readuntil(b"DATA\r\n")
 
 
-async def test_the_commands_before_a_message_are_one_group():
-    """MAIL, RCPT and DATA come without waiting, and the message only after the server's go-ahead."""
+async def test_envelope_is_pipelined_and_the_message_waits_for_354():
     early: list[bytes] = []
 
     async def script(reader, writer):
@@ -75,8 +76,7 @@ async def test_the_commands_before_a_message_are_one_group():
     assert early == []
 
 
-async def test_answers_may_come_in_any_pieces():
-    """Answers that are cut in the middle of a line, or of several lines, are read as what they are."""
+async def test_fragmented_and_multiline_replies_are_parsed():
 
     async def script(reader, writer):
         await envelope(reader)
@@ -92,8 +92,7 @@ async def test_answers_may_come_in_any_pieces():
         assert await channel.send(plain()) == ACCEPTED
 
 
-async def test_a_go_ahead_for_nobody_gets_an_empty_message():
-    """A server may refuse the recipient and still say 354: it gets a dot, and the next mail is sent."""
+async def test_354_after_a_rejected_recipient_gets_an_empty_message():
 
     async def script(reader, writer):
         await envelope(reader)
@@ -114,17 +113,18 @@ async def test_a_go_ahead_for_nobody_gets_an_empty_message():
         assert await channel.send(plain()) == ACCEPTED
 
 
-@pytest.mark.parametrize("loop", [asyncio.new_event_loop, uvloop.new_event_loop], ids=["asyncio", "uvloop"])
-@pytest.mark.parametrize("how", ["reset", "hang"])
-def test_a_message_whose_end_never_left_did_not_arrive(how, loop):
-    """A server that stops reading in the middle cannot have the final dot: surely not sent, not unknown.
-    So it is on the loop that services run on, and on the standard library's."""
+@pytest.mark.parametrize(
+    "loop_factory", [asyncio.new_event_loop, uvloop.new_event_loop], ids=["asyncio", "uvloop"]
+)
+@pytest.mark.parametrize("failure", ["reset", "hang"])
+def test_partly_transmitted_message_gives_not_sent(failure, loop_factory):
+    """The server cannot have received the final dot, so the outcome is certain."""
 
     async def script(reader, writer):
         await envelope(reader)
         writer.write(b"250 fine\r\n250 fine\r\n354 go on\r\n")
         await reader.readexactly(1000)
-        if how == "reset":
+        if failure == "reset":
             writer.transport.abort()
         else:
             await asyncio.wait([asyncio.get_running_loop().create_future()], timeout=5.0)
@@ -135,12 +135,11 @@ def test_a_message_whose_end_never_left_did_not_arrive(how, loop):
             assert attempt.sent is Sent.NOT_SENT
             assert "before the whole message had left" in attempt.detail
 
-    with asyncio.Runner(loop_factory=loop) as runner:
+    with asyncio.Runner(loop_factory=loop_factory) as runner:
         runner.run(check())
 
 
-async def test_a_refusal_in_the_middle_of_a_message_is_one():
-    """A server may refuse a message while it is still coming, and close: that is an answer."""
+async def test_rejection_during_the_message_gives_refused():
 
     async def script(reader, writer):
         await envelope(reader)
@@ -156,9 +155,8 @@ async def test_a_refusal_in_the_middle_of_a_message_is_one():
         assert (attempt.sent, attempt.detail) == (Sent.REFUSED, "content: 552 5.3.4")
 
 
-async def test_what_is_said_to_nobody_ends_the_connection():
-    """A server that says on an idle connection that it closes is left: the next mail takes another."""
-    goodbyes = asyncio.Event()
+async def test_unsolicited_reply_closes_the_idle_connection():
+    disconnected = asyncio.Event()
 
     async def script(reader, writer):
         await envelope(reader)
@@ -169,21 +167,20 @@ async def test_what_is_said_to_nobody_ends_the_connection():
         await asyncio.sleep(0)
         writer.write(b"421 4.4.2 idle for too long\r\n")
         await reader.read()
-        goodbyes.set()
+        disconnected.set()
 
     async with spoken_to(script, connections=1) as channel:
         assert await channel.send(plain()) == ACCEPTED
-        await goodbyes.wait()
+        await disconnected.wait()
         assert await channel.send(plain()) == ACCEPTED
 
 
-@pytest.mark.parametrize("answer", [b"250-more\r\n" * 10_000, b"2" * 100_000, b"HTTP/1.1 400 Bad\r\n"])
-async def test_nonsense_ends_the_attempt(answer):
-    """An endless answer, or one that is none, is a reason to try again and takes bounded memory."""
+@pytest.mark.parametrize("reply", [b"250-more\r\n" * 10_000, b"2" * 100_000, b"HTTP/1.1 400 Bad\r\n"])
+async def test_oversized_or_malformed_reply_gives_not_sent(reply):
 
     async def script(reader, writer):
         await envelope(reader)
-        writer.write(answer)
+        writer.write(reply)
         await reader.read()
 
     async with spoken_to(script) as channel:
@@ -191,8 +188,7 @@ async def test_nonsense_ends_the_attempt(answer):
         assert attempt.sent is Sent.NOT_SENT
 
 
-async def test_nonsense_after_the_message_leaves_it_unknown():
-    """What is no answer to the final dot says nothing of whether the mail was taken."""
+async def test_malformed_reply_after_the_message_gives_unknown():
 
     async def script(reader, writer):
         await envelope(reader)
@@ -205,15 +201,14 @@ async def test_nonsense_after_the_message_leaves_it_unknown():
         assert (await channel.send(plain())).sent is Sent.UNKNOWN
 
 
-async def test_a_relay_that_throttles_gets_everything_in_the_end():
-    """Three mails a connection, then 451: whoever tries again brings each to its definite result, once."""
-    kept: list[bytes] = []
+async def test_retries_deliver_every_mail_once_through_a_throttling_relay():
+    accepted: list[bytes] = []
 
     async def script(reader, writer):
         for _ in range(3):
             await envelope(reader)
             writer.write(b"250 fine\r\n250 fine\r\n354 go on\r\n")
-            kept.append(await message(reader))
+            accepted.append(await message(reader))
             writer.write(b"250 kept\r\n")
         await envelope(reader)
         writer.write(b"421 4.7.0 too many on this connection\r\n")
@@ -231,19 +226,18 @@ async def test_a_relay_that_throttles_gets_everything_in_the_end():
             waiting = [
                 mail for mail, attempt in zip(waiting, attempts, strict=True) if attempt.sent is Sent.NOT_SENT
             ]
-    assert len(kept) == 20
-    assert len(set(kept)) == 20
+    assert len(accepted) == 20
+    assert len(set(accepted)) == 20
 
 
-async def test_who_gave_up_its_turn_keeps_no_connection(monkeypatch):
-    """One that is stopped while it waits, or just as its turn comes, leaves the line to those behind it."""
-    begun, go_on = asyncio.Event(), asyncio.Event()
+async def test_cancelled_waiter_passes_the_connection_to_the_next(monkeypatch):
+    begun, release = asyncio.Event(), asyncio.Event()
 
     async def script(reader, writer):
         while True:
             await envelope(reader)
             begun.set()
-            await go_on.wait()
+            await release.wait()
             writer.write(b"250 fine\r\n250 fine\r\n354 go on\r\n")
             await message(reader)
             writer.write(b"250 kept\r\n")
@@ -251,12 +245,12 @@ async def test_who_gave_up_its_turn_keeps_no_connection(monkeypatch):
     async with spoken_to(script, connections=1) as channel:
         first = asyncio.create_task(channel.send(plain()))
         await begun.wait()
-        waiting, coming, last = (asyncio.create_task(channel.send(plain())) for _ in range(3))
+        waiting, next_in_line, last = (asyncio.create_task(channel.send(plain())) for _ in range(3))
         await asyncio.sleep(0)
         waiting.cancel()
         pass_on = channel._pass_on
-        monkeypatch.setattr(channel, "_pass_on", lambda: (pass_on(), coming.cancel()))
-        go_on.set()
+        monkeypatch.setattr(channel, "_pass_on", lambda: (pass_on(), next_in_line.cancel()))
+        release.set()
         assert await last == await first == ACCEPTED
-        assert waiting.cancelled() and coming.cancelled()
+        assert waiting.cancelled() and next_in_line.cancelled()
         assert await channel.send(plain()) == ACCEPTED

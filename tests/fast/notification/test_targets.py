@@ -1,4 +1,6 @@
-"""Webhooks through the dispatcher: endpoints that fail, throttle, are gone or slow."""
+"""Tests for dispatching to targets (webhook endpoints and the mail server): circuit breakers, throttling,
+concurrency limits, ordering and suppressions.
+"""
 
 from __future__ import annotations
 
@@ -23,9 +25,7 @@ from veltrix.ports.notification.notices import NoticeStatus, Wanted
 from veltrix.ports.notification.settings import Reason, Suppression
 
 
-async def test_a_fact_is_posted_without_personal_data():
-    """To each endpoint that asked for its kind, under the notice's id, signed with its secrets; no name, no
-    address, no key and no hash of anybody is in it."""
+async def test_webhook_goes_to_subscribed_endpoints_without_personal_data():
     webhooks = await WebhookStage.build(
         lambda post: OK, endpoint(), endpoint("ep_2", "event.cancelled"), endpoint("ep_3")
     )
@@ -41,32 +41,31 @@ async def test_a_fact_is_posted_without_personal_data():
     assert body["data"]["registration"]["id"] == registration.id
     for secret in (registration.person, registration.box.key_id, "example.org", "P0"):
         assert secret not in first.body.decode()
-    assert [each.notice.id for each in await webhooks.hooks()] == [first.notice, second.notice]
+    assert [delivery.notice.id for delivery in await webhooks.hooks()] == [first.notice, second.notice]
 
 
-async def test_an_endpoint_that_fails_is_left_alone():
-    """After some failures in a row its breaker opens: the others of its notices wait and spend no attempt,
-    one at a time probes, and when that is answered all go out."""
-    up = False
-    webhooks = await WebhookStage.build(lambda post: OK if up else DOWN, endpoint(), endpoint("ep_2"))
+async def test_breaker_opens_on_failures_and_closes_after_a_successful_probe():
+    is_up = False
+    webhooks = await WebhookStage.build(lambda post: OK if is_up else DOWN, endpoint(), endpoint("ep_2"))
     await webhooks.register(12)
     await webhooks.dispatch()
-    tried = {each.notice.id: each.attempts for each in await webhooks.hooks(target="ep_1")}
+    attempts = {delivery.notice.id: delivery.attempts for delivery in await webhooks.hooks(target="ep_1")}
     assert await webhooks.state() is TargetState.OPEN
-    assert sum(tried.values()) == limits.WEBHOOKS_PER_ENDPOINT, "what was under way when it opened"
+    assert sum(attempts.values()) == limits.WEBHOOKS_PER_ENDPOINT, (
+        "only those in flight when the breaker opened"
+    )
     before = len(webhooks.poster.posts)
     await webhooks.dispatch(limits.BREAKER_PAUSE_S)
     assert len(webhooks.poster.posts) == before + 2, "one probe for each of the two endpoints"
-    up = True
+    is_up = True
     await webhooks.dispatch(2 * limits.BREAKER_PAUSE_S)
     assert await webhooks.state() is TargetState.CLOSED
     await webhooks.dispatch(300 * 1.2)
-    assert {each.status for each in await webhooks.hooks()} == {NoticeStatus.ACCEPTED}
-    assert max(each.attempts for each in await webhooks.hooks()) <= 4
+    assert {delivery.status for delivery in await webhooks.hooks()} == {NoticeStatus.ACCEPTED}
+    assert max(delivery.attempts for delivery in await webhooks.hooks()) <= 4
 
 
-async def test_an_endpoint_that_throttles_is_waited_for():
-    """`Retry-After` blocks the endpoint, not only the notice, and opens no breaker; up to a cap."""
+async def test_retry_after_pauses_the_whole_endpoint_up_to_a_cap():
     busy = Attempt(Sent.NOT_SENT, "answered 429", retry_after_s=90.0, code=429)
     webhooks = await WebhookStage.build(
         lambda post: busy if len(webhooks.poster.posts) == 1 else OK, endpoint()
@@ -87,9 +86,7 @@ async def test_an_endpoint_that_throttles_is_waited_for():
     assert target.blocked_until_ms - webhooks.stage.clock.ms == limits.THROTTLED_MAX_S * 1000
 
 
-async def test_an_endpoint_that_is_gone_is_disabled():
-    """410 ends its notices as dead, the one that was answered so too, with the reason; an action enables it
-    again, and a replay of dead letters brings back every one."""
+async def test_410_disables_the_endpoint_until_it_is_enabled_and_replayed():
     gone = Attempt(Sent.REFUSED, "answered 410", code=410, gone=True)
     webhooks = await WebhookStage.build(lambda post: gone, endpoint())
     await webhooks.register(1)
@@ -97,8 +94,10 @@ async def test_an_endpoint_that_is_gone_is_disabled():
     assert await webhooks.state() is TargetState.DISABLED
     await webhooks.register(2)
     await webhooks.dispatch()
-    assert [each.status for each in await webhooks.hooks()] == ["dead"] * 3
-    assert {each.detail for each in await webhooks.hooks()} == {"the endpoint is disabled: answered 410"}
+    assert [delivery.status for delivery in await webhooks.hooks()] == ["dead"] * 3
+    assert {delivery.detail for delivery in await webhooks.hooks()} == {
+        "the endpoint is disabled: answered 410"
+    }
     webhooks.poster.answer = lambda post: OK
     for kind in (AdminActionKind.ENABLE, AdminActionKind.REPLAY):
         wanted = Wanted(target="ep_1", statuses=frozenset({NoticeStatus.DEAD}))
@@ -114,12 +113,11 @@ async def test_an_endpoint_that_is_gone_is_disabled():
     while await runner.step():
         pass
     await webhooks.dispatch()
-    assert {each.status for each in await webhooks.hooks()} == {NoticeStatus.ACCEPTED}
+    assert {delivery.status for delivery in await webhooks.hooks()} == {NoticeStatus.ACCEPTED}
     assert len({post.notice for post in webhooks.poster.posts}) == 3, "replayed under their own ids"
 
 
 async def test_a_ping_goes_to_its_endpoint_alone():
-    """A ping is a notice that an admin action creates."""
     webhooks = await WebhookStage.build(lambda post: OK, endpoint(), endpoint("ep_2"))
     await webhooks.notification_settings.add_action(
         AdminAction(AdminActionKind.PING, webhooks.organizer, webhooks.stage.clock.ms, target="ep_2")
@@ -137,8 +135,7 @@ async def test_a_ping_goes_to_its_endpoint_alone():
     assert (post.endpoint, msgspec.json.decode(post.body)["type"]) == ("ep_2", "veltrix.endpoint.ping.v1")
 
 
-async def test_orders_are_carried_out_after_a_restore_of_theirs():
-    """Their numbers come again; what is given then is not mistaken for what was done under them."""
+async def test_admin_actions_run_after_a_restore_reuses_their_sequence_numbers():
     webhooks = await WebhookStage.build(lambda post: OK, endpoint())
     restored = MemoryNotificationSettings()
     runners = []
@@ -161,43 +158,40 @@ async def test_orders_are_carried_out_after_a_restore_of_theirs():
     assert (await webhooks.store.progress()).seq == 2
 
 
-async def test_what_an_organizer_took_back_is_not_posted():
-    """An endpoint that was removed or disabled since a notice was planned gets nothing."""
+async def test_removed_or_disabled_endpoint_gets_no_planned_webhooks():
     webhooks = await WebhookStage.build(lambda post: OK, endpoint(), endpoint("ep_2"))
     await webhooks.register(1)
     await webhooks.notification_settings.remove_endpoint("ep_1")
-    breakers = await webhooks.notification_settings.endpoint("ep_2")
-    assert breakers is not None
-    await webhooks.notification_settings.put_endpoint(replace(breakers, enabled=False))
+    second_endpoint = await webhooks.notification_settings.endpoint("ep_2")
+    assert second_endpoint is not None
+    await webhooks.notification_settings.put_endpoint(replace(second_endpoint, enabled=False))
     await webhooks.dispatch()
     assert webhooks.poster.posts == []
-    assert {each.status for each in await webhooks.hooks()} == {NoticeStatus.SUPPRESSED}
-    assert {each.attempts for each in await webhooks.hooks()} == {0}
+    assert {delivery.status for delivery in await webhooks.hooks()} == {NoticeStatus.SUPPRESSED}
+    assert {delivery.attempts for delivery in await webhooks.hooks()} == {0}
 
 
-async def test_an_ordered_endpoint_gets_one_after_the_other():
-    """Of one event, and the next only when the one before it is over."""
-    under_way, most = 0, 0
+async def test_ordered_endpoint_gets_webhooks_one_at_a_time():
+    in_flight, max_in_flight = 0, 0
 
-    async def slowly(post: Post) -> Attempt:
-        nonlocal under_way, most
-        under_way += 1
-        most = max(most, under_way)
+    async def respond_slowly(post: Post) -> Attempt:
+        nonlocal in_flight, max_in_flight
+        in_flight += 1
+        max_in_flight = max(max_in_flight, in_flight)
         await asyncio.sleep(0)
-        under_way -= 1
+        in_flight -= 1
         return OK if len(webhooks.poster.posts) != 2 else DOWN
 
-    webhooks = await WebhookStage.build(slowly, endpoint(ordered=True))
+    webhooks = await WebhookStage.build(respond_slowly, endpoint(ordered=True))
     await webhooks.register(4)
     await webhooks.dispatch()
     await webhooks.dispatch(10)
-    assert most == 1
-    ids = [each.notice.id for each in await webhooks.hooks()]
+    assert max_in_flight == 1
+    ids = [delivery.notice.id for delivery in await webhooks.hooks()]
     assert [post.notice for post in webhooks.poster.posts] == [ids[0], ids[1], ids[1], ids[2], ids[3]]
 
 
 async def test_a_slow_endpoint_does_not_slow_the_others():
-    """While each of its posts hangs, an endpoint that answers gets all of its own."""
     released = asyncio.Event()
 
     async def hang(post: Post) -> Attempt:
@@ -217,19 +211,18 @@ async def test_a_slow_endpoint_does_not_slow_the_others():
     assert len(webhooks.poster.posts) - 300 <= limits.WEBHOOKS_PER_ENDPOINT
     released.set()
     await webhooks.dispatch()
-    assert {each.status for each in await webhooks.hooks()} == {NoticeStatus.ACCEPTED}
+    assert {delivery.status for delivery in await webhooks.hooks()} == {NoticeStatus.ACCEPTED}
 
 
 @pytest.mark.parametrize(
-    ("latency_s", "most"),
+    ("latency_s", "expected_limit"),
     [
         (0.001, limits.WEBHOOKS_PER_ENDPOINT_MAX),
         (0.1, limits.WEBHOOKS_PER_ENDPOINT_MAX // 2),
         (10.0, limits.WEBHOOKS_PER_SLOW_ENDPOINT),
     ],
 )
-async def test_who_answers_quickly_gets_more_at_once(latency_s: float, most: int):
-    """The limit of an endpoint depends on how fast it answers, minus what is in flight."""
+async def test_faster_endpoint_gets_a_higher_concurrency_limit(latency_s: float, expected_limit: int):
     store = MemoryNotices()
     breakers = CircuitBreakers(store, store, ManualClock())
     webhooks = await WebhookStage.build(lambda post: OK, endpoint())
@@ -238,18 +231,21 @@ async def test_who_answers_quickly_gets_more_at_once(latency_s: float, most: int
     for _ in range(30):
         breakers.record(hook.notice, OK, latency_s)
     shares = breakers.concurrency_limits({"email": 3}, 10_000, {"ep_1": 1}, {})
-    assert shares.of("ep_1").most == most - 1
+    assert shares.of("ep_1").most == expected_limit - 1
     assert shares.of("email").most == 3
     assert shares.of("ep_new").most == limits.WEBHOOKS_PER_ENDPOINT
 
 
 @pytest.mark.parametrize(
-    ("latency_s", "hold", "most"),
+    ("latency_s", "hold", "expected_limit"),
     [(0.01, False, limits.NOTICE_CLAIM_MAX), (2.0, False, 4), (0.01, True, 4)],
 )
-async def test_a_relay_that_takes_mails_at_once_gets_more(latency_s: float, hold: bool, most: int):
-    """A claim for a few mails costs as much as they do. Few are claimed where they would wait for a
-    connection, and where each that is lost waits for an operator."""
+async def test_fast_mail_relay_gets_larger_claims(latency_s: float, hold: bool, expected_limit: int):
+    """Larger claims spread the cost of claiming.
+
+    Claims stay small if mails would wait for a connection, or in hold mode, where each lost mail needs an
+    operator.
+    """
     webhooks = await WebhookStage.build(lambda post: OK, endpoint(), hold=hold)
     dispatcher = webhooks.parts.dispatcher
     dispatcher.in_flight = 4
@@ -260,17 +256,16 @@ async def test_a_relay_that_takes_mails_at_once_gets_more(latency_s: float, hold
     assert (in_use(), bound()) == (0, 4)
     for _ in range(30):
         dispatcher.breakers.record(notice, Attempt(Sent.ACCEPTED, code=250), latency_s)
-    assert bound() == most
+    assert bound() == expected_limit
     await webhooks.register(100)
     await dispatcher.step()
     attempting = await webhooks.store.search(
         Wanted(channel="email", statuses=frozenset({NoticeStatus.ATTEMPTING})), None, 1_000
     )
-    assert len(attempting) == most
+    assert len(attempting) == expected_limit
 
 
-async def test_of_two_workers_who_saw_failures_both_count():
-    """The second of two workers that change a target reads it again and adds its changes."""
+async def test_failure_counts_of_two_workers_are_merged():
     store, clock = MemoryNotices(), ManualClock()
     webhooks = await WebhookStage.build(lambda post: OK, endpoint())
     await webhooks.register(1)
@@ -289,8 +284,7 @@ async def test_of_two_workers_who_saw_failures_both_count():
     assert (target.state, target.failures) == (TargetState.OPEN, limits.BREAKER_FAILURES)
 
 
-async def test_suppressions_are_heeded_when_a_mail_is_sent():
-    """Also those that came after it was planned: an address, in every category or in the notice's own."""
+async def test_suppressions_are_checked_by_category_at_send_time():
     webhooks = await WebhookStage.build(lambda post: OK)
     for name in ("Ada", "Bob", "Cleo"):
         await webhooks.stage.register(webhooks.event, name)
@@ -309,12 +303,12 @@ async def test_suppressions_are_heeded_when_a_mail_is_sent():
         "bob@example.org",
         "cleo@example.org",
     ]
-    [gone] = await webhooks.store.search(Wanted(statuses=frozenset({NoticeStatus.SUPPRESSED})), None, 5)
-    assert (gone.detail, gone.attempts) == ("the address is suppressed", 0)
+    [suppressed] = await webhooks.store.search(Wanted(statuses=frozenset({NoticeStatus.SUPPRESSED})), None, 5)
+    assert (suppressed.detail, suppressed.attempts) == ("the address is suppressed", 0)
 
 
-async def test_an_old_spelling_keeps_only_what_people_decided():
-    """A suppression under the spelling of release 0.1 holds; a bounce there was about another mailbox."""
+async def test_manual_suppression_under_the_old_spelling_applies_but_reports_do_not():
+    """Release 0.1 stored straße.de as strasse.de, so its bounces and complaints concern another mailbox."""
     webhooks = await WebhookStage.build(lambda post: OK)
     hashes = AddressHashes.from_secret(SIGNER.secret)
     for name, reason in (("ada", Reason.MANUAL), ("bob", Reason.BOUNCE), ("cleo", Reason.COMPLAINT)):
@@ -324,12 +318,11 @@ async def test_an_old_spelling_keeps_only_what_people_decided():
     await webhooks.stage.publish()
     await webhooks.parts.plan()
     await webhooks.dispatch()
-    told = sorted(mail.recipient for mail in webhooks.stage.mails())
-    assert told == ["bob@xn--strae-oqa.de", "cleo@xn--strae-oqa.de"]
+    recipients = sorted(mail.recipient for mail in webhooks.stage.mails())
+    assert recipients == ["bob@xn--strae-oqa.de", "cleo@xn--strae-oqa.de"]
 
 
-async def test_a_bounced_address_gets_nothing_more():
-    """Once a mail server said that a mailbox does not exist, the next notice to it is suppressed."""
+async def test_bounce_suppresses_the_next_notice_to_that_address():
     webhooks = await WebhookStage.build(lambda post: OK)
     bounced = Attempt(Sent.REFUSED, "RCPT: 550 5.1.1", code=550, bounced=True)
     assert isinstance(webhooks.stage.mailbox, MemoryMailbox)
@@ -345,13 +338,13 @@ async def test_a_bounced_address_gets_nothing_more():
         "accepted",
         "suppressed",
     ]
-    assert [each.detail for each in await webhooks.store.bounces(webhooks.organizer, "", 5)] == [
+    assert [bounce.detail for bounce in await webhooks.store.bounces(webhooks.organizer, "", 5)] == [
         "RCPT: 550 5.1.1"
     ]
 
 
 @pytest.mark.parametrize(
-    "away",
+    "failure",
     [
         Attempt(Sent.NOT_SENT, "cannot connect: Connection refused", unreached=True),
         Attempt(Sent.NOT_SENT, "connect: 535 5.7.8", code=535, unreached=True),
@@ -360,25 +353,24 @@ async def test_a_bounced_address_gets_nothing_more():
     ids=["not there", "no login", "not this sender"],
 )
 @pytest.mark.alike
-async def test_a_relay_that_was_away_for_days_gets_every_mail_once_it_is_back(monkeypatch, away: Attempt):
-    """No mail spent an attempt meanwhile, for nobody said a word about any; all go out within a minute."""
+async def test_relay_outage_of_days_uses_no_attempts_and_loses_no_mail(monkeypatch, failure: Attempt):
     webhooks = await WebhookStage.build(lambda post: OK)
-    asked: list[Mail] = []
+    attempted: list[Mail] = []
 
-    async def nobody(mail: Mail) -> Attempt:
-        asked.append(mail)
-        return away
+    async def failing_send(mail: Mail) -> Attempt:
+        attempted.append(mail)
+        return failure
 
     with monkeypatch.context() as patch:
-        patch.setattr(webhooks.stage.mailbox, "send", nobody)
+        patch.setattr(webhooks.stage.mailbox, "send", failing_send)
         await webhooks.register(3)
         minutes = 3 * 24 * 60
         for _ in range(minutes):
             await webhooks.dispatch(60)
-    assert minutes / 2 < len(asked) <= minutes + 2 * limits.BREAKER_FAILURES
-    assert [each.attempts for each in await webhooks.store.search(Wanted(channel="email"), None, 9)] == [
-        0
-    ] * 3
+    assert minutes / 2 < len(attempted) <= minutes + 2 * limits.BREAKER_FAILURES
+    assert [
+        delivery.attempts for delivery in await webhooks.store.search(Wanted(channel="email"), None, 9)
+    ] == [0] * 3
     await webhooks.dispatch(limits.RELAY_PAUSE_MAX_S)  # the probe
     await webhooks.dispatch(limits.NOTICE_POLL_S)
     assert len(webhooks.stage.mails()) == 3

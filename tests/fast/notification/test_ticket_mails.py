@@ -1,4 +1,6 @@
-"""Mails about add-ons, payments and attendees with their own address, from real decisions."""
+"""Tests for the mails about add-ons, payments, refunds, ticket transfers and guests, produced by running
+real commands.
+"""
 
 from __future__ import annotations
 
@@ -92,7 +94,7 @@ SPEC = event_spec(
 
 
 class Desk:
-    """An event with these rules, and the mails that its changes lead to."""
+    """A helper that runs commands on one event and collects the resulting mails."""
 
     def __init__(self, stage: Stage, event: str) -> None:
         self.stage, self.event = stage, event
@@ -111,113 +113,108 @@ class Desk:
         """Register one ticket with these add-ons, and one for each guest."""
         stage = self.stage
         box = await stage.box(self.event, Person(name, address_of(name), locale))
-        others = [
-            Guest(person_of(each), await stage.box(self.event, Person(each, address_of(each))))
-            if each
+        guest_entries = [
+            Guest(person_of(guest), await stage.box(self.event, Person(guest, address_of(guest))))
+            if guest
             else None
-            for each in guests
+            for guest in guests
         ]
         body = Register(person_of(name), box, ("std",) * (1 + len(guests)), 1, code, payment=payment)
-        body.addons = tuple(ChosenAddOn(0, each) for each in addons)
-        body.guests = (None, *others)
+        body.addons = tuple(ChosenAddOn(0, addon) for addon in addons)
+        body.guests = (None, *guest_entries)
         [fact] = await stage.ask(body, self.event, actor=Actor.REGISTRANT)
         assert fact.fact.registration is not None
         return fact.fact.registration
 
-    async def ask(self, body: Any, **more: Any) -> None:
-        """Decide a command about the event."""
-        await self.stage.ask(body, self.event, **more)
+    async def ask(self, body: Any, **options: Any) -> None:
+        """Submit a command for the event."""
+        await self.stage.ask(body, self.event, **options)
 
     async def mails(self) -> dict[str, ParsedMail]:
-        """What was sent since the last call, by the recipient's name."""
+        """Return the mails sent since the last call, by recipient name."""
         await self.stage.publish()
         await self.parts.run()
         sent = self.stage.mails()[self._read :]
         self._read += len(sent)
-        found = {each.recipient.partition("@")[0].capitalize(): opened(each.content) for each in sent}
-        assert len(found) == len(sent), "one mail for each change and recipient"
-        return found
+        by_name = {mail.recipient.partition("@")[0].capitalize(): opened(mail.content) for mail in sent}
+        assert len(by_name) == len(sent), "one mail for each change and recipient"
+        return by_name
 
 
 @pytest.fixture
 async def desk():
-    """The event, open under rules version 4."""
+    """Return a harness for an open event under rules version 4."""
     stage = await Stage().begin()
     await stage.ask(AdoptRules(TICKETING))
     return Desk(stage, await stage.event(SPEC))
 
 
 def shown(mail: ParsedMail) -> list[str]:
-    """The mail as text and as people see its HTML."""
+    """Return the plain text and the visible text of the HTML part."""
     return [" ".join(mail.text.split()), mail.seen.replace("\u00a0", " ")]
 
 
 def has_lines(mail: ParsedMail, *lines: str) -> bool:
-    """Whether the text has these whole lines, in this order."""
+    """Return whether the plain text contains these whole lines in this order."""
     remaining = iter(mail.text.splitlines())
     return all(line in remaining for line in lines)
 
 
-async def test_a_ticket_and_its_addons_have_one_code(desk):
-    """Add-ons stand with their ticket, whose code is valid for all. What waits is said to wait."""
+async def test_ticket_and_its_addons_share_one_code(desk):
     await desk.register("First", "rust")
-    made = await desk.register("Ada", "rust", "dinner")
+    order = await desk.register("Ada", "rust", "dinner")
     mail = (await desk.mails())["Ada"]
     assert mail.message["subject"] == "You are registered: Autumn Conference & Fair"
     assert len(mail.pictures) == 1
-    for each in shown(mail):
-        assert re.search(r"Conference.*\+ Workshop Rust.*on the waitlist.*\+ Dinner.*T1", each)
-        assert "We’ll let you know when there’s a place in Workshop Rust" in each
-        assert SIGNER.ticket(desk.event, made.seats[0].number, 1) in each
-        assert "To pay at the door €49 " in each.replace(":", "")
+    for body in shown(mail):
+        assert re.search(r"Conference.*\+ Workshop Rust.*on the waitlist.*\+ Dinner.*T1", body)
+        assert "We’ll let you know when there’s a place in Workshop Rust" in body
+        assert SIGNER.ticket(desk.event, order.seats[0].number, 1) in body
+        assert "To pay at the door €49 " in body.replace(":", "")
 
 
-async def test_attendees_get_their_own_ticket(desk):
-    """The contact gets one mail with all tickets, a guest their own ticket and link, and from whom it is."""
-    made = await desk.register("Ada", guests=["Grace", None])
+async def test_contact_gets_all_tickets_and_a_guest_only_their_own(desk):
+    order = await desk.register("Ada", guests=["Grace", None])
     mails = await desk.mails()
     assert mails.keys() == {"Ada", "Grace"}
-    tickets = [SIGNER.ticket(desk.event, seat.number, 1) for seat in made.seats]
+    tickets = [SIGNER.ticket(desk.event, seat.number, 1) for seat in order.seats]
     assert all(ticket in mails["Ada"].text for ticket in tickets)
     assert "Grace" in mails["Ada"].text
     guest = mails["Grace"]
     assert guest.message["subject"] == "Your ticket: Autumn Conference & Fair"
-    link = f"https://tickets.example/r/{SIGNER.seat_link(made.id, made.seats[1].number, 1)}"
+    link = f"https://tickets.example/r/{SIGNER.seat_link(order.id, order.seats[1].number, 1)}"
     assert guest.links == [link]
-    for each in shown(guest):
-        assert "Ada has a ticket for you" in each
-        assert tickets[1] in each
-        assert tickets[0] not in each
-        assert "€" not in each
-    assert SIGNER.link(made.id, 1) not in guest.text
+    for body in shown(guest):
+        assert "Ada has a ticket for you" in body
+        assert tickets[1] in body
+        assert tickets[0] not in body
+        assert "€" not in body
+    assert SIGNER.link(order.id, 1) not in guest.text
 
 
-async def test_a_guest_who_waits_is_promised_no_ticket(desk):
-    """Nothing is reserved for a party on the waitlist."""
+async def test_waitlisted_guest_is_promised_no_ticket(desk):
     await desk.register("Eve", guests=[None] * 8)
     await desk.register("Ada", guests=["Grace"])
     guest = (await desk.mails())["Grace"]
     assert guest.message["subject"] == "You are on the waitlist: Autumn Conference & Fair"
-    for each in shown(guest):
-        assert "Ada has put you on the waitlist" in each
-        assert not re.search("ticket for you|Reserved", each)
+    for body in shown(guest):
+        assert "Ada has put you on the waitlist" in body
+        assert not re.search("ticket for you|Reserved", body)
 
 
-async def test_a_guest_reads_why_their_ticket_comes_again(desk):
-    """The contact's address was corrected, and the code that went to the wrong one is over."""
+async def test_guest_gets_a_new_code_when_the_contacts_address_is_corrected(desk):
     await desk.stage.ask(AdoptRules(VERSION_8))
-    made = await desk.register("Eda", guests=["Grace"])
+    order = await desk.register("Eda", guests=["Grace"])
     assert "new code" not in (await desk.mails())["Grace"].text
     box = await desk.stage.box(desk.event, Person("Ada", address_of("Ada")))
-    await desk.ask(Transfer(made.id, person_of("Ada"), box, corrects=True))
+    await desk.ask(Transfer(order.id, person_of("Ada"), box, corrects=True))
     mails = await desk.mails()
     assert mails.keys() == {"Ada", "Grace"}
-    assert all(SIGNER.ticket(desk.event, made.seats[1].number, 2) in each.text for each in mails.values())
-    assert all("The earlier code no longer works." in each for each in shown(mails["Grace"]))
+    assert all(SIGNER.ticket(desk.event, order.seats[1].number, 2) in mail.text for mail in mails.values())
+    assert all("The earlier code no longer works." in body for body in shown(mails["Grace"]))
 
 
-async def test_who_pays_online_is_asked_for_no_transfer():
-    """The mail asks to pay on the registration's page, also if the event takes transfers from others."""
+async def test_online_payment_request_has_no_bank_details():
     stage = await Stage().begin()
     await stage.ask(AdoptRules(VERSION_7))
     spec = replace(SPEC, payment=PaymentTerms(transfer=ACCOUNT, online=OnlinePayment()))
@@ -225,74 +222,69 @@ async def test_who_pays_online_is_asked_for_no_transfer():
     await desk.register("Ada", payment=PaymentMethod.ONLINE)
     mail = (await desk.mails())["Ada"]
     assert mail.message["subject"] == "Please pay: Autumn Conference & Fair"
-    for each in shown(mail):
-        assert "Please pay online by then." in each
-        assert "Pay now" in each
-        assert "IBAN" not in each
-        assert "has to confirm" not in each
+    for body in shown(mail):
+        assert "Please pay online by then." in body
+        assert "Pay now" in body
+        assert "IBAN" not in body
+        assert "has to confirm" not in body
 
 
-async def test_a_mail_about_one_date_of_a_booking_leads_to_the_sum_for_all(desk):
-    """The mail knows nothing of the others."""
+async def test_mail_about_one_booking_date_refers_to_the_total_for_all(desk):
     await desk.stage.ask(AdoptRules(VERSION_8))
     box = await desk.stage.box(desk.event, Person("Ada", address_of("Ada")))
     body = Register(person_of("Ada"), box, ("std",), 1, payment=PaymentMethod.AT_DOOR, booking="bok_1")
     [held] = await desk.stage.ask(body, desk.event)
     await desk.ask(ConfirmHold(held.fact.registration.id))
-    assert all("to pay for all dates" in each for each in shown((await desk.mails())["Ada"]))
+    assert all("to pay for all dates" in body for body in shown((await desk.mails())["Ada"]))
 
 
-async def test_how_to_pay_by_transfer(desk):
-    """The mail has the account, the amount, the deadline and a short reference, in the reader's language."""
-    made = await desk.register("Anna", "rust", payment=PaymentMethod.TRANSFER, locale="de")
+async def test_transfer_request_has_account_amount_deadline_and_reference(desk):
+    order = await desk.register("Anna", "rust", payment=PaymentMethod.TRANSFER, locale="de")
     mail = (await desk.mails())["Anna"]
     assert mail.message["subject"] == "Bitte bezahlen: Herbsttagung & Messe"
-    for each in shown(mail):
-        assert "Bitte überweisen Sie 69 € bis zum 29. Januar, 09:00 Uhr auf dieses Konto" in each
-        account = each.replace(":", "")
+    for body in shown(mail):
+        assert "Bitte überweisen Sie 69 € bis zum 29. Januar, 09:00 Uhr auf dieses Konto" in body
+        account = body.replace(":", "")
         assert "Kontoinhaber Friends of Autumn IBAN DE02 1203 0000 0000 2020 51 BIC BYLADEM1001" in account
-        assert f"Verwendungszweck {payment_reference(made)} Danke." in account
-        assert "bestätigen Sie" not in each
+        assert f"Verwendungszweck {payment_reference(order)} Danke." in account
+        assert "bestätigen Sie" not in body
 
 
-async def test_a_transfer_has_a_code_to_scan(desk):
-    """The HTML shows a QR code with account, amount and reference."""
-    made = await desk.register("Ada", payment=PaymentMethod.TRANSFER)
+async def test_transfer_request_has_a_payment_qr_code(desk):
+    order = await desk.register("Ada", payment=PaymentMethod.TRANSFER)
     mail = (await desk.mails())["Ada"]
-    code = transfer_code(ACCOUNT, 4900, payment_reference(made))
+    code = transfer_code(ACCOUNT, 4900, payment_reference(order))
     assert list(mail.pictures.values()) == [qr_code(code).png()]
     assert [f"<{source.removeprefix('cid:')}>" for source in mail.images] == list(mail.pictures)
 
 
-async def test_a_payment_confirms_what_it_pays_for(desk):
-    """A part payment says what is left, the rest brings the tickets, and too much is given back."""
-    made = await desk.register("Ada", payment=PaymentMethod.TRANSFER)
+async def test_mails_show_the_balance_after_part_payment_overpayment_and_cancellation(desk):
+    order = await desk.register("Ada", payment=PaymentMethod.TRANSFER)
     await desk.mails()
-    await desk.ask(RecordPayment(made.id, person_of("Ada"), 1900))
-    part = (await desk.mails())["Ada"]
-    assert part.message["subject"] == "Payment received: Autumn Conference & Fair"
-    assert has_lines(part, "To pay: €30", "Total: €49", "Paid: €19")
-    assert "Please transfer €30 " in part.text
-    await desk.ask(RecordPayment(made.id, person_of("Ada"), 4000))
-    whole = (await desk.mails())["Ada"]
-    assert whole.message["subject"].startswith("You are registered")
-    assert has_lines(whole, "To be refunded: €10", "Paid: €59")
-    assert "Please transfer" not in whole.text
-    assert "check that your order has your bank details" in " ".join(whole.text.split())
-    await desk.ask(Cancel(made.id))
+    await desk.ask(RecordPayment(order.id, person_of("Ada"), 1900))
+    part_paid = (await desk.mails())["Ada"]
+    assert part_paid.message["subject"] == "Payment received: Autumn Conference & Fair"
+    assert has_lines(part_paid, "To pay: €30", "Total: €49", "Paid: €19")
+    assert "Please transfer €30 " in part_paid.text
+    await desk.ask(RecordPayment(order.id, person_of("Ada"), 4000))
+    fully_paid = (await desk.mails())["Ada"]
+    assert fully_paid.message["subject"].startswith("You are registered")
+    assert has_lines(fully_paid, "To be refunded: €10", "Paid: €59")
+    assert "Please transfer" not in fully_paid.text
+    assert "check that your order has your bank details" in " ".join(fully_paid.text.split())
+    await desk.ask(Cancel(order.id))
     cancelled = (await desk.mails())["Ada"]
     assert has_lines(cancelled, "To be refunded: €10", "Paid: €59", "Refund not decided yet: €49")
-    said = " ".join(cancelled.text.split())
-    assert "The organizer will decide on a refund." in said
-    assert "comes by bank transfer" not in said, "nobody promises what is not decided"
+    cancellation_text = " ".join(cancelled.text.split())
+    assert "The organizer will decide on a refund." in cancellation_text
+    assert "comes by bank transfer" not in cancellation_text, "an undecided refund is not promised"
 
 
-async def test_a_place_in_a_workshop_after_waiting(desk):
-    """The mail about a promoted add-on names it, for the contact and for the attendee."""
+async def test_addon_promotion_is_mailed_to_contact_and_attendee(desk):
     first = await desk.register("First", "rust")
-    made = await desk.register("Ada", guests=["Grace"])
+    order = await desk.register("Ada", guests=["Grace"])
     await desk.mails()
-    await desk.ask(ChooseAddOn(made.id, made.seats[1].number, "rust"))
+    await desk.ask(ChooseAddOn(order.id, order.seats[1].number, "rust"))
     for mail in (await desk.mails()).values():
         assert mail.message["subject"] == "Workshop Rust on the waitlist: Autumn Conference & Fair"
     await desk.ask(Cancel(first.id))
@@ -305,65 +297,65 @@ async def test_a_place_in_a_workshop_after_waiting(desk):
         assert "waitlist)" not in mails[name].text
 
 
-async def test_only_the_unpaid_addon_is_given_back(desk):
-    """Who does not pay for a workshop in time loses that place, and is told that the ticket stays."""
-    made = await desk.register("Ada", payment=PaymentMethod.TRANSFER)
+async def test_expired_addon_mail_says_that_the_ticket_stays_valid(desk):
+    order = await desk.register("Ada", payment=PaymentMethod.TRANSFER)
     await desk.mails()
-    await desk.ask(RecordPayment(made.id, person_of("Ada"), 4900))
+    await desk.ask(RecordPayment(order.id, person_of("Ada"), 4900))
     await desk.mails()
-    await desk.ask(ChooseAddOn(made.id, made.seats[0].number, "rust"))
+    await desk.ask(ChooseAddOn(order.id, order.seats[0].number, "rust"))
     chosen = (await desk.mails())["Ada"]
     assert chosen.message["subject"] == "Workshop Rust reserved: Autumn Conference & Fair"
     assert "Workshop Rust, €20 (not paid yet)" in chosen.text
     assert "Please transfer €20 " in chosen.text
     desk.stage.clock.ms += 15 * DAY_MS
-    await desk.ask(ExpireHold(made.id, 2), actor=Actor.SYSTEM)
-    lost = (await desk.mails())["Ada"]
-    assert lost.message["subject"] == "Workshop Rust not paid in time: Autumn Conference & Fair"
-    assert "(not paid in time)" in lost.text
-    assert "Your ticket stays valid" in lost.text
+    await desk.ask(ExpireHold(order.id, 2), actor=Actor.SYSTEM)
+    expired = (await desk.mails())["Ada"]
+    assert expired.message["subject"] == "Workshop Rust not paid in time: Autumn Conference & Fair"
+    assert "(not paid in time)" in expired.text
+    assert "Your ticket stays valid" in expired.text
 
 
 async def test_french_colons_have_a_space_before_them(desk):
-    """Also in the account to pay to, and before the link."""
     await desk.register("Ada", payment=PaymentMethod.TRANSFER, locale="fr")
     text = (await desk.mails())["Ada"].text
     assert re.search(r"IBAN\s: DE02", text)
     assert re.findall(r"\w+:(?!//|\d)", text) == []
 
 
-async def test_a_mail_about_a_refund_says_how_much_it_is(desk):
-    """Also if money went back before. Once the event is cancelled, no ticket is in it."""
+async def test_refund_mail_shows_this_refund_and_the_running_total(desk):
     await desk.stage.ask(AdoptRules(VERSION_7))
-    made = await desk.register("Ada", payment=PaymentMethod.TRANSFER)
+    order = await desk.register("Ada", payment=PaymentMethod.TRANSFER)
     await desk.mails()
-    await desk.ask(RecordPayment(made.id, person_of("Ada"), 4900))
+    await desk.ask(RecordPayment(order.id, person_of("Ada"), 4900))
     await desk.mails()
-    await desk.ask(RecordPayment(made.id, person_of("Ada"), -1000))
+    await desk.ask(RecordPayment(order.id, person_of("Ada"), -1000))
     first = (await desk.mails())["Ada"]
     assert first.message["subject"] == "€10 refund: Autumn Conference & Fair"
     assert has_lines(first, "€10") and "so far" not in first.text
     await desk.ask(CancelEvent())
     await desk.mails()
     desk.stage.clock.ms += DAY_MS
-    await desk.ask(RecordPayment(made.id, person_of("Ada"), -3900))
+    await desk.ask(RecordPayment(order.id, person_of("Ada"), -3900))
     second = (await desk.mails())["Ada"]
     assert has_lines(second, "€39", "Refunded so far: €49")
     assert "Ticket code:" not in second.text
 
 
 @pytest.mark.parametrize("source", [MoneySource.PROVIDER, MoneySource.TRANSFER, MoneySource.BY_HAND])
-async def test_under_old_rules_the_new_holder_names_the_account_for_a_bank_transfer(desk, source):
-    """Nobody else can be asked. What was paid online goes to its payer, and is not in the holder's mail."""
+async def test_old_rules_ask_the_new_holder_for_refund_bank_details(desk, source):
+    """Old rules cannot reach the payer.
+
+    Online payments are refunded to the payer and omitted from the holder's mail.
+    """
     await desk.stage.ask(AdoptRules(VERSION_7))
-    made = await desk.register("Ada", payment=PaymentMethod.TRANSFER)
+    order = await desk.register("Ada", payment=PaymentMethod.TRANSFER)
     await desk.mails()
-    await desk.ask(RecordPayment(made.id, person_of("Ada"), 4900, "pay_1", source))
+    await desk.ask(RecordPayment(order.id, person_of("Ada"), 4900, "pay_1", source))
     await desk.mails()
     box = await desk.stage.box(desk.event, Person("Bob", address_of("Bob")))
-    await desk.ask(Transfer(made.id, person_of("Bob"), box, made.seats[0].number))
+    await desk.ask(Transfer(order.id, person_of("Bob"), box, order.seats[0].number))
     await desk.mails()
-    await desk.ask(Cancel(received_id(made.id, made.seats[0].number)))
+    await desk.ask(Cancel(received_id(order.id, order.seats[0].number)))
     text = " ".join((await desk.mails())["Bob"].text.split())
     is_asked = source is not MoneySource.PROVIDER
     assert ("You can already add your bank details" in text) == is_asked
@@ -371,19 +363,18 @@ async def test_under_old_rules_the_new_holder_names_the_account_for_a_bank_trans
 
 
 async def test_a_previous_holder_is_notified_when_the_hold_expires():
-    """Their part payment is undecided then."""
     stage = await Stage().begin()
     await stage.ask(AdoptRules(NEWEST_RULES))
     desk = Desk(stage, await stage.event(SPEC))
-    made = await desk.register("Ada", payment=PaymentMethod.TRANSFER)
+    order = await desk.register("Ada", payment=PaymentMethod.TRANSFER)
     await desk.mails()
-    await desk.ask(RecordPayment(made.id, person_of("Ada"), 1000))
+    await desk.ask(RecordPayment(order.id, person_of("Ada"), 1000))
     await desk.mails()
     box = await stage.box(desk.event, Person("Bob", address_of("Bob")))
-    await desk.ask(Transfer(made.id, person_of("Bob"), box, None))
+    await desk.ask(Transfer(order.id, person_of("Bob"), box, None))
     await desk.mails()
     stage.clock.ms += 15 * DAY_MS
-    await desk.ask(ExpireHold(made.id, 1), actor=Actor.SYSTEM)
+    await desk.ask(ExpireHold(order.id, 1), actor=Actor.SYSTEM)
     mails = await desk.mails()
     assert "Refund not decided yet: €10" in mails["Ada"].text
     assert "€10" not in mails["Bob"].text
@@ -391,26 +382,26 @@ async def test_a_previous_holder_is_notified_when_the_hold_expires():
 
 @pytest.mark.parametrize("whole", [True, False])
 async def test_an_online_refund_is_announced_to_its_payer_alone(whole):
-    """When it is sent and when it fails, with their own link. Setting the money aside causes no mail."""
+    """The payer is notified when the refund is sent or fails, but not when it is started."""
     stage = await Stage().begin()
     await stage.ask(AdoptRules(NEWEST_RULES))
     desk = Desk(stage, await stage.event(SPEC))
-    made, payment = await desk.register("Ada"), "pay_" + "1" * 32
+    order, payment = await desk.register("Ada"), "pay_" + "1" * 32
     await desk.mails()
-    await desk.ask(RecordPayment(made.id, person_of("Ada"), 4900, payment, MoneySource.PROVIDER))
+    await desk.ask(RecordPayment(order.id, person_of("Ada"), 4900, payment, MoneySource.PROVIDER))
     await desk.mails()
     box = await stage.box(desk.event, Person("Bob", address_of("Bob")))
-    await desk.ask(Transfer(made.id, person_of("Bob"), box, None if whole else made.seats[0].number))
+    await desk.ask(Transfer(order.id, person_of("Bob"), box, None if whole else order.seats[0].number))
     await desk.mails()
-    bobs = made.id if whole else received_id(made.id, made.seats[0].number)
-    await desk.ask(Cancel(bobs))
+    bob_registration = order.id if whole else received_id(order.id, order.seats[0].number)
+    await desk.ask(Cancel(bob_registration))
     assert "Refund not decided yet: €49" in (await desk.mails())["Ada"].text
-    await desk.ask(ReturnMoney(bobs))
-    refund = {"registration": bobs, "person": person_of("Bob"), "refund": "ref_1"}
+    await desk.ask(ReturnMoney(bob_registration))
+    refund = {"registration": bob_registration, "person": person_of("Bob"), "refund": "ref_1"}
     refund |= {"amount_minor": 4900, "source": MoneySource.PROVIDER, "reference": payment}
     await desk.ask(BeginRefund(**refund, payments=(payment,)))
     assert await desk.mails() == {}
-    link = (SIGNER.order_link if whole else SIGNER.link)(made.id, 1)
+    link = (SIGNER.order_link if whole else SIGNER.link)(order.id, 1)
     for status, line in (
         (RefundStatus.SENT, "Your refund is on its way"),
         (RefundStatus.FAILED, "To be refunded: €49"),
@@ -422,55 +413,51 @@ async def test_an_online_refund_is_announced_to_its_payer_alone(whole):
         assert "Bob" not in mail.text + mail.html
 
 
-async def test_a_mail_about_all_the_money_has_no_total(desk):
-    """Somebody with two tickets has the price of both back: nothing is to be paid any more."""
+async def test_full_refund_mail_shows_no_total(desk):
     await desk.stage.ask(AdoptRules(VERSION_7))
-    made = await desk.register("Ada", guests=[None], payment=PaymentMethod.TRANSFER)
-    for command in (RecordPayment(made.id, person_of("Ada"), 9800), CancelEvent()):
+    order = await desk.register("Ada", guests=[None], payment=PaymentMethod.TRANSFER)
+    for command in (RecordPayment(order.id, person_of("Ada"), 9800), CancelEvent()):
         await desk.mails()
         await desk.ask(command)
     await desk.mails()
-    await desk.ask(RecordPayment(made.id, person_of("Ada"), -9800))
+    await desk.ask(RecordPayment(order.id, person_of("Ada"), -9800))
     refund = (await desk.mails())["Ada"].text
     assert "€98" in refund
     assert "Total" not in refund
 
 
-async def test_a_mail_says_what_is_kept_and_asks_for_the_account():
-    """Whoever gives one of two tickets back sees why the total is more than the other costs, and where the
-    rest of the money goes. The last ticket leaves only what is kept."""
+async def test_cancellation_mail_shows_the_fee_and_the_refund_method():
     stage = await Stage().begin()
     await stage.ask(AdoptRules(VERSION_7))
     spec = replace(SPEC, returning=True, refund_steps=(RefundStep(0, 50),))
     desk = Desk(stage, await stage.event(spec))
-    made = await desk.register("Ada", guests=[None], payment=PaymentMethod.TRANSFER)
+    order = await desk.register("Ada", guests=[None], payment=PaymentMethod.TRANSFER)
     await desk.mails()
-    await desk.ask(RecordPayment(made.id, person_of("Ada"), 9800))
+    await desk.ask(RecordPayment(order.id, person_of("Ada"), 9800))
     await desk.mails()
     for seat, lines in (
         (
-            made.seats[0].number,
+            order.seats[0].number,
             ("Total: €73.50", "Including a fee of: €24.50", "Paid: €98"),
         ),
         (None, ("To be refunded: €49", "Fee: €49", "Paid: €98")),
     ):
-        await desk.ask(Cancel(made.id, seat), actor=Actor.REGISTRANT)
+        await desk.ask(Cancel(order.id, seat), actor=Actor.REGISTRANT)
         mail = (await desk.mails())["Ada"]
         assert has_lines(mail, *lines)
         for part in shown(mail):
             assert "The refund comes by bank transfer." in part
 
 
-@pytest.mark.parametrize("called_off", [True, False])
-async def test_mails_about_money_offer_no_tickets_that_are_gone(called_off):
-    """Neither of a cancelled event, whose registrations stay confirmed, nor of a cancelled registration."""
+@pytest.mark.parametrize("cancels_event", [True, False])
+async def test_refund_mail_after_cancellation_links_to_the_order_instead_of_tickets(cancels_event):
     stage = await Stage().begin()
     await stage.ask(AdoptRules(VERSION_8))
     desk = Desk(stage, await stage.event(SPEC))
-    made = await desk.register("Ada", payment=PaymentMethod.TRANSFER)
+    order = await desk.register("Ada", payment=PaymentMethod.TRANSFER)
     await desk.mails()
-    ending = CancelEvent() if called_off else Cancel(made.id)
-    for command in (RecordPayment(made.id, person_of("Ada"), 4900), ending, ReturnMoney(made.id)):
+    ending = CancelEvent() if cancels_event else Cancel(order.id)
+    for command in (RecordPayment(order.id, person_of("Ada"), 4900), ending, ReturnMoney(order.id)):
         await desk.ask(command)
         mail = (await desk.mails())["Ada"]
     for part in shown(mail):
@@ -479,8 +466,7 @@ async def test_mails_about_money_offer_no_tickets_that_are_gone(called_off):
         assert "Show your ticket" not in part
 
 
-async def test_dates_that_another_mail_lists_have_none(desk):
-    """It would name one of several dates. What happens to them later is told as always."""
+async def test_date_listed_in_a_booking_mail_gets_no_confirmation_but_later_mails(desk):
     stage, name = desk.stage, "Ada"
     box = await stage.box(desk.event, Person(name, address_of(name), listed=True))
     body = Register(person_of(name), box, ("std",), 1, payment=PaymentMethod.AT_DOOR)
@@ -490,19 +476,17 @@ async def test_dates_that_another_mail_lists_have_none(desk):
     assert (await desk.mails()).keys() == {name}
 
 
-async def test_a_practice_ticket_says_so(desk):
-    """Nobody shows it at the door by mistake."""
+async def test_ticket_paid_in_test_mode_is_marked(desk):
     await desk.stage.ask(AdoptRules(VERSION_7))
-    made = await desk.register("Ada", payment=PaymentMethod.TRANSFER)
+    order = await desk.register("Ada", payment=PaymentMethod.TRANSFER)
     await desk.mails()
-    await desk.ask(RecordPayment(made.id, person_of("Ada"), 4900, practice=True))
+    await desk.ask(RecordPayment(order.id, person_of("Ada"), 4900, practice=True))
     mail = (await desk.mails())["Ada"]
     for part in (mail.text, mail.seen):
         assert "test ticket" in " ".join(part.split()), part
 
 
-async def test_a_discount_is_shown(desk):
-    """The mail has the lower price."""
+async def test_mail_shows_the_discounted_price(desk):
     assert find_code(SPEC, "c" * 32) is not None
     await desk.register("Ada", code="c" * 32, guests=["Grace"])
     mails = await desk.mails()
@@ -510,21 +494,20 @@ async def test_a_discount_is_shown(desk):
     assert "€" not in mails["Grace"].text
 
 
-async def test_an_organizer_s_template_keeps_all_that_seats_had(desk):
-    """Numbers, codes, discounts, taxes, sums, the account and the refund terms, and times in full."""
+async def test_custom_template_gets_full_ticket_tax_and_payment_details(desk):
     source = "{{ when }} ({{ zone }}) {{ deadline }} {{ registration }}\n{{ seats }}"
     custom = CustomText(Draft("held", "en", "{{ title }}", source))
     await desk.stage.ask(AdoptRules(NEWEST_RULES))
     desk.event = await desk.stage.event(
         replace(SPEC, slug="b", returning=True, refund_steps=(RefundStep(0, 50),))
     )
-    made = await desk.register("Ada", "dinner", guests=[None], code="c" * 32, payment=PaymentMethod.TRANSFER)
+    order = await desk.register("Ada", "dinner", guests=[None], code="c" * 32, payment=PaymentMethod.TRANSFER)
     renderer = Renderer(SENDER, SIGNER, TEXTS, SimpleNamespace(find=lambda *_: custom))
-    mail = rendered(notice_data(NoticeKind.HELD, about=made, of=await desk.stage.view(desk.event)), renderer)
+    mail = rendered(notice_data(NoticeKind.HELD, about=order, of=await desk.stage.view(desk.event)), renderer)
     assert has_lines(
         mail,
         "Friday, 1 October 2027, 10:00–18:00 (Europe/Berlin, UTC+02:00) "
-        f"Friday, 29 January 2027, 09:00 (UTC+01:00) {made.id}",
+        f"Friday, 29 January 2027, 09:00 (UTC+01:00) {order.id}",
         "- Ticket 1: Conference, €39.20 (instead of €49.00, incl. 19% VAT)",
         "  + Dinner, free",
         "Total: €78.40",
@@ -534,11 +517,10 @@ async def test_an_organizer_s_template_keeps_all_that_seats_had(desk):
     assert "50%" not in (await desk.mails())["Ada"].text
 
 
-async def test_the_confirmation_is_short(desk):
-    """With its subject, it has at most 57 words. The one button comes before the codes."""
-    made = await desk.register("Ada", guests=["Grace"], payment=PaymentMethod.TRANSFER)
+async def test_confirmation_is_short_with_one_button_before_the_codes(desk):
+    order = await desk.register("Ada", guests=["Grace"], payment=PaymentMethod.TRANSFER)
     await desk.mails()
-    await desk.ask(RecordPayment(made.id, person_of("Ada"), 9800))
+    await desk.ask(RecordPayment(order.id, person_of("Ada"), 9800))
     mail = (await desk.mails())["Ada"]
     assert len(f"{mail.message['subject']} {mail.seen}".split()) <= 57
     assert mail.html.count('<a class="fill"') == 1
@@ -546,12 +528,11 @@ async def test_the_confirmation_is_short(desk):
     assert not re.search("reg_|UTC|http", mail.seen)
 
 
-async def test_a_friend_learns_who_passed_a_ticket_on(desk):
-    """The friend's mail names the giver, who gets a confirmation. Neither sees the other's link or code."""
-    made = await desk.register("Ada", "dinner", guests=[None])
+async def test_transfer_mails_name_the_sender_and_share_no_links_or_codes(desk):
+    order = await desk.register("Ada", "dinner", guests=[None])
     await desk.mails()
     box = await desk.stage.box(desk.event, Person("Bob", address_of("Bob")))
-    await desk.ask(Transfer(made.id, person_of("Bob"), box, made.seats[0].number))
+    await desk.ask(Transfer(order.id, person_of("Bob"), box, order.seats[0].number))
     mails = await desk.mails()
     assert mails.keys() == {"Ada", "Bob"}
     assert "Ada has passed a ticket on to you" in mails["Bob"].text
@@ -564,12 +545,11 @@ async def test_a_friend_learns_who_passed_a_ticket_on(desk):
     assert not set(mails["Ada"].links) & set(mails["Bob"].links)
 
 
-async def test_a_guest_who_passes_their_ticket_on(desk):
-    """The former attendee, the contact and the friend each get one mail."""
-    made = await desk.register("Ada", guests=["Grace"])
+async def test_transfer_by_a_guest_notifies_guest_contact_and_new_holder(desk):
+    order = await desk.register("Ada", guests=["Grace"])
     await desk.mails()
     box = await desk.stage.box(desk.event, Person("Bob", address_of("Bob")))
-    await desk.ask(Transfer(made.id, person_of("Bob"), box, made.seats[1].number))
+    await desk.ask(Transfer(order.id, person_of("Bob"), box, order.seats[1].number))
     mails = await desk.mails()
     assert {name: mail.message["subject"].partition(":")[0] for name, mail in mails.items()} == {
         "Bob": "A ticket for you",
@@ -579,31 +559,28 @@ async def test_a_guest_who_passes_their_ticket_on(desk):
     assert "Grace has passed a ticket on to you" in mails["Bob"].text
 
 
-async def test_the_contact_passes_on_the_ticket_of_a_guest(desk):
-    """Then the friend's mail names the contact, and not the guest, who may not even know it."""
-    made = await desk.register("Ada", guests=["Grace"])
+async def test_transfer_of_a_guests_ticket_by_the_contact_names_the_contact(desk):
+    order = await desk.register("Ada", guests=["Grace"])
     await desk.mails()
     box = await desk.stage.box(desk.event, Person("Bob", address_of("Bob"), of_contact=True))
-    await desk.ask(Transfer(made.id, person_of("Bob"), box, made.seats[1].number))
+    await desk.ask(Transfer(order.id, person_of("Bob"), box, order.seats[1].number))
     assert "Ada has passed a ticket on to you" in (await desk.mails())["Bob"].text
 
 
-async def test_an_erased_giver_is_not_named(desk):
-    """Once the giver's key is gone, the friend's mail says that someone passed the ticket on."""
-    made = await desk.register("Ada", guests=[None])
+async def test_transfer_mail_does_not_name_an_erased_sender(desk):
+    order = await desk.register("Ada", guests=[None])
     await desk.mails()
     box = await desk.stage.box(desk.event, Person("Bob", address_of("Bob")))
-    await desk.ask(Transfer(made.id, person_of("Bob"), box, made.seats[0].number))
-    await desk.stage.vault.destroy([made.box.key_id])
+    await desk.ask(Transfer(order.id, person_of("Bob"), box, order.seats[0].number))
+    await desk.stage.vault.destroy([order.box.key_id])
     assert "Someone has passed a ticket on to you" in (await desk.mails())["Bob"].text
 
 
-async def test_a_reminder_to_pay(desk):
-    """Who has not paid some days before the deadline is reminded once, with the amount that is left."""
-    made = await desk.register("Ada", "rust", "dinner", payment=PaymentMethod.TRANSFER)
+async def test_unpaid_order_gets_one_reminder_with_the_remaining_amount(desk):
+    order = await desk.register("Ada", "rust", "dinner", payment=PaymentMethod.TRANSFER)
     await desk.register("Bob", payment=PaymentMethod.AT_DOOR)
     await desk.mails()
-    await desk.ask(RecordPayment(made.id, person_of("Ada"), 1900))
+    await desk.ask(RecordPayment(order.id, person_of("Ada"), 1900))
     await desk.mails()
     desk.stage.clock.ms += 11 * DAY_MS - 1
     assert await desk.mails() == {}
@@ -616,8 +593,7 @@ async def test_a_reminder_to_pay(desk):
     assert await desk.mails() == {}
 
 
-async def test_no_reminder_after_payment(desk):
-    """Nobody is reminded of what they paid, cancelled, or have more time for."""
+async def test_reminder_is_dropped_by_payment_or_cancellation_and_delayed_by_extension(desk):
     paid = await desk.register("Ada", payment=PaymentMethod.TRANSFER)
     cancelled = await desk.register("Bob", payment=PaymentMethod.TRANSFER)
     extended = await desk.register("Eve", payment=PaymentMethod.TRANSFER)
@@ -632,13 +608,11 @@ async def test_no_reminder_after_payment(desk):
     assert (await desk.mails()).keys() == {"Eve"}
 
 
-async def test_tickets_are_sent_again(desk):
-    """An address gets its own tickets of the event again, as contact and as attendee, and nobody else gets
-    a mail."""
+async def test_resend_mails_a_persons_active_tickets_as_contact_and_guest(desk):
     own = await desk.register("Ada")
     other = await desk.register("Bob", guests=["Ada"])
-    gone = await desk.register("Ada")
-    await desk.ask(Cancel(gone.id))
+    cancelled = await desk.register("Ada")
+    await desk.ask(Cancel(cancelled.id))
     await desk.stage.publish()
     await desk.parts.run()
     stores = MemoryNotificationSettings()
@@ -660,15 +634,14 @@ async def test_tickets_are_sent_again(desk):
     assert not await runner.step()
     await desk.parts.dispatch()
     sent = desk.stage.mails()[before:]
-    assert {each.recipient for each in sent} == {address_of("Ada")}
-    texts = [opened(each.content).text for each in sent]
+    assert {mail.recipient for mail in sent} == {address_of("Ada")}
+    texts = [opened(mail.content).text for mail in sent]
     tickets = [SIGNER.ticket(desk.event, seat.number, 1) for seat in (own.seats[0], other.seats[1])]
-    assert [re.findall(r"T1\w+", each) for each in texts] == [[ticket] for ticket in tickets]
-    assert all("/u/org_1/reminder/u1" in each for each in texts)
+    assert [re.findall(r"T1\w+", body) for body in texts] == [[ticket] for ticket in tickets]
+    assert all("/u/org_1/reminder/u1" in body for body in texts)
 
 
-async def test_who_registers_again_is_reminded_of_the_first_time(desk):
-    """The second mail leads to the earlier registration, as long as that is active."""
+async def test_second_confirmation_links_to_an_earlier_active_order(desk):
     first = await desk.register("Ada")
     assert "already have an order" not in (await desk.mails())["Ada"].text
     await desk.register("Ada", guests=["Grace"])
@@ -683,42 +656,40 @@ async def test_who_registers_again_is_reminded_of_the_first_time(desk):
     assert link not in (await desk.mails())["Ada"].text
 
 
-async def erased(desk: Desk, made: Registration, name: str) -> set[str]:
-    """Erase somebody as registration does; whose mails are left."""
-    for seat in made.seats:
+async def erased(desk: Desk, order: Registration, name: str) -> set[str]:
+    """Erase a person as the registration service does, and return the recipients of the remaining mails."""
+    for seat in order.seats:
         if seat.box is not None and seat.person == person_of(name):
-            await desk.ask(AttributeKey(person_of(name), seat.box.key_id, made.id, True), actor=Actor.SYSTEM)
+            await desk.ask(AttributeKey(person_of(name), seat.box.key_id, order.id, True), actor=Actor.SYSTEM)
     await desk.ask(ErasePerson(person_of(name)))
     await desk.stage.publish()
     await desk.parts.plan()
-    return {each.recipient.partition("@")[0] for each in desk.stage.mails()}
+    return {mail.recipient.partition("@")[0] for mail in desk.stage.mails()}
 
 
-@pytest.mark.parametrize(("name", "left"), [("Grace", {"hugo"}), ("Ada", set())])
-async def test_mails_that_name_an_erased_person_are_forgotten(desk, name, left):
+@pytest.mark.parametrize(("name", "remaining"), [("Grace", {"hugo"}), ("Ada", set())])
+async def test_mails_that_name_an_erased_person_are_deleted(desk, name, remaining):
     """A contact's mail names the guests, and each guest's mail only the contact."""
-    made = await desk.register("Ada", guests=["Grace", "Hugo"])
+    order = await desk.register("Ada", guests=["Grace", "Hugo"])
     assert (await desk.mails()).keys() == {"Ada", "Grace", "Hugo"}
-    assert await erased(desk, made, name) == left
+    assert await erased(desk, order, name) == remaining
 
 
-async def test_mails_about_a_ticket_that_an_erased_person_passed_on_are_forgotten(desk):
-    """They say who gave it. Those of the new holder about other registrations stay."""
-    made = await desk.register("Ada", guests=[None])
+async def test_erasing_the_sender_deletes_the_transfer_mails_that_name_them(desk):
+    order = await desk.register("Ada", guests=[None])
     await desk.mails()
     box = await desk.stage.box(desk.event, Person("Bob", address_of("Bob")))
-    await desk.ask(Transfer(made.id, person_of("Bob"), box, made.seats[1].number))
+    await desk.ask(Transfer(order.id, person_of("Bob"), box, order.seats[1].number))
     assert "Ada" in (await desk.mails())["Bob"].text
     await desk.register("Bob")
     assert (await desk.mails()).keys() == {"Bob"}
     assert len(desk.stage.mails()) == 4
-    assert await erased(desk, made, "Ada") == {"bob"}
+    assert await erased(desk, order, "Ada") == {"bob"}
     assert len(desk.stage.mails()) == 1
 
 
-async def test_nobody_pays_for_a_cancelled_event(desk):
-    """Its mail asks for no money, and nobody is reminded to pay."""
-    made = await desk.register("Ada", payment=PaymentMethod.TRANSFER)
+async def test_cancelled_event_sends_no_payment_request_or_reminder(desk):
+    order = await desk.register("Ada", payment=PaymentMethod.TRANSFER)
     await desk.register("Bob")
     await desk.mails()
     await desk.ask(CancelEvent())
@@ -730,19 +701,17 @@ async def test_nobody_pays_for_a_cancelled_event(desk):
         assert mail.pictures == {}
     desk.stage.clock.ms += 12 * DAY_MS
     assert await desk.mails() == {}
-    notices = await desk.stage.of(made)
+    notices = await desk.stage.of(order)
     assert [status for kind, _, status in notices if kind == "payment_due"] == [NoticeStatus.SUPPRESSED]
 
 
-async def test_the_mail_about_a_cancelled_event_has_the_lower_price(desk):
-    """A part of the price went back before. The total is what the page says, too. Money does not come
-    without an account, so there is something to do."""
+async def test_event_cancellation_mail_shows_the_reduced_price_and_asks_for_bank_details(desk):
     await desk.stage.ask(AdoptRules(VERSION_7))
-    made = await desk.register("Ada", payment=PaymentMethod.TRANSFER)
+    order = await desk.register("Ada", payment=PaymentMethod.TRANSFER)
     await desk.mails()
-    await desk.ask(RecordPayment(made.id, person_of("Ada"), 4900))
+    await desk.ask(RecordPayment(order.id, person_of("Ada"), 4900))
     await desk.mails()
-    await desk.ask(ReturnMoney(made.id, percent=20))
+    await desk.ask(ReturnMoney(order.id, percent=20))
     await desk.mails()
     await desk.ask(CancelEvent())
     mail = (await desk.mails())["Ada"]
@@ -751,19 +720,18 @@ async def test_the_mail_about_a_cancelled_event_has_the_lower_price(desk):
     assert "need to do anything" not in mail.text
 
 
-async def test_practice_mails_do_not_send_people_to_the_entrance(desk):
-    """Their codes are not valid there."""
+async def test_mail_in_test_mode_says_that_codes_are_invalid_at_the_door(desk):
     await desk.stage.ask(AdoptRules(VERSION_7))
-    made = await desk.register("Ada", payment=PaymentMethod.TRANSFER)
+    order = await desk.register("Ada", payment=PaymentMethod.TRANSFER)
     await desk.mails()
-    await desk.ask(RecordPayment(made.id, person_of("Ada"), 4900, practice=True))
+    await desk.ask(RecordPayment(order.id, person_of("Ada"), 4900, practice=True))
     text = " ".join((await desk.mails())["Ada"].text.split())
     assert "This is a test order" in text
     assert "aren’t valid at the door" in text
 
 
-async def test_calendar_entries_count_on_after_a_restore():
-    """The facts that are lost had higher numbers than the next ones."""
+async def test_calendar_sequence_keeps_rising_after_a_restore():
+    """Facts lost in the restore had higher sequence numbers than the next ones."""
     stage = await Stage().begin()
     await stage.ask(AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
     event = await stage.event()
@@ -776,7 +744,6 @@ async def test_calendar_entries_count_on_after_a_restore():
 
 
 async def test_an_unpaid_booking_gets_one_reminder(desk):
-    """Only its first date writes, and the reminder does not ask for the price of that date alone."""
     await desk.stage.ask(AdoptRules(NEWEST_RULES))
     for is_later in False, True, True:
         box = await desk.stage.box(desk.event, Person("Ada", address_of("Ada"), quiet=is_later, listed=True))

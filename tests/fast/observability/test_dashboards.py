@@ -1,4 +1,6 @@
-"""Dashboards and rules: that they are what the code says, ask for what exists, and lead to a runbook."""
+"""Tests that the generated Grafana dashboards and Prometheus rules are up to date, query existing metrics
+and link to runbooks.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +25,7 @@ from veltrix.observability.rules.alerts import alerts, recordings
 
 DEPLOY = ROOT / "deploy"
 SHIPPED = sorted((DEPLOY / DASHBOARDS).glob("*.json"))
-# What Grafana itself puts in.
+# Variables that Grafana defines.
 BUILT_IN = {"__rate_interval", "__interval", "__range"}
 NAMES = {alert.name for alert in alerts()}
 
@@ -31,61 +33,59 @@ register_default_plugins()
 
 
 def decoded(path: Path) -> Dashboard:
-    """A dashboard as Grafana's SDK understands it."""
+    """Parse a dashboard with Grafana's SDK."""
     return Dashboard.from_json(json.loads(path.read_text(encoding="utf-8")))
 
 
 def panels(board: Dashboard) -> list[Panel]:
-    """Its panels without the headings of rows."""
+    """Return the dashboard's panels, without row headings."""
     return [panel for panel in board.panels or [] if isinstance(panel, Panel)]
 
 
 def places(board: Dashboard) -> list[tuple[str, int, int, int, int]]:
-    """Everything on the grid: what, left, top, right, bottom."""
-    found = []
+    """Return the title and left, top, right and bottom edges of each grid item."""
+    boxes = []
     for panel in board.panels or []:
-        at = panel.grid_pos
-        assert at is not None
-        found.append((panel.title or "", at.x, at.y, at.x + at.w, at.y + at.h))
-    return found
+        position = panel.grid_pos
+        assert position is not None
+        boxes.append(
+            (panel.title or "", position.x, position.y, position.x + position.w, position.y + position.h)
+        )
+    return boxes
 
 
-def test_what_is_shipped_is_what_the_code_says():
-    """Its folders in deploy/ hold exactly what `make provisioning` writes, beside READMEs."""
-    written = files()
-    folders = {name.partition("/")[0] for name in written}
-    there = {
+def test_committed_files_match_make_provisioning():
+    generated = files()
+    folders = {name.partition("/")[0] for name in generated}
+    committed = {
         path.relative_to(DEPLOY).as_posix(): path.read_text(encoding="utf-8")
         for folder in folders
         for path in (DEPLOY / folder).rglob("*")
         if path.is_file() and path.suffix != ".md"
     }
-    assert there.keys() == written.keys(), "run: make provisioning"
-    assert [name for name in written if there[name] != written[name]] == [], "run: make provisioning"
+    assert committed.keys() == generated.keys(), "run: make provisioning"
+    assert [name for name in generated if committed[name] != generated[name]] == [], "run: make provisioning"
 
 
 @pytest.mark.parametrize("path", SHIPPED, ids=lambda path: path.stem)
-def test_the_sdk_reads_what_it_wrote(path):
-    """Decoding and encoding a dashboard by the SDK gives the same document: nothing is strange to it."""
+def test_dashboard_round_trips_through_the_sdk(path):
     document = json.loads(path.read_text(encoding="utf-8"))
-    again = json.loads(json.dumps(Dashboard.from_json(document), cls=JSONEncoder))
-    assert again == document
+    round_tripped = json.loads(json.dumps(Dashboard.from_json(document), cls=JSONEncoder))
+    assert round_tripped == document
     for panel in panels(decoded(path)):
         assert all(isinstance(target, Dataquery) for target in panel.targets or [])
 
 
 @pytest.mark.parametrize("path", SHIPPED, ids=lambda path: path.stem)
 def test_no_panels_overlap(path):
-    """Every two things on the grid have places of their own, within its columns."""
-    found = places(decoded(path))
-    assert all(0 <= left < right <= COLUMNS for _, left, _, right, _ in found)
-    for (one, l1, t1, r1, b1), (two, l2, t2, r2, b2) in combinations(found, 2):
-        assert r1 <= l2 or r2 <= l1 or b1 <= t2 or b2 <= t1, f"{one} lies on {two}"
+    boxes = places(decoded(path))
+    assert all(0 <= left < right <= COLUMNS for _, left, _, right, _ in boxes)
+    for (first, l1, t1, r1, b1), (second, l2, t2, r2, b2) in combinations(boxes, 2):
+        assert r1 <= l2 or r2 <= l1 or b1 <= t2 or b2 <= t1, f"{first} overlaps {second}"
 
 
 @pytest.mark.parametrize("path", SHIPPED, ids=lambda path: path.stem)
 def test_variables_are_defined_and_used(path):
-    """Each variable that a dashboard uses is one of its own, and each of its own is used."""
     board = decoded(path)
     assert board.templating is not None
     defined = {variable.name for variable in board.templating.list_val or []}
@@ -96,8 +96,7 @@ def test_variables_are_defined_and_used(path):
 
 
 @pytest.mark.parametrize("path", SHIPPED, ids=lambda path: path.stem)
-def test_each_panel_says_what_is_good_and_where_help_is(path):
-    """Each panel has a title that says what is good, a unit, a query, and a link to a runbook that exists."""
+def test_each_panel_has_a_healthy_value_unit_query_and_runbook_link(path):
     ids = set()
     for panel in panels(decoded(path)):
         assert re.fullmatch(r".+ — good: .+", panel.title or ""), panel.title
@@ -113,18 +112,21 @@ def test_each_panel_says_what_is_good_and_where_help_is(path):
             assert link["url"].removeprefix("${runbooks}#") in {name.lower() for name in NAMES}, link
 
 
-def test_every_query_names_what_is_exposed():
-    """Panels, recording rules and alerts name metrics of the catalogue, with labels that these have."""
+def test_queries_use_only_existing_metrics_and_labels():
     exprs = {f"{board.uid}: {panel.title}": panel.queries for board in BOARDS for panel in board.panels()}
-    asked = {name: [query.expr for query in queries] for name, queries in exprs.items()}
-    asked |= {f"{alert.name} ({alert.hold})": [alert.expr] for alert in alerts()}
-    asked |= {f"{rule.record} {dict(rule.labels)}": [rule.expr] for rule in recordings()}
-    found = [f"{name}: {it}" for name, exprs in asked.items() for expr in exprs for it in promql.wrong(expr)]
-    assert found == []
+    expressions = {name: [query.expr for query in queries] for name, queries in exprs.items()}
+    expressions |= {f"{alert.name} ({alert.hold})": [alert.expr] for alert in alerts()}
+    expressions |= {f"{rule.record} {dict(rule.labels)}": [rule.expr] for rule in recordings()}
+    errors = [
+        f"{name}: {error}"
+        for name, exprs in expressions.items()
+        for expr in exprs
+        for error in promql.wrong(expr)
+    ]
+    assert errors == []
 
 
-def test_the_look_for_wrong_names_finds_them():
-    """A metric, a label in braces and a label to group by that do not exist are each found."""
+def test_query_check_detects_unknown_metrics_and_labels():
     assert list(promql.wrong("rate(veltrix_no_such_total[5m])")) == ["nothing exposes veltrix_no_such_total"]
     assert list(promql.wrong('veltrix_undecided_commands{partitoin="0"}')) == [
         "veltrix_undecided_commands has no label partitoin"
@@ -134,15 +136,13 @@ def test_the_look_for_wrong_names_finds_them():
     ]
 
 
-def test_whatever_says_less_names_alerts_that_exist():
-    """Each inhibition is between alerts of ours, and its equal labels are in both."""
+def test_inhibition_rules_name_existing_alerts():
     for rule in INHIBITIONS:
         assert {rule.source, *rule.targets} <= NAMES
         assert rule.source not in rule.targets
 
 
-def test_a_grid_breaks_where_the_line_is_full():
-    """What does not fit beside the last panel begins below the highest one of its line."""
+def test_grid_wraps_below_the_tallest_panel_of_a_full_line():
     grid = Grid()
     assert grid.heading() == (0, 0, 24, 1)
     assert [grid.panel(12, 8), grid.panel(8, 4), grid.panel(8, 4)] == [
@@ -153,8 +153,7 @@ def test_a_grid_breaks_where_the_line_is_full():
     assert grid.heading() == (0, 13, 24, 1)
 
 
-def test_rows_are_headings():
-    """A row's heading is a row panel of the SDK, so that Grafana can fold it."""
+def test_row_headings_are_collapsible_row_panels():
     for path in SHIPPED:
         rows = [panel for panel in decoded(path).panels or [] if isinstance(panel, RowPanel)]
         assert [row.title for row in rows] == [

@@ -1,7 +1,8 @@
-"""`/readyz`, `veltrix doctor` and `veltrix top` explain each failure with the words in failures.toml.
+"""Tests that `/readyz`, `veltrix doctor` and `veltrix top` explain each failure with the phrases in
+failures.toml.
 
-A failure is what the tools would read of it: errors of engines, results of inspections, metrics. Code that
-turns them into words is the real one.
+Each case fakes the tools' inputs (backend errors, inspection results and metrics) and runs the real code that
+explains them.
 """
 
 from __future__ import annotations
@@ -64,8 +65,12 @@ SHORT = "partition 0: the ledger is at offset 9, but the log ends at 4; restore 
 
 @dataclass
 class Failure:
-    """What the tools read: silent `engines` of a cluster, partitions that are `halted` in registration or
-    `stopped` in processing, `findings` of preflight checks, more `results` of the doctor, and `metrics`."""
+    """The inputs that the tools see during one failure.
+
+    `engines` has the errors of unreachable backends. `halted` and `stopped` list partitions that are down in
+    registration and processing. `findings` come from preflight checks, and `results` from other doctor
+    checks.
+    """
 
     engines: Mapping[str, Exception] = field(default_factory=dict)
     halted: Mapping[int, str] = field(default_factory=dict)
@@ -86,7 +91,7 @@ class Failure:
 
 
 def full_disk(monkeypatch: pytest.MonkeyPatch) -> DiskCheck:
-    """A check that has found no space."""
+    """Return a disk check that has failed with ENOSPC."""
 
     def refuse(*_: Any, **__: Any) -> None:
         raise OSError(errno.ENOSPC, os.strerror(errno.ENOSPC))
@@ -99,21 +104,21 @@ def full_disk(monkeypatch: pytest.MonkeyPatch) -> DiskCheck:
 
 
 def too_many_connections() -> Connections:
-    """A server that had to refuse one."""
+    """Return a connection tracker that has refused one connection."""
     connections = Connections(ConnectionLimits(1, 1), Metrics())
     connections._count("full")
     return connections
 
 
 def a_clock(ahead_s: int) -> ClusterClock:
-    """The clock of a machine that is ahead of the others'."""
+    """Return the clock of a machine that is ahead of the cluster."""
     clock = ClusterClock()
     clock.ahead_s = ahead_s
     return clock
 
 
 async def a_shortage() -> str:
-    """What the log says while one of three brokers answers."""
+    """Return the Kafka log's message when only one of three brokers responds."""
 
     class Admin:
         async def answering(self, _: Any) -> int:
@@ -126,7 +131,7 @@ async def a_shortage() -> str:
 
 
 async def a_wait() -> StartupWait:
-    """A process that waits for Kafka, just before it gives up."""
+    """Return the startup state of a process that could not reach Kafka."""
     wait = StartupWait(ManualClock(), 0.0)
 
     async def attempt() -> None:
@@ -138,13 +143,13 @@ async def a_wait() -> StartupWait:
 
 
 def one_broker_gone(metrics: Metrics) -> None:
-    """Two of three brokers are connected."""
+    """Record metrics in which two of three brokers are connected."""
     brokers = {name: BrokerFigures(name != "3", 0, 0, 0, 0, 0) for name in ("1", "2", "3")}
     metrics.kafka_client("log-append", ClientFigures(0, 0, 0, 0, 0, 0, brokers))
 
 
 def degraded() -> list[Finding]:
-    """Kafka with a copy of each topic that lags."""
+    """Return the findings for a command topic with one replica out of sync."""
     cluster = cluster_of(configured().config)
     assert cluster.topics is not None
     commands = replace(cluster.topics.commands, in_sync=2)
@@ -152,7 +157,7 @@ def degraded() -> list[Finding]:
 
 
 def without_topic() -> list[Finding]:
-    """Kafka without the topic of commands."""
+    """Return the findings for a Kafka cluster without the command topic."""
     cluster = cluster_of(configured().config)
     assert cluster.topics is not None
     commands = replace(cluster.topics.commands, exists=False)
@@ -160,7 +165,7 @@ def without_topic() -> list[Finding]:
 
 
 async def failures(monkeypatch: pytest.MonkeyPatch) -> dict[str, Failure]:
-    """A case for each row."""
+    """Return a case for each entry in failures.toml."""
     silent = (("kafka-2:9092", "accepts connections, but does not answer"),)
     primary_lost = list(judge_postgres([STANDBY], "ledger"))
     no_etcd = Inspection((Server("etcd-1:2379", "timed out"),), "no endpoint answers")
@@ -238,7 +243,7 @@ def money_failures() -> dict[str, Failure]:
 
 
 async def answer(failure: Failure) -> tuple[int, dict[str, Any]]:
-    """What `/readyz` of registration says, ten seconds after the failure."""
+    """Return the status and body of the registration service's `/readyz` once the failure has persisted."""
     if failure.waits is not None:
         status = Status(diagnose=failure.waits.diagnose)
         code, body, _ = OperationsApp(status, Metrics("1"))._answer({"path": "/readyz", "method": "GET"})
@@ -249,7 +254,7 @@ async def answer(failure: Failure) -> tuple[int, dict[str, Any]]:
 
     def diagnose() -> list[Diagnosis]:
         sources = (checks, failure.disk, failure.connections, failure.clock)
-        return [one for source in sources if source is not None for one in source.diagnose()]
+        return [diagnosis for source in sources if source is not None for diagnosis in source.diagnose()]
 
     problem = failure.shortage or (failure.disk.problem if failure.disk else "")
     settings = quick(
@@ -267,12 +272,11 @@ async def answer(failure: Failure) -> tuple[int, dict[str, Any]]:
             house.service.base.submitter.reserve._keys.clear()
         if failure.stuck:
             gateway.progress[0].stands_s = limits.STANDSTILL_S
-        document = await house.public.get("/readyz")
-        return document.status_code, document.json()
+        response = await house.public.get("/readyz")
+        return response.status_code, response.json()
 
 
 def failing(error: Exception) -> Callable[[], Any]:
-    """A probe that fails."""
 
     async def probe() -> None:
         raise error
@@ -281,14 +285,14 @@ def failing(error: Exception) -> Callable[[], Any]:
 
 
 def page_of(service: str, problems: list[Diagnosis], metrics: Callable[[Metrics], None]) -> Page:
-    """What `veltrix top` fetches from a process."""
-    shown = Metrics("1", service, catalogue.GROUPS_OF[service] | catalogue.CLUSTER_GROUPS)
-    metrics(shown)
-    return Page(f"http://{service}", 0.0, parsed(shown.page()[0].decode()), problems=problems)
+    """Return the metrics page that `veltrix top` would fetch from a process."""
+    registry = Metrics("1", service, catalogue.GROUPS_OF[service] | catalogue.CLUSTER_GROUPS)
+    metrics(registry)
+    return Page(f"http://{service}", 0.0, parsed(registry.page()[0].decode()), problems=problems)
 
 
 async def said(failure: Failure) -> tuple[int, dict[str, str]]:
-    """The status of `/readyz`, and everything that each tool says."""
+    """Return the status of `/readyz` and the text that each tool shows."""
     code, document = await answer(failure)
     problems = [Diagnosis(**problem) for problem in document.get("problems", [])]
     results = of_findings(failure.findings) + list(failure.results)
@@ -296,33 +300,31 @@ async def said(failure: Failure) -> tuple[int, dict[str, str]]:
     processing = Bench().service()
     processing.failed.update(failure.stopped)
     processing._problems.update(failure.interrupted)
-    seen = [
+    pages = [
         page_of("registration", problems, failure.metrics),
         page_of("processing", list(processing.diagnose()), lambda _: None),
         page_of("notification", [], failure.metrics),
     ]
-    seen += [Page("http://gone", 0.0, error="Connection refused")] if failure.gone else []
-    frame = View().frame(seen, "now")
+    pages += [Page("http://gone", 0.0, error="Connection refused")] if failure.gone else []
+    frame = View().frame(pages, "now")
     assert all(row["remedy"] for row in frame.problems), frame.problems
     return code, {
-        "readyz": " ".join(f"{one.problem}; {one.remedy}" for one in problems),
-        "doctor": " ".join(f"{one.name}: {one.said}; {one.remedy}" for one in results),
+        "readyz": " ".join(f"{diagnosis.problem}; {diagnosis.remedy}" for diagnosis in problems),
+        "doctor": " ".join(f"{result.name}: {result.said}; {result.remedy}" for result in results),
         "top": " ".join(f"{row['problem']}; {row['remedy']}" for row in frame.problems),
     }
 
 
 @pytest.mark.parametrize("name", EXPECTED)
 async def test_each_tool_explains_the_failure(name: str, monkeypatch: pytest.MonkeyPatch):
-    """`/readyz` has the expected status and words; `doctor` and `top` say theirs, with what to do."""
     expected = EXPECTED[name]
     code, texts = await said((await failures(monkeypatch))[name])
     assert code == expected["status"], texts
     for tool, text in texts.items():
-        for words in expected[tool]:
-            assert words in text, f"{tool}: {text}"
+        for phrase in expected[tool]:
+            assert phrase in text, f"{tool}: {text}"
     assert expected["doctor"] and expected["top"], "both tools must show every failure"
 
 
-async def test_each_failure_has_expected_words(monkeypatch: pytest.MonkeyPatch):
-    """No case is left out of failures.toml."""
+async def test_cases_match_the_entries_in_failures_toml(monkeypatch: pytest.MonkeyPatch):
     assert EXPECTED.keys() == (await failures(monkeypatch)).keys()

@@ -1,4 +1,6 @@
-"""Simulated browsers on the real pages: they get where people get, and notice when a page lies."""
+"""Tests for the browser load test, whose simulated visitors order on the real pages and report pages that
+fail or contradict the ledger.
+"""
 
 import asyncio
 import copy
@@ -27,18 +29,18 @@ FREE = {"categories": [{"key": "std", "title": "Standard"}], "waitlist": None}
 
 
 def breaches(report):
-    """The checks that failed, with their first example."""
+    """Return the first example of each failed check, keyed by check name."""
     return {finding.check: finding.examples[0] for finding in report.orders.findings if finding.breaches}
 
 
 def sold_out(report):
-    """How many were told so, before or after their order."""
+    """Return how many visitors saw "sold out", before or after ordering."""
     return report.results[Result.SOLD_OUT] + report.results[Result.TOO_LATE]
 
 
 @pytest.fixture
 def no_pauses(monkeypatch):
-    """Scripts try again at once."""
+    """Make visitors retry almost immediately after an error."""
     monkeypatch.setattr(visit.Visitor, "_pause_s", lambda _, seconds, errors: 0.01 if errors else seconds)
 
 
@@ -46,8 +48,7 @@ def no_pauses(monkeypatch):
     ("payment", "result"),
     [(Payment.FREE, Result.TICKET), (Payment.DOOR, Result.TICKET), (Payment.TRANSFER, Result.UNPAID)],
 )
-async def test_everybody_sees_what_the_ledger_has(payment, result):
-    """Seats, then the waitlist, then "sold out"; and the report counts every request that the server got."""
+async def test_report_matches_the_ledger_and_counts_every_request(payment, result):
     async with a_shop() as shop:
         report = await shop.browse(9, payment=payment, waitlist=2, reloads=0.5)
     assert breaches(report) == {}
@@ -67,40 +68,41 @@ async def test_everybody_sees_what_the_ledger_has(payment, result):
 
 async def test_times_count_from_the_arrival_until_the_page_appears(monkeypatch):
     """The order's page appears before its script is loaded."""
-    load_files, asked_ns = Browser.load_files, {}
+    load_files, requested_ns = Browser.load_files, {}
 
     async def record(browser, step, addresses):
-        asked_ns.setdefault(step, time.monotonic_ns())
+        requested_ns.setdefault(step, time.monotonic_ns())
         await load_files(browser, step, addresses)
 
     monkeypatch.setattr(Browser, "load_files", record)
     async with a_shop() as shop:
         report = await shop.browse(1)
     (person,) = report.visits
-    assert person.decided_ns <= person.seen_ns <= asked_ns[Step.OWN_FILES]
+    assert person.decided_ns <= person.seen_ns <= requested_ns[Step.OWN_FILES]
     assert report.orders.figures.registering_s == pytest.approx((person.decided_ns - person.arrived_ns) / 1e9)
 
 
-async def test_parties_choose_among_tickets_of_several_events_over_a_time():
-    """Each event is checked with its own people, who arrive one after the other."""
+async def test_visitors_spread_over_events_ticket_types_and_time():
     async with a_shop() as shop:
         report = await shop.browse(
             16, events=2, over_s=0.2, pools=2, capacity=10, mix=Mix(), payment=Payment.DOOR
         )
     assert breaches(report) == {}
     assert len(as_json(report)["browsers"]["events"]) == 2
-    assert max(len(one.categories) for one in report.visits) > 1
-    assert {category for one in report.visits for category in one.categories} == {"standard", "student"}
-    assert len({one.arrived_ns for one in report.visits}) == 16
+    assert max(len(visitor.categories) for visitor in report.visits) > 1
+    assert {category for visitor in report.visits for category in visitor.categories} == {
+        "standard",
+        "student",
+    }
+    assert len({visitor.arrived_ns for visitor in report.visits}) == 16
 
 
 async def test_required_questions_are_answered():
-    """Texts, choices and checkboxes of an existing event get an answer that it accepts."""
-    few, many = {"l": "Left", "r": "Right"}, {key: key.upper() for key in "abcdefgh"}
+    few_choices, many_choices = {"l": "Left", "r": "Right"}, {key: key.upper() for key in "abcdefgh"}
     questions = [
         {"key": "diet", "kind": "text", "label": "Diet", "required": True},
-        {"key": "size", "kind": "choice", "label": "Size", "required": True, "choices": many},
-        {"key": "side", "kind": "choice", "label": "Side", "required": True, "choices": few},
+        {"key": "size", "kind": "choice", "label": "Size", "required": True, "choices": many_choices},
+        {"key": "side", "kind": "choice", "label": "Side", "required": True, "choices": few_choices},
         {"key": "rules", "kind": "boolean", "label": "Rules", "required": True},
     ]  # fmt: skip
     async with a_shop() as shop:
@@ -108,53 +110,53 @@ async def test_required_questions_are_answered():
     assert (breaches(report), report.results) == ({}, {Result.TICKET: 2})
 
 
-async def test_people_look_different_and_reload_with_a_condition():
-    """Each has a network of their own, loads each file once, and asks whether a page has changed."""
+async def test_visitors_use_distinct_networks_cache_assets_and_reload_conditionally():
     async with a_shop() as shop:
         report = await shop.browse(4, capacity=0, reloads=1.0)
     assert (breaches(report), report.results) == ({}, {Result.SOLD_OUT: 4})
-    networks = [seen.headers.get("x-forwarded-for", seen.address).rpartition(".")[0] for seen in shop.seen]
+    networks = [
+        request.headers.get("x-forwarded-for", request.address).rpartition(".")[0] for request in shop.seen
+    ]
     assert len(set(networks)) == 4
-    assert set(Counter(seen.path for seen in shop.seen if seen.path.startswith("/assets/")).values()) == {4}
+    assert set(
+        Counter(request.path for request in shop.seen if request.path.startswith("/assets/")).values()
+    ) == {4}
     assert (
-        sum("if-none-match" in seen.headers for seen in shop.seen)
+        sum("if-none-match" in request.headers for request in shop.seen)
         == report.traffic[Step.RELOAD].requests
         == 8
     )
 
 
 async def test_browsers_go_through_the_proxy_and_the_organizer_does_not():
-    """Here the proxy is a second address of the same house."""
-    hosts = set()
+    has_authorization = set()
     async with a_shop() as shop:
 
         async def proxy(scope, receive, send):
-            hosts.add(b"authorization" in dict(scope["headers"]))
+            has_authorization.add(b"authorization" in dict(scope["headers"]))
             await shop(scope, receive, send)
 
         async with served_app(proxy) as url:
             report = await shop.browse(2, proxy=url)
-    assert (breaches(report), hosts) == ({}, {False})
+    assert (breaches(report), has_authorization) == ({}, {False})
 
 
 @pytest.mark.parametrize("reloads", [0.0, 1.0])
-async def test_people_wait_in_line_and_look_at_the_seats(monkeypatch, reloads):
-    """While nothing is decided they read their place, also after a reload, and the page asks for seats."""
+async def test_queued_visitors_poll_availability_and_resume_after_a_reload(monkeypatch, reloads):
     monkeypatch.setattr(visit, "_SEATS_OFTEN_S", 0.01)
     monkeypatch.setattr(visit.Visitor, "_pause_s", lambda _, seconds, errors: seconds)
     async with a_shop(quick(line_shown_after_s=0.01, stream_coalesce_s=0.01)) as shop:
         event = await shop.house.open_event(**FREE)
         await shop.house.pause()
         browsing = asyncio.create_task(shop.browse(4, event, reloads=reloads))
-        await until(lambda: any(seen.path == f"/seats/{event}" for seen in shop.seen))
-        await until(lambda: sum(seen.path.endswith("/stream") for seen in shop.seen) == 4 * reloads)
+        await until(lambda: any(request.path == f"/seats/{event}" for request in shop.seen))
+        await until(lambda: sum(request.path.endswith("/stream") for request in shop.seen) == 4 * reloads)
         await shop.house.decide()
         report = await browsing
     assert (breaches(report), report.results) == ({}, {Result.TICKET: 3, Result.TOO_LATE: 1})
 
 
-async def test_who_reloads_in_line_and_finds_no_form_follows_the_decision():
-    """Here every reload after an order shows a page that is sold out."""
+async def test_queued_visitor_who_reloads_a_sold_out_page_still_gets_the_decision():
     async with a_shop(quick(line_shown_after_s=0.01, stream_coalesce_s=0.01)) as shop:
         event, full = [
             await shop.house.open_event(**FREE, pools=[{"key": "main", "capacity": seats}])
@@ -163,25 +165,24 @@ async def test_who_reloads_in_line_and_finds_no_form_follows_the_decision():
         page = (await shop.house.public.get(f"/e/{full}")).content
         pages = Counter()
 
-        def instead(seen):
-            person = seen.headers.get("x-forwarded-for", seen.address)
-            pages[person] += seen.path.startswith("/e/")
-            return (200, page) if seen.path.startswith("/e/") and pages[person] > 2 else None
+        def sold_out_after_order(request):
+            person = request.headers.get("x-forwarded-for", request.address)
+            pages[person] += request.path.startswith("/e/")
+            return (200, page) if request.path.startswith("/e/") and pages[person] > 2 else None
 
-        shop.instead = instead
+        shop.instead = sold_out_after_order
         await shop.house.pause()
         browsing = asyncio.create_task(shop.browse(2, event, reloads=1.0))
-        await until(lambda: sum(seen.path.startswith("/d/") for seen in shop.seen) >= 2)
+        await until(lambda: sum(request.path.startswith("/d/") for request in shop.seen) >= 2)
         await shop.house.decide()
         report = await browsing
     assert (breaches(report), report.results) == ({}, {Result.TICKET: 1, Result.TOO_LATE: 1})
 
 
-async def test_a_busy_page_loads_itself_again():
-    """It only delays people."""
+async def test_busy_page_is_reloaded_until_it_succeeds():
     async with a_shop() as shop:
         busy = iter([(503, b"Busy", (b"refresh", b"0"))] * 2)
-        shop.instead = lambda seen: next(busy, None)
+        shop.instead = lambda request: next(busy, None)
         report = await shop.browse(1)
     assert (breaches(report), report.results, report.traffic[Step.BUSY].requests) == (
         {},
@@ -190,35 +191,34 @@ async def test_a_busy_page_loads_itself_again():
     )
 
 
-async def test_an_order_is_sent_again_with_its_key(no_pauses):
-    """A proxy's 502 delays the order, and nobody sees it."""
+async def test_order_is_retried_with_the_same_idempotency_key_after_502(no_pauses):
     async with a_shop() as shop:
         failures = iter([(502, b"Bad gateway")] * 2)
-        shop.instead = lambda seen: next(failures, None) if seen.method == "POST" else None
+        shop.instead = lambda request: next(failures, None) if request.method == "POST" else None
         report = await shop.browse(1)
     assert (breaches(report), report.results) == ({}, {Result.TICKET: 1})
     assert list(
         Counter(
-            seen.headers["idempotency-key"] for seen in shop.seen if seen.body or seen.method == "POST"
+            request.headers["idempotency-key"]
+            for request in shop.seen
+            if request.body or request.method == "POST"
         ).values()
     ) == [3]
 
 
 @pytest.mark.parametrize(
-    ("path", "words"),
+    ("path", "message"),
     [("/e/", "event page: 503"), ("/assets/kit.css", "kit.css: 503"), ("/r/r1", "own page: 503")],
 )
-async def test_an_error_page_fails_the_run(path, words):
-    """So does a page without its files."""
+async def test_an_error_page_fails_the_run(path, message):
     async with a_shop() as shop:
-        shop.instead = lambda seen: (503, b"") if seen.path.startswith(path) else None
+        shop.instead = lambda request: (503, b"") if request.path.startswith(path) else None
         report = await shop.browse(2)
     assert str(report.verdict) == "VERDICT FAIL: error pages (2)"
-    assert words in breaches(report)["error pages"]
+    assert message in breaches(report)["error pages"]
 
 
-async def test_a_silent_server_leaves_people_without_an_answer():
-    """Their connections are given up after the time limit."""
+async def test_unresponsive_server_is_reported_as_unanswered_after_the_timeout():
 
     async def silent(scope, receive, send):
         while (await receive())["type"] != "http.disconnect":
@@ -230,32 +230,30 @@ async def test_a_silent_server_leaves_people_without_an_answer():
 
 
 @pytest.mark.parametrize(
-    ("old", "new", "check", "words"),
+    ("old", "new", "check", "message"),
     [
         (b"<article", b'<ul class="stubs"></ul><article', "untrue", "but the ledger has waitlisted"),
         (b"@example.", b"@other.", "error pages", "somebody else's order"),
     ],
 )  # fmt: skip
-async def test_a_wrong_own_page_fails_the_run(old, new, check, words):
-    """It shows a ticket to somebody who waits, or is another person's."""
+async def test_order_page_with_wrong_status_or_person_fails_the_run(old, new, check, message):
     async with a_shop() as shop:
         shop.bend = lambda body: body.replace(old, new)
         report = await shop.browse(2, capacity=1, waitlist=1)
-    assert words in breaches(report)[check]
+    assert message in breaches(report)[check]
 
 
 async def test_sold_out_with_free_seats_fails_the_run():
-    """The page of another event is shown, as a wrong cache would."""
+    """The server returns another event's page, as a faulty cache might."""
     async with a_shop() as shop:
         full = await shop.house.open_event(**FREE, pools=[{"key": "main", "capacity": 0}])
         page = (await shop.house.public.get(f"/e/{full}")).content
-        shop.instead = lambda seen: (200, page) if seen.path.startswith("/e/") else None
+        shop.instead = lambda request: (200, page) if request.path.startswith("/e/") else None
         report = await shop.browse(2)
     assert breaches(report) == {"untrue": "the page said “sold out” while there was room (x2)"}
 
 
 async def test_people_beyond_the_open_file_limit_wait_for_a_connection(monkeypatch):
-    """Nobody is left out, and the verdict says so."""
     monkeypatch.setattr(crowd, "raise_file_limit", lambda: 166)
     async with a_shop() as shop:
         report = await shop.browse(5)
@@ -271,16 +269,14 @@ async def test_online_payments_need_test_mode():
 
 
 @pytest.mark.parametrize(
-    "wrong", [{"events": 0}, {"reloads": 1.5}, {"over_s": float("nan")}, {"typing_s": float("inf")}]
+    "invalid_option", [{"events": 0}, {"reloads": 1.5}, {"over_s": float("nan")}, {"typing_s": float("inf")}]
 )
-def test_impossible_options_are_named(wrong):
-    """The message begins with the option."""
-    with pytest.raises(ValueError, match=f"^{next(iter(wrong))} is"):
-        BrowserOptions(load=LoadOptions(url=""), **wrong)
+def test_invalid_option_raises_an_error_that_names_it(invalid_option):
+    with pytest.raises(ValueError, match=f"^{next(iter(invalid_option))} is"):
+        BrowserOptions(load=LoadOptions(url=""), **invalid_option)
 
 
-async def test_a_load_test_is_not_in_the_public_list():
-    """The organizer's other settings stay."""
+async def test_load_test_event_is_unlisted_and_other_settings_are_kept():
     async with a_shop() as shop:
         await shop.house.open_event()
         await shop.house.organizer.put("/v1/website", json={"sites": ["https://example.org"]})

@@ -1,4 +1,6 @@
-"""Measuring each step of a visit alone."""
+"""Tests for `Lockstep`, which runs simulated visitors one step at a time to measure the server's CPU time
+per step.
+"""
 
 import asyncio
 from types import SimpleNamespace
@@ -9,27 +11,28 @@ from veltrix.lab.browsers.costs import Lockstep
 COSTS = {Step.EVENT_PAGE: 1, Step.FILES: 10, Step.ORDER: 100}
 
 
-async def test_each_step_is_charged_with_its_own_work():
-    """People take different ways, and no more than 100 ask at a time."""
-    server = SimpleNamespace(used=0, asking=0, most=0)
+async def test_cpu_time_is_attributed_per_step_with_at_most_100_concurrent_requests():
+    server = SimpleNamespace(used=0, in_flight=0, max_in_flight=0)
 
-    async def settled(mails):
+    async def settled_cpu_s(mails):
         return server.used
 
-    lockstep = Lockstep(SimpleNamespace(processes=SimpleNamespace(cpu_s=lambda: server.used), cpu_s=settled))
+    lockstep = Lockstep(
+        SimpleNamespace(processes=SimpleNamespace(cpu_s=lambda: server.used), cpu_s=settled_cpu_s)
+    )
 
-    async def person(steps):
+    async def run_visitor(steps):
         for step in steps:
             await lockstep.enter(step)
-            server.asking += 1
-            server.most = max(server.most, server.asking)
+            server.in_flight += 1
+            server.max_in_flight = max(server.max_in_flight, server.in_flight)
             await asyncio.sleep(0)
-            server.asking -= 1
+            server.in_flight -= 1
             server.used += COSTS[step]
         lockstep.leave()
 
-    ways = [[Step.EVENT_PAGE, Step.FILES, Step.ORDER, Step.FILES], [Step.EVENT_PAGE]] * 125
-    visits = [SimpleNamespace(result=None, decision=b"")] * len(ways)
-    await asyncio.gather(lockstep.conduct(visits), *map(person, ways))
+    journeys = [[Step.EVENT_PAGE, Step.FILES, Step.ORDER, Step.FILES], [Step.EVENT_PAGE]] * 125
+    visits = [SimpleNamespace(result=None, decision=b"")] * len(journeys)
+    await asyncio.gather(lockstep.conduct(visits), *map(run_visitor, journeys))
     assert lockstep.cpu_s == {Step.EVENT_PAGE: 250, Step.FILES: 2_500, Step.ORDER: 12_500}
-    assert server.most == 100
+    assert server.max_in_flight == 100

@@ -1,4 +1,7 @@
-"""The checks over histories that are written down: what no server can easily be brought to do."""
+"""Tests for the invariant checks on request histories.
+
+The histories are written by hand, because a real server cannot easily be made to produce them.
+"""
 
 from __future__ import annotations
 
@@ -30,13 +33,13 @@ TERMS = EventRules(
 
 
 class Book:
-    """Writes a history down, a request a line; each is answered before the next is sent."""
+    """A builder for a history in which each request is answered before the next is sent."""
 
     def __init__(self) -> None:
         self.attempts: list[Attempt] = []
 
     def ask(self, who: str, category: str, status: str, kind: Kind = Kind.REGISTER, **changes) -> Attempt:
-        """Somebody asks and is told at once, at the next offset."""
+        """Add a request that is answered immediately, at the next log offset."""
         offset = len(self.attempts) + 1
         seats = (Seat(offset, category),) if kind is Kind.REGISTER else ()
         attempt = Attempt(
@@ -59,192 +62,178 @@ class Book:
         return attempt
 
     def history(self, statuses: dict[str, str]) -> History:
-        """All of it, with these statuses in the ledger and the answers' where none is given."""
+        """Return the history. `statuses` overrides the final ledger status of the named people."""
         rows = [
             Row(
-                each.answer.registration,
-                each.answer.arrival,
-                statuses.get(each.name, each.answer.status),
-                each.answer.seats,
-                each.email,
-                each.name,
+                attempt.answer.registration,
+                attempt.answer.arrival,
+                statuses.get(attempt.name, attempt.answer.status),
+                attempt.answer.seats,
+                attempt.email,
+                attempt.name,
             )
-            for each in self.attempts
-            if each.kind is Kind.REGISTER and each.answer is not None
+            for attempt in self.attempts
+            if attempt.kind is Kind.REGISTER and attempt.answer is not None
         ]
         return History(TERMS, tuple(self.attempts), tuple(rows))
 
 
 def offers(waiting: int) -> tuple[Book, dict[str, str]]:
-    """A student's seat is given back; another student and everyone behind were waiting for that."""
-    book = Book()
-    book.ask("first", "student", "confirmed")
-    book.ask("second", "student", "waitlisted")
+    """Return a builder in which one cancellation promotes `waiting` people, and their final statuses."""
+    builder = Book()
+    builder.ask("first", "student", "confirmed")
+    builder.ask("second", "student", "waitlisted")
     names = [f"p{number}" for number in range(waiting - 1)]
     for name in names:
-        book.ask(name, "standard", "waitlisted")
-    book.ask("first", "student", "cancelled", Kind.CANCEL)
-    return book, {"first": "cancelled", "second": "confirmed", **dict.fromkeys(names, "confirmed")}
+        builder.ask(name, "standard", "waitlisted")
+    builder.ask("first", "student", "cancelled", Kind.CANCEL)
+    return builder, {"first": "cancelled", "second": "confirmed", **dict.fromkeys(names, "confirmed")}
 
 
 def found(breaches: Iterator[str]) -> list[str]:
-    """All of them."""
     return list(breaches)
 
 
-def test_an_offer_is_followed_to_its_last_promotion():
-    """Whoever should have been promoted and was not is found, and only they."""
-    book, statuses = offers(limits.PROMOTIONS_PER_DECISION)
-    assert found(differences_from_model(book.history(statuses))) == []
-    (breach,) = differences_from_model(book.history({**statuses, "p3": "waitlisted"}))
+def test_missing_waitlist_promotion_is_reported():
+    builder, statuses = offers(limits.PROMOTIONS_PER_DECISION)
+    assert found(differences_from_model(builder.history(statuses))) == []
+    (breach,) = differences_from_model(builder.history({**statuses, "p3": "waitlisted"}))
     assert "reg_p3" in breach
 
 
-def test_an_offer_beyond_one_decision_is_not_judged():
-    """A larger offer goes on with a command that no client sees: what stands between is no breach."""
-    book, statuses = offers(limits.PROMOTIONS_PER_DECISION + 1)
-    assert found(differences_from_model(book.history({**statuses, "p3": "waitlisted"}))) == []
+def test_promotions_spanning_several_decisions_are_not_checked():
+    """Promotion then continues with an internal command that no client can observe."""
+    builder, statuses = offers(limits.PROMOTIONS_PER_DECISION + 1)
+    assert found(differences_from_model(builder.history({**statuses, "p3": "waitlisted"}))) == []
 
 
-def test_people_wait_only_for_pools_that_are_short():
-    """Since add-ons exist, a full category of students keeps nobody else waiting."""
-    book = Book()
-    book.ask("first", "student", "confirmed")
-    book.ask("second", "student", "waitlisted")
-    book.ask("third", "standard", "confirmed")
-    history = book.history({})
-    [wrong] = differences_from_model(history)
-    assert "third@example.org: told seated; in order of arrival it is waitlisted" in wrong
+def test_where_short_rule_waitlists_only_people_who_need_a_full_pool():
+    builder = Book()
+    builder.ask("first", "student", "confirmed")
+    builder.ask("second", "student", "waitlisted")
+    builder.ask("third", "standard", "confirmed")
+    history = builder.history({})
+    [breach] = differences_from_model(history)
+    assert "third@example.org: told seated; in order of arrival it is waitlisted" in breach
     terms = replace(TERMS, where_short=True)
     assert list(differences_from_model(replace(history, rules=terms))) == []
 
 
-def test_a_cancel_that_is_refused_offers_nothing():
-    """Who was let in already keeps the seat, and whoever stands behind somebody goes on waiting."""
-    book = Book()
-    book.ask("first", "student", "confirmed")
-    book.ask("second", "student", "waitlisted")
-    book.ask("third", "standard", "waitlisted")
+def test_refused_cancellation_promotes_nobody():
+    builder = Book()
+    builder.ask("first", "student", "confirmed")
+    builder.ask("second", "student", "waitlisted")
+    builder.ask("third", "standard", "waitlisted")
     refused = Answer(0, 4, refusal="seat_checked_in")
-    book.ask("first", "student", "", Kind.CANCEL, answer=refused, outcome=Outcome.REFUSED)
-    assert found(differences_from_model(book.history({}))) == []
+    builder.ask("first", "student", "", Kind.CANCEL, answer=refused, outcome=Outcome.REFUSED)
+    assert found(differences_from_model(builder.history({}))) == []
 
 
-def test_an_answer_before_a_request_means_an_earlier_arrival():
-    """Only what the clock proves is a breach: requests that overlap may arrive either way."""
-    book = Book()
-    book.ask("anna", "standard", "confirmed", sent_ns=10, received_ns=50)
-    book.ask("bert", "standard", "confirmed", sent_ns=5, received_ns=40)
-    assert found(against_the_clock(book.history({}))) == []
-    book.ask("cleo", "standard", "confirmed", sent_ns=1, received_ns=4)
-    (breach, *_) = against_the_clock(book.history({}))
+def test_arrival_order_is_checked_only_for_requests_that_do_not_overlap():
+    builder = Book()
+    builder.ask("anna", "standard", "confirmed", sent_ns=10, received_ns=50)
+    builder.ask("bert", "standard", "confirmed", sent_ns=5, received_ns=40)
+    assert found(against_the_clock(builder.history({}))) == []
+    builder.ask("cleo", "standard", "confirmed", sent_ns=1, received_ns=4)
+    (breach, *_) = against_the_clock(builder.history({}))
     assert "cleo" in breach
 
 
 def test_a_repeated_request_counts_from_its_first_sending():
     """A retry long after the answer proves nothing about when its command arrived."""
-    book = Book()
-    first = book.ask("anna", "standard", "confirmed")
-    book.ask("bert", "standard", "confirmed")
-    book.ask("anna", "standard", "", Kind.RETRY, key=first.key, answer=first.answer)
-    assert found(against_the_clock(book.history({}))) == []
+    builder = Book()
+    first = builder.ask("anna", "standard", "confirmed")
+    builder.ask("bert", "standard", "confirmed")
+    builder.ask("anna", "standard", "", Kind.RETRY, key=first.key, answer=first.answer)
+    assert found(against_the_clock(builder.history({}))) == []
 
 
-def test_overtaking_is_judged_only_where_everything_is_seen():
-    """A later party may be better off once something was freed, or where others may have freed something."""
-    book = Book()
-    book.ask("anna", "standard", "waitlisted")
-    book.ask("bert", "standard", "confirmed")
+def test_overtaking_is_not_reported_after_an_intervening_cancellation():
+    builder = Book()
+    builder.ask("anna", "standard", "waitlisted")
+    builder.ask("bert", "standard", "confirmed")
     statuses = {"anna": "confirmed"}
-    assert len(found(overtaken(book.history(statuses)))) == 1
-    book.attempts.insert(1, book.ask("dora", "student", "cancelled", Kind.CANCEL))
-    book.attempts.pop()
-    book.attempts[1].answer = Answer(0, 1, "reg_dora", "cancelled")
-    assert found(overtaken(book.history(statuses))) == []
+    assert len(found(overtaken(builder.history(statuses)))) == 1
+    builder.attempts.insert(1, builder.ask("dora", "student", "cancelled", Kind.CANCEL))
+    builder.attempts.pop()
+    builder.attempts[1].answer = Answer(0, 1, "reg_dora", "cancelled")
+    assert found(overtaken(builder.history(statuses))) == []
 
 
-def test_whoever_still_waits_must_not_be_passed_at_all():
-    """Freed or not: nobody of the same need has a seat while an earlier one waits at the end."""
-    book = Book()
-    book.ask("anna", "standard", "waitlisted")
-    book.ask("bert", "standard", "waitlisted")
-    (breach,) = overtaken(book.history({"bert": "confirmed"}))
+def test_promotion_past_an_earlier_waitlisted_person_is_reported():
+    builder = Book()
+    builder.ask("anna", "standard", "waitlisted")
+    builder.ask("bert", "standard", "waitlisted")
+    (breach,) = overtaken(builder.history({"bert": "confirmed"}))
     assert breach == "offset 2 has a seat, while offset 1 with the same need waits"
 
 
-def test_what_was_not_answered_may_have_happened():
-    """A registration without an answer may stand in the ledger once; it may not stand there twice."""
-    book = Book()
-    lost = book.ask("anna", "standard", "confirmed", outcome=Outcome.TIMED_OUT)
-    once = book.history({})
+def test_unanswered_registration_may_be_in_the_ledger_once_but_not_twice():
+    builder = Book()
+    lost = builder.ask("anna", "standard", "confirmed", outcome=Outcome.TIMED_OUT)
+    once = builder.history({})
     lost.answer = None
-    unseen = History(TERMS, tuple(book.attempts), once.ledger)
-    assert {each.check for each in check(unseen) if each.breaches} == {"unanswered"}
+    unseen = History(TERMS, tuple(builder.attempts), once.ledger)
+    assert {finding.check for finding in check(unseen) if finding.breaches} == {"unanswered"}
     twice = History(
         TERMS,
-        tuple(book.attempts),
+        tuple(builder.attempts),
         (*(once.ledger or ()), Row("reg_other", "", "confirmed", (), "anna@example.org")),
     )
     (breach,) = people_doubled(twice)
     assert "2 registrations in the export, 1 asked for" in breach
 
 
-def test_a_seat_that_was_given_up_may_be_confirmed_again():
-    """Two students had the one seat one after the other, which no cancel among the attempts explains."""
-    book = Book()
-    book.ask("anna", "student", "confirmed")
-    book.ask("bert", "student", "confirmed")
-    history = book.history({})
+def test_seat_confirmed_twice_is_oversold_unless_the_first_registration_changed():
+    builder = Book()
+    builder.ask("anna", "student", "confirmed")
+    builder.ask("bert", "student", "confirmed")
+    history = builder.history({})
     (breach,) = oversold_in_answers(history)
     assert breach == "pool students: 2 seats were confirmed in answers, 1 exist"
     assert found(oversold_in_answers(replace(history, changed=frozenset({"reg_anna"})))) == []
 
 
-def test_a_cancel_counts_by_its_decision_whenever_it_was_read():
-    """A 202 that was followed only after the run is decided all the same: the person is not lost."""
-    book = Book()
-    book.ask("ada", "standard", "confirmed")
-    cancel = book.ask("ada", "standard", "cancelled", Kind.CANCEL, outcome=Outcome.UNDECIDED)
-    assert not list(lost(book.history({"ada": "cancelled"})))
-    assert list(lost(book.history({"ada": "confirmed"})))
+def test_cancellation_decision_counts_even_if_fetched_after_the_run():
+    builder = Book()
+    builder.ask("ada", "standard", "confirmed")
+    cancel = builder.ask("ada", "standard", "cancelled", Kind.CANCEL, outcome=Outcome.UNDECIDED)
+    assert not list(lost(builder.history({"ada": "cancelled"})))
+    assert list(lost(builder.history({"ada": "confirmed"})))
     cancel.answer = Answer(0, 2, refusal="not_active")
-    assert list(lost(book.history({"ada": "cancelled"})))
+    assert list(lost(builder.history({"ada": "cancelled"})))
 
 
-def test_of_several_tries_to_cancel_each_counts():
-    """One try whose answer was lost may have been carried out, whatever a later one was told."""
-    book = Book()
-    book.ask("ada", "standard", "confirmed")
-    book.ask("ada", "standard", "", Kind.CANCEL, outcome=Outcome.TIMED_OUT, answer=None)
-    book.ask("ada", "standard", "", Kind.CANCEL, answer=Answer(0, 3, refusal="not_active"))
-    assert not list(lost(book.history({"ada": "cancelled"})))
+def test_timed_out_cancellation_may_have_succeeded_despite_a_later_refusal():
+    builder = Book()
+    builder.ask("ada", "standard", "confirmed")
+    builder.ask("ada", "standard", "", Kind.CANCEL, outcome=Outcome.TIMED_OUT, answer=None)
+    builder.ask("ada", "standard", "", Kind.CANCEL, answer=Answer(0, 3, refusal="not_active"))
+    assert not list(lost(builder.history({"ada": "cancelled"})))
 
 
-def test_who_was_answered_first_stands_first():
-    """Commands that overlap may stand in any order; what was asked after an answer stands behind it."""
-    early, beside = Arrival(4, "ada", 0, 10), Arrival(3, "bob", 9, 30)
-    assert list(out_of_order([early, beside])) == []
+def test_request_sent_after_a_response_must_have_a_later_offset():
+    early, overlapping = Arrival(4, "ada", 0, 10), Arrival(3, "bob", 9, 30)
+    assert list(out_of_order([early, overlapping])) == []
     late = Arrival(2, "cyd", 11, 20)
-    [said] = out_of_order([early, beside, late])
-    assert said.startswith("ada had the answer")
-    assert said.endswith("before cyd asked, but arrival 4 is behind 2")
+    [breach] = out_of_order([early, overlapping, late])
+    assert breach.startswith("ada had the answer")
+    assert breach.endswith("before cyd asked, but arrival 4 is behind 2")
 
 
 def test_a_rebooking_explains_only_its_own_cancellation():
-    """Another registration that is cancelled without a request is still lost."""
-    book = Book()
-    book.ask("rita", "standard", "held")
-    book.ask("bob", "standard", "held")
-    history = book.history({"rita": "cancelled", "bob": "cancelled"})
+    builder = Book()
+    builder.ask("rita", "standard", "held")
+    builder.ask("bob", "standard", "held")
+    history = builder.history({"rita": "cancelled", "bob": "cancelled"})
     (breach,) = lost(replace(history, rebooked=frozenset({"reg_rita"})))
     assert breach == "reg_bob: answered held; exported as cancelled"
 
 
-def test_who_rebooks_back_is_not_doubled():
-    """The second registration counts only if no rebooking created it."""
-    book = Book()
-    book.ask("rita", "standard", "held")
-    history = book.history({"rita": "cancelled"})
+def test_registration_created_by_rebooking_is_not_a_duplicate():
+    builder = Book()
+    builder.ask("rita", "standard", "held")
+    history = builder.history({"rita": "cancelled"})
     (first,) = history.ledger
     history = replace(history, ledger=(first, replace(first, id="reg_back", status="held")))
     assert len(found(people_doubled(history))) == 1

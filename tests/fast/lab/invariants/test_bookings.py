@@ -1,4 +1,4 @@
-"""The check of dates that were booked together finds a half course."""
+"""Tests for the invariant that dates booked together are confirmed all or none."""
 
 from dataclasses import replace
 
@@ -10,18 +10,17 @@ from veltrix.domain.facts import NumberedFact
 from veltrix.lab.invariants.bookings import check_bookings
 
 
-def test_half_a_course_is_found():
-    """One date is confirmed, and the other one released."""
+def test_partly_confirmed_booking_is_reported():
     partition = under_rules(BOOKINGS)
     events = [partition.create(replace(event_spec(), slug=slug)) for slug in ("first", "second")]
-    judged = [partition.register(event, booking="bok_1") for event in events]
-    first, second = [each.facts[0].registration for each in judged]
+    judgements = [partition.register(event, booking="bok_1") for event in events]
+    first, second = [judgement.facts[0].registration for judgement in judgements]
 
-    def complaints():
-        facts = [fact for each in judged for fact in each.facts]
+    def violations():
+        facts = [fact for judgement in judgements for fact in judgement.facts]
         return list(check_bookings(NumberedFact(0, 1, 0, "", 0, "", fact) for fact in facts))
 
-    assert complaints() == []
-    judged.append(partition.ask(ask.ConfirmHold(first.id), first.event, actor=Actor.SYSTEM))
-    judged.append(partition.ask(ask.ReleaseHold(second.id), second.event, actor=Actor.SYSTEM))
-    assert complaints() == ["bok_1: 1 of 2 dates are missing, and the others are confirmed"]
+    assert violations() == []
+    judgements.append(partition.ask(ask.ConfirmHold(first.id), first.event, actor=Actor.SYSTEM))
+    judgements.append(partition.ask(ask.ReleaseHold(second.id), second.event, actor=Actor.SYSTEM))
+    assert violations() == ["bok_1: 1 of 2 dates are missing, and the others are confirmed"]

@@ -1,4 +1,4 @@
-"""The check of cards finds visits without a seat, seats without a visit, and too many visits."""
+"""Tests for the invariant that each used visit of a multi-visit pass matches exactly one ticket."""
 
 from dataclasses import replace
 
@@ -17,30 +17,31 @@ from veltrix.lab.invariants.cards import check_cards
 
 
 @pytest.mark.parametrize("rules", [CARDS, NEWEST_RULES])
-def test_visits_and_seats_belong_together(rules):
-    """Each visit has one seat, and each seat one visit."""
+def test_visit_without_ticket_and_ticket_without_visit_are_reported(rules):
     partition = under_rules(rules)
     spec = event_spec(slug="card", categories=(category("card", card=CardTerms(1, 60, "std")),))
     sale, date = partition.create(spec), partition.create(replace(event_spec(), slug="date"))
-    judged = [partition.register(sale, "card")]
-    card = of_decision(judged[0])
+    judgements = [partition.register(sale, "card")]
+    card = of_decision(judgements[0])
 
-    def complaints():
-        created = [partition.event(sale), partition.event(date)]
-        facts = [fact for each in judged for fact in each.facts]
-        first = [replace(facts[0], registration=None, event=each.id, event_after=each) for each in created]
-        return list(check_cards(NumberedFact(0, 1, 0, "", 0, "", fact) for fact in [*first, *facts]))
+    def violations():
+        events = [partition.event(sale), partition.event(date)]
+        facts = [fact for judgement in judgements for fact in judgement.facts]
+        event_facts = [
+            replace(facts[0], registration=None, event=event.id, event_after=event) for event in events
+        ]
+        return list(check_cards(NumberedFact(0, 1, 0, "", 0, "", fact) for fact in [*event_facts, *facts]))
 
-    assert complaints() == []
-    judged.append(partition.ask(ask.UseCard(card.id, "vis_1", date, 0), sale, actor=Actor.SYSTEM))
-    assert complaints() == [f"{card.id}: the visit vis_1 is gone, and nobody has a seat for it"]
-    judged.append(partition.register(date, visit=CardVisit("vis_1", card.id)))
-    assert complaints() == []
+    assert violations() == []
+    judgements.append(partition.ask(ask.UseCard(card.id, "vis_1", date, 0), sale, actor=Actor.SYSTEM))
+    assert violations() == [f"{card.id}: the visit vis_1 is gone, and nobody has a seat for it"]
+    judgements.append(partition.register(date, visit=CardVisit("vis_1", card.id)))
+    assert violations() == []
     if rules == NEWEST_RULES:  # the used visit goes along with the pass
-        judged.append(
+        judgements.append(
             partition.ask(ask.Transfer(card.id, "bob", sealed("cmd_1"), card.seats[0].number), sale)
         )
-        assert (len(judged[-1].facts), complaints()) == (2, [])
-    judged.append(partition.register(date, visit=CardVisit("vis_2", card.id)))
-    seat = of_decision(judged[-1])
-    assert complaints() == [f"{seat.id}: the seat has no visit of {card.id}"]
+        assert (len(judgements[-1].facts), violations()) == (2, [])
+    judgements.append(partition.register(date, visit=CardVisit("vis_2", card.id)))
+    seat = of_decision(judgements[-1])
+    assert violations() == [f"{seat.id}: the seat has no visit of {card.id}"]

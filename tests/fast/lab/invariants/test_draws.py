@@ -1,4 +1,4 @@
-"""The check of draws finds what breaks the protocol."""
+"""Tests that `check_draws` reports violations of the draw (ticket lottery) protocol."""
 
 from dataclasses import replace
 
@@ -13,7 +13,10 @@ from veltrix.lab.invariants.draws import check_draws
 
 
 def facts_of_a_draw():
-    """Five entries. The last seven facts are the reveal, their results, and the end."""
+    """Return the facts of a draw with five entries.
+
+    The last seven are the reveal, five results and the end.
+    """
     draw = PartitionDraw()
     for _ in range(5):
         draw.enter()
@@ -35,7 +38,7 @@ def with_progress(numbered, **changes):
 
 
 @pytest.mark.parametrize(
-    ("spoil", "problem"),
+    ("corrupt", "problem"),
     [
         (lambda facts: [*facts[:-1], *facts[-2:]], "drawn twice"),
         (lambda facts: [*facts[:-2], facts[-1]], "left out"),
@@ -53,8 +56,7 @@ def with_progress(numbered, **changes):
         ),
     ],
 )
-def test_a_spoiled_draw_is_found(spoil, problem):
-    """The real one passes."""
+def test_valid_draw_passes_and_corrupted_draw_is_reported(corrupt, problem):
     facts = facts_of_a_draw()
     assert check_draws(facts, lambda _, signature: signature == SIGNATURE) == []
-    assert problem in "\n".join(check_draws(spoil(facts), lambda _, signature: signature == SIGNATURE))
+    assert problem in "\n".join(check_draws(corrupt(facts), lambda _, signature: signature == SIGNATURE))

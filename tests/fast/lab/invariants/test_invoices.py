@@ -1,4 +1,4 @@
-"""The checks of invoices find what they are for."""
+"""Tests that the invoice invariant checks accept valid facts and report corrupted invoices."""
 
 from __future__ import annotations
 
@@ -23,41 +23,38 @@ from veltrix.lab.invariants.invoices import (
 
 @pytest.fixture
 def books() -> Books:
-    """Somebody has an invoice for two tickets, of which one is cancelled."""
+    """Return the facts of an invoiced order for two tickets, one of which is then cancelled."""
     books = Books()
     books.asks(ask.AdoptRules(VERSION_7))
-    found = books.comes("std", "std")
-    books.asks(ask.IssueInvoice(found.id, "A", "en", sealed("cmd_" + "7" * 32)))
-    books.asks(ask.Cancel(found.id, found.seats[0].number))
+    registration = books.comes("std", "std")
+    books.asks(ask.IssueInvoice(registration.id, "A", "en", sealed("cmd_" + "7" * 32)))
+    books.asks(ask.Cancel(registration.id, registration.seats[0].number))
     return books
 
 
 def complaints(books: Books, *invoices: Invoice) -> str:
-    """What is wrong if the last fact has these invoices."""
+    """Return the violations reported after replacing the last fact's invoices with these."""
     *facts, last = books.facts
     after: Registration = replace(last.fact.registration, invoices=invoices)
     changed: Fact = replace(last.fact, registration=after)
     return "\n".join(check_invoices([*facts, replace(last, fact=changed)]))
 
 
-def test_what_the_decider_writes_is_good(books: Books):
-    """An invoice, its cancellation, and a new one."""
+def test_invoices_issued_by_the_real_rules_pass(books: Books):
     assert isinstance(books.facts[-1], NumberedFact)
     assert books.facts[-1].fact.kind is FactKind.REGISTRATION_SEAT_CANCELLED
     assert len(books.facts[-1].fact.registration.invoices) == 3
     assert not list(check_invoices(books.facts))
 
 
-def test_wrong_invoices_are_found(books: Books):
-    """One that changed, a gap, and a sum that is not what the registration costs."""
+def test_changed_invoice_number_gap_and_wrong_total_are_reported(books: Books):
     first, cancellation, second = books.facts[-1].fact.registration.invoices
     assert "an invoice changed" in complaints(books, replace(first, title="Other"), cancellation, second)
     assert "invoice 4 follows 2" in complaints(books, first, cancellation, replace(second, number=4))
     assert "add up to 0; it costs 100" in complaints(books, first, cancellation)
 
 
-def test_an_invoice_for_a_date_that_nobody_has_is_found(books: Books):
-    """The booking has one date, and its invoice two."""
+def test_invoice_line_for_an_unbooked_date_is_reported(books: Books):
     last = books.facts[-1]
     invoice = last.fact.registration.invoices[-1]
     lines = (*invoice.lines, replace(invoice.lines[0], seats=(OTHER_DATES + 1,)))
@@ -67,20 +64,22 @@ def test_an_invoice_for_a_date_that_nobody_has_is_found(books: Books):
     ]
 
 
-def test_an_invoice_for_money_that_goes_back_is_found(books: Books):
-    """It is about a ticket that was cancelled before."""
+def test_new_invoice_for_a_cancelled_ticket_is_reported(books: Books):
     first, cancellation, second = books.facts[-1].fact.registration.invoices
     before, number = books.facts[-1].fact.registration, cancellation.lines[0].seats[0]
     books.asks(ask.ChangeAnswers(before.id, before.person, before.box, 1))
-    again = replace(second, number=4, cancels=True, about=second.name)
+    second_cancellation = replace(second, number=4, cancels=True, about=second.name)
     lines = (replace(second.lines[0], seats=(number,)),)
     assert "on a new invoice" in complaints(
-        books, first, cancellation, second, again, replace(second, number=5, lines=lines)
+        books, first, cancellation, second, second_cancellation, replace(second, number=5, lines=lines)
     )
 
 
-def test_an_invoice_that_differs_from_the_charges_of_its_order_is_found():
-    """At once within one registration. After a transfer, the correction may take until the end of the run."""
+def test_invoice_that_differs_from_the_orders_charges_is_reported():
+    """Within one registration, the totals must match immediately.
+
+    After a ticket transfer, they must match by the end of the run.
+    """
     books = Books(NEWEST_RULES)
     ada = books.comes("std", "std", "std")
     books.asks(ask.IssueInvoice(ada.id, "A", "en", sealed("cmd_" + "7" * 32)))
@@ -93,8 +92,7 @@ def test_an_invoice_that_differs_from_the_charges_of_its_order_is_found():
     assert "add up to 200, and it is charged 100" in "\n".join(check_order_invoices(books.facts))
 
 
-def test_a_requested_invoice_may_wait_only_for_its_payment():
-    """A run may end while the order is unpaid. Once it is paid, the invoice is missing."""
+def test_requested_invoice_is_reported_missing_only_once_paid():
     books, wish = Books(NEWEST_RULES), InvoiceWish("A-", "en", sealed("cmd_wish"))
     held = books.comes("std")
     books.pays(held, 100)

@@ -1,4 +1,4 @@
-"""The checks of money find what they are for."""
+"""Tests that the money invariant checks accept valid facts and report corrupted ones."""
 
 from __future__ import annotations
 
@@ -17,12 +17,11 @@ from veltrix.lab.invariants.money import check_cancelled_events
 
 @pytest.fixture
 def books() -> Books:
-    """An event without registrations."""
+    """Return a fact recorder for an event without registrations."""
     return Books()
 
 
-def test_good_books_are_good(books: Books):
-    """Paid for two, passed on, given back: nothing to say."""
+def test_valid_transfer_payment_and_refund_have_no_violations(books: Books):
     anna = books.comes("std", "std")
     books.asks(ask.Transfer(anna.id, "cleo", sealed("cmd_1"), anna.seats[1].number))
     books.pays(anna, 200)
@@ -30,36 +29,32 @@ def test_good_books_are_good(books: Books):
     assert books.complaints() == ""
 
 
-def test_money_that_nobody_sent(books: Books):
-    """What people have is what was recorded."""
+def test_balance_above_the_recorded_payments_is_reported(books: Books):
     books.pays(books.comes("std"), 100)
     books.recorded = dict.fromkeys(books.recorded, 60)
     assert "recorded 60, and people have 100 more" in books.complaints()
 
 
-def test_a_seat_that_was_almost_paid(books: Books):
-    """The clock does not take it."""
+def test_expiry_of_an_almost_paid_ticket_is_reported(books: Books):
     anna = books.comes("std")
     books.pays(anna, 95)
     books.partition.later(14 * 24 * 3600)
     books.asks(ask.ExpireHold(anna.id, 1), actor=Actor.SYSTEM)
     assert books.complaints() == ""
-    lost = books.complaints(lambda fact: replace(fact, kind=FactKind.REGISTRATION_EXPIRED))
-    assert "the seat is lost, although 95 of 100 is paid" in lost
+    violations = books.complaints(lambda fact: replace(fact, kind=FactKind.REGISTRATION_EXPIRED))
+    assert "the seat is lost, although 95 of 100 is paid" in violations
 
 
-def test_a_ticket_with_two_owners(books: Books):
-    """A giver does not keep what was passed on."""
+def test_transferred_ticket_that_is_lost_or_kept_by_the_sender_is_reported(books: Books):
     anna = books.comes("std", "std")
     books.asks(ask.Transfer(anna.id, "cleo", sealed("cmd_1"), anna.seats[1].number))
     del books.facts[-1]
     assert "was passed on, and nobody has it" in books.complaints()
-    kept = books.complaints(lambda fact: replace(fact, registration=anna))
-    assert "was passed on, and its giver has it" in kept
+    violations = books.complaints(lambda fact: replace(fact, registration=anna))
+    assert "was passed on, and its giver has it" in violations
 
 
-def test_charges_for_a_cancelled_event():
-    """They count until the account is settled."""
+def test_charge_for_a_cancelled_event_is_reported_until_settled():
     books = Books(NEWEST_RULES)
     anna = books.comes("std")
     books.asks(ask.CancelEvent())

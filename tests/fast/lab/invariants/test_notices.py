@@ -1,4 +1,6 @@
-"""Who was told: each promise about notices is broken once, and the breach is named."""
+"""Tests for the invariant checks on notices (outgoing mails and webhooks): counts, final status,
+deliveries and leases.
+"""
 
 from __future__ import annotations
 
@@ -50,13 +52,12 @@ def state(
     seq: int = 1,
     recipient: str = "hash",
 ) -> NoticeState:
-    """A notice of the fact, and how it ended."""
+    """Return the delivery state of a notice, by default one about `FACT`."""
     notice = Notice(name, "acme", "evt_1", 0, seq, "confirmed", "reg_1", recipient, "email", "key_1", 0)
     return NoticeState(notice, status, attempts, "because")
 
 
-def test_one_notice_for_one_fact():
-    """Exactly one for each whom it concerns; one that nobody owed is told as well."""
+def test_missing_duplicate_and_unexpected_notices_are_reported():
     assert list(wrong_notice_counts([FACT], [state()])) == []
     assert "0 notices for 1 recipients" in "\n".join(wrong_notice_counts([FACT], []))
     twice = [state(), state("ntc_2")]
@@ -66,7 +67,7 @@ def test_one_notice_for_one_fact():
     assert "fact 0-9, which does not exist" in "\n".join(wrong_notice_counts([FACT], [state(), state(seq=9)]))
 
 
-def test_a_previous_holder_is_a_recipient_too():
+def test_missing_notice_to_the_previous_holder_is_reported():
     """The new holder cancels a ticket that the previous one has an invoice for."""
     books = Books(NEWEST_RULES)
     ada = books.comes("std")
@@ -77,8 +78,7 @@ def test_a_previous_holder_is_a_recipient_too():
     assert "(registration.cancelled): 1 notices for 2 recipients" in last
 
 
-def test_every_notice_ends():
-    """One that is still waiting, and one that was given up, are named."""
+def test_unfinished_and_dead_notices_are_reported():
     assert list(unfinished_notices([state(), state(status=NoticeStatus.REFUSED)])) == []
     assert "is still unknown after 1 attempts: because" in "\n".join(
         unfinished_notices([state(status=NoticeStatus.UNKNOWN)])
@@ -86,41 +86,39 @@ def test_every_notice_ends():
     assert "was given up: because" in "\n".join(unfinished_notices([state(status=NoticeStatus.DEAD)]))
 
 
-def test_what_arrives_was_sent_and_owed():
-    """Accepted means arrived; no message more than attempts; none without a notice."""
+def test_deliveries_that_contradict_the_notice_state_are_reported():
     assert list(wrong_deliveries([state()], {"ntc_1": 1})) == []
     assert list(wrong_deliveries([state(attempts=3)], {"ntc_1": 2})) == []
     assert "accepted and never arrived" in "\n".join(wrong_deliveries([state()], {}))
     assert "arrived 2 times in 1 attempts" in "\n".join(wrong_deliveries([state()], {"ntc_1": 2}))
-    known = replace(state(attempts=3), unknown=1)
-    assert list(wrong_deliveries([known], {"ntc_1": 2})) == []
-    assert "arrived 3 times, and 1 outcomes are unknown" in "\n".join(wrong_deliveries([known], {"ntc_1": 3}))
+    with_unknown_outcome = replace(state(attempts=3), unknown=1)
+    assert list(wrong_deliveries([with_unknown_outcome], {"ntc_1": 2})) == []
+    assert "arrived 3 times, and 1 outcomes are unknown" in "\n".join(
+        wrong_deliveries([with_unknown_outcome], {"ntc_1": 3})
+    )
     assert "ntc_9 arrived, which does not exist" in "\n".join(
         wrong_deliveries([state()], {"ntc_1": 1, "ntc_9": 1})
     )
 
 
-def test_only_the_claim_in_force_says_how_it_ended():
-    """A result of an earlier claim that is recorded all the same is named; one without effect is not."""
+def test_recorded_result_of_a_stale_claim_is_reported():
     late = Result("ntc_1", 1, NoticeStatus.ACCEPTED, "", 0)
     assert list(stale_results([late], {"ntc_1": 1}, {"ntc_1": 2})) == []
     assert list(stale_results([late], {"ntc_1": 2}, {"ntc_1": 2})) == []
-    said = "\n".join(stale_results([late], {"ntc_1": 2}, {"ntc_1": 3}))
-    assert "a result of claim 1 was recorded, and 2 is in force" in said
+    violations = "\n".join(stale_results([late], {"ntc_1": 2}, {"ntc_1": 3}))
+    assert "a result of claim 1 was recorded, and 2 is in force" in violations
 
 
-def test_a_lease_lasts():
-    """Who takes a notice long before another one's lease is over is named; not after a result, nor later."""
-    again = Claimed(state().notice, 2, 4)
-    assert list(early_claims([again], {}, 10.0)) == []
-    assert list(early_claims([again], {"ntc_1": (3, 70.0)}, 70.0)) == []
-    assert list(early_claims([again], {"ntc_1": (2, 70.0)}, 10.0)) == []
-    said = "\n".join(early_claims([again], {"ntc_1": (3, 70.0)}, 10.0))
-    assert "notice ntc_1 was taken as lost 60.0 s before its lease was over" in said
+def test_claim_before_the_previous_lease_expires_is_reported():
+    reclaimed = Claimed(state().notice, 2, 4)
+    assert list(early_claims([reclaimed], {}, 10.0)) == []
+    assert list(early_claims([reclaimed], {"ntc_1": (3, 70.0)}, 70.0)) == []
+    assert list(early_claims([reclaimed], {"ntc_1": (2, 70.0)}, 10.0)) == []
+    violations = "\n".join(early_claims([reclaimed], {"ntc_1": (3, 70.0)}, 10.0))
+    assert "notice ntc_1 was taken as lost 60.0 s before its lease was over" in violations
 
 
-def test_only_its_recipient_makes_a_mail_undelivered():
-    """A mail that came back must be shown as undelivered, too."""
+def test_mail_must_be_marked_undelivered_exactly_when_rejected_or_bounced():
     undelivered = [state(status=NoticeStatus.REFUSED)]
     assert not [*lost_mails(undelivered, {"ntc_1"}, ()), *lost_mails(undelivered, (), {"ntc_1"})]
     assert "fault of the account" in next(lost_mails(undelivered, (), ()))

@@ -1,4 +1,6 @@
-"""The clerk who reads the minutes: wrong lives, wrong turns and wrong sums are seen in the facts alone."""
+"""Tests for `check_seats`, which replays an event's facts to detect overselling, invalid status changes
+and waitlist order violations.
+"""
 
 from __future__ import annotations
 
@@ -25,7 +27,7 @@ STATUS = RegistrationStatus
 
 
 class Story:
-    """Facts of one event, as somebody would write them down."""
+    """A builder for the hand-written facts of one event."""
 
     def __init__(self, capacity: int, mode: WaitlistMode = WaitlistMode.STRICT) -> None:
         spec = EventSpec(
@@ -45,7 +47,7 @@ class Story:
         self._add(Fact(KIND.EVENT_OPENED, "evt_1", "acme", event_after=self.event))
 
     def comes(self, name: str, status: RegistrationStatus, seats: int = 1, **changes: object) -> None:
-        """Somebody registers."""
+        """Add the fact for a new registration."""
         numbers = range(self.seats + 1, self.seats + seats + 1)
         self.seats += seats
         new = Registration(
@@ -67,13 +69,12 @@ class Story:
         self._put(kinds[status], name, replace(new, **changes))  # type: ignore[arg-type]  # by the dataclass
 
     def becomes(self, name: str, kind: FactKind, status: RegistrationStatus, **changes: object) -> None:
-        """Something happens to somebody."""
+        """Add a fact that changes the named person's registration."""
         before = self.people[name]
         after = replace(before, status=status, version=before.version + 1)
         self._put(kind, name, replace(after, **changes))  # type: ignore[arg-type]  # by the dataclass
 
     def complaints(self) -> str:
-        """What the clerk says."""
         return "\n".join(check_seats(self.facts))
 
     def _put(self, kind: FactKind, name: str, registration: Registration) -> None:
@@ -87,39 +88,36 @@ class Story:
         self.facts.append(NumberedFact(0, seq, offset, f"cmd_{offset}", 1_000 * offset, "", fact))
 
 
-def test_a_good_evening_is_good():
-    """Seated, held, waitlisted, expired, promoted, cancelled in their turns: nothing to say."""
-    story = Story(2)
-    story.comes("ann", STATUS.CONFIRMED)
-    story.comes("ben", STATUS.HELD, hold_deadline_ms=3_000, hold_number=1)
-    story.comes("cat", STATUS.WAITLISTED)
-    story.becomes("ben", KIND.REGISTRATION_EXPIRED, STATUS.EXPIRED)
-    story.becomes("cat", KIND.REGISTRATION_PROMOTED, STATUS.CONFIRMED)
-    story.becomes("ann", KIND.REGISTRATION_CANCELLED, STATUS.CANCELLED)
-    assert story.complaints() == ""
+def test_valid_history_has_no_violations():
+    history = Story(2)
+    history.comes("ann", STATUS.CONFIRMED)
+    history.comes("ben", STATUS.HELD, hold_deadline_ms=3_000, hold_number=1)
+    history.comes("cat", STATUS.WAITLISTED)
+    history.becomes("ben", KIND.REGISTRATION_EXPIRED, STATUS.EXPIRED)
+    history.becomes("cat", KIND.REGISTRATION_PROMOTED, STATUS.CONFIRMED)
+    history.becomes("ann", KIND.REGISTRATION_CANCELLED, STATUS.CANCELLED)
+    assert history.complaints() == ""
 
 
-def test_a_pool_above_its_ceiling():
-    """One seat too many is seen at the fact that gives it."""
-    story = Story(1)
-    story.comes("ann", STATUS.CONFIRMED)
-    story.comes("ben", STATUS.CONFIRMED)
-    assert "pool main of evt_1: 2 taken, 1 allowed" in story.complaints()
+def test_oversold_pool_is_reported():
+    history = Story(1)
+    history.comes("ann", STATUS.CONFIRMED)
+    history.comes("ben", STATUS.CONFIRMED)
+    assert "pool main of evt_1: 2 taken, 1 allowed" in history.complaints()
 
 
-def test_a_lowered_capacity_takes_nothing_away():
-    """What is taken may stay above a capacity that was lowered, and may not grow."""
-    story = Story(2)
-    story.comes("ann", STATUS.CONFIRMED, seats=2)
-    spec = replace(story.event.spec, pools=(PoolSpec("main", 1),))
-    story._add(Fact(KIND.EVENT_CHANGED, "evt_1", "acme", event_after=replace(story.event, spec=spec)))
-    assert story.complaints() == ""
-    story.comes("ben", STATUS.CONFIRMED)
-    assert "3 taken, 2 allowed" in story.complaints()
+def test_taken_seats_may_exceed_a_lowered_capacity_but_not_grow():
+    history = Story(2)
+    history.comes("ann", STATUS.CONFIRMED, seats=2)
+    spec = replace(history.event.spec, pools=(PoolSpec("main", 1),))
+    history._add(Fact(KIND.EVENT_CHANGED, "evt_1", "acme", event_after=replace(history.event, spec=spec)))
+    assert history.complaints() == ""
+    history.comes("ben", STATUS.CONFIRMED)
+    assert "3 taken, 2 allowed" in history.complaints()
 
 
 @pytest.mark.parametrize(
-    ("kind", "status", "said"),
+    ("kind", "status", "message"),
     [
         (KIND.REGISTRATION_PROMOTED, STATUS.CONFIRMED, "only waitlisted registrations are promoted"),
         (KIND.REGISTRATION_EXPIRED, STATUS.EXPIRED, "from confirmed to expired"),
@@ -127,115 +125,105 @@ def test_a_lowered_capacity_takes_nothing_away():
         (KIND.REGISTRATION_CHANGED, STATUS.HELD, "from confirmed to held"),
     ],
 )
-def test_a_life_that_cannot_be(kind, status, said):
-    """A confirmed registration is not promoted, does not expire, and is not held again."""
-    story = Story(5)
-    story.comes("ann", STATUS.CONFIRMED)
-    story.becomes("ann", kind, status)
-    assert said in story.complaints()
+def test_invalid_status_transition_is_reported(kind, status, message):
+    history = Story(5)
+    history.comes("ann", STATUS.CONFIRMED)
+    history.becomes("ann", kind, status)
+    assert message in history.complaints()
 
 
-def test_a_hold_that_ends_too_soon():
-    """Before its deadline no hold expires."""
-    story = Story(5)
-    story.comes("ann", STATUS.HELD, hold_deadline_ms=60_000, hold_number=1)
-    story.becomes("ann", KIND.REGISTRATION_EXPIRED, STATUS.EXPIRED)
-    assert "57000 ms before its deadline" in story.complaints()
+def test_hold_expiring_before_its_deadline_is_reported():
+    history = Story(5)
+    history.comes("ann", STATUS.HELD, hold_deadline_ms=60_000, hold_number=1)
+    history.becomes("ann", KIND.REGISTRATION_EXPIRED, STATUS.EXPIRED)
+    assert "57000 ms before its deadline" in history.complaints()
 
 
-def test_a_fact_that_is_missing():
-    """Versions count each fact about a registration."""
-    story = Story(5)
-    story.comes("ann", STATUS.CONFIRMED)
-    story.becomes("ann", KIND.REGISTRATION_CHANGED, STATUS.CONFIRMED, version=5)
-    assert "version 5 after 1" in story.complaints()
+def test_gap_in_registration_versions_is_reported():
+    history = Story(5)
+    history.comes("ann", STATUS.CONFIRMED)
+    history.becomes("ann", KIND.REGISTRATION_CHANGED, STATUS.CONFIRMED, version=5)
+    assert "version 5 after 1" in history.complaints()
 
 
 @pytest.mark.parametrize("mode", WaitlistMode)
-def test_a_newcomer_who_overtakes(mode):
-    """While somebody waits whom the seat would fit, no newcomer gets it."""
-    story = Story(1, mode)
-    story.comes("ann", STATUS.CONFIRMED)
-    story.comes("ben", STATUS.WAITLISTED)
-    story.becomes("ann", KIND.REGISTRATION_CANCELLED, STATUS.CANCELLED)
-    story.comes("cat", STATUS.CONFIRMED)
-    assert "a newcomer gets seats, while reg_ben waits" in story.complaints()
+def test_newcomer_overtaking_the_waitlist_is_reported(mode):
+    history = Story(1, mode)
+    history.comes("ann", STATUS.CONFIRMED)
+    history.comes("ben", STATUS.WAITLISTED)
+    history.becomes("ann", KIND.REGISTRATION_CANCELLED, STATUS.CANCELLED)
+    history.comes("cat", STATUS.CONFIRMED)
+    assert "a newcomer gets seats, while reg_ben waits" in history.complaints()
 
 
-def test_the_waitlist_out_of_order():
-    """Of two who need the same, the one who came first is promoted first."""
-    story = Story(1)
-    story.comes("ann", STATUS.CONFIRMED)
-    story.comes("ben", STATUS.WAITLISTED)
-    story.comes("cat", STATUS.WAITLISTED)
-    story.becomes("ann", KIND.REGISTRATION_CANCELLED, STATUS.CANCELLED)
-    story.becomes("cat", KIND.REGISTRATION_PROMOTED, STATUS.CONFIRMED)
-    assert "is promoted before reg_ben" in story.complaints()
+def test_promotion_out_of_order_is_reported():
+    history = Story(1)
+    history.comes("ann", STATUS.CONFIRMED)
+    history.comes("ben", STATUS.WAITLISTED)
+    history.comes("cat", STATUS.WAITLISTED)
+    history.becomes("ann", KIND.REGISTRATION_CANCELLED, STATUS.CANCELLED)
+    history.becomes("cat", KIND.REGISTRATION_PROMOTED, STATUS.CONFIRMED)
+    assert "is promoted before reg_ben" in history.complaints()
 
 
-def test_a_seat_that_nobody_is_offered():
-    """At the end nobody waits for what is free; who needs more than is left may."""
-    story = Story(2)
-    story.comes("ann", STATUS.CONFIRMED, seats=2)
-    story.comes("ben", STATUS.WAITLISTED)
-    story.becomes("ann", KIND.REGISTRATION_CANCELLED, STATUS.CANCELLED)
-    assert "after the decision at 0/4 reg_ben waits for {'main': 1}" in story.complaints()
-    patient = Story(1)
-    patient.comes("ann", STATUS.WAITLISTED, seats=2)
-    assert patient.complaints() == ""
+def test_waiting_despite_enough_free_seats_is_reported():
+    history = Story(2)
+    history.comes("ann", STATUS.CONFIRMED, seats=2)
+    history.comes("ben", STATUS.WAITLISTED)
+    history.becomes("ann", KIND.REGISTRATION_CANCELLED, STATUS.CANCELLED)
+    assert "after the decision at 0/4 reg_ben waits for {'main': 1}" in history.complaints()
+    too_few_seats = Story(1)
+    too_few_seats.comes("ann", STATUS.WAITLISTED, seats=2)
+    assert too_few_seats.complaints() == ""
 
 
-def test_a_ticket_lets_one_in():
-    """Who is in cannot come in again, unless they left; and only with a ticket that is good."""
-    story = Story(5)
-    story.comes("ann", STATUS.CONFIRMED)
-    entered = tuple(replace(seat, checked_in_ms=3_000) for seat in story.people["ann"].seats)
-    left = story.people["ann"].seats
-    story.becomes("ann", KIND.SEAT_CHECKED_IN, STATUS.CONFIRMED, seats=entered)
-    story.becomes("ann", KIND.SEAT_CHECK_IN_UNDONE, STATUS.CONFIRMED, seats=left)
-    story.becomes("ann", KIND.SEAT_CHECKED_IN, STATUS.CONFIRMED, seats=entered)
-    assert story.complaints() == ""
-    story.becomes("ann", KIND.SEAT_CHECKED_IN, STATUS.CONFIRMED, seats=entered)
-    assert "seat 1 was already in" in story.complaints()
-    story.comes("ben", STATUS.HELD, hold_deadline_ms=90_000, hold_number=1)
-    story.becomes("ben", KIND.SEAT_CHECKED_IN, STATUS.HELD, seats=entered)
-    assert "a ticket of a held registration was scanned" in story.complaints()
+def test_double_check_in_and_check_in_of_a_held_ticket_are_reported():
+    history = Story(5)
+    history.comes("ann", STATUS.CONFIRMED)
+    checked_in = tuple(replace(seat, checked_in_ms=3_000) for seat in history.people["ann"].seats)
+    not_checked_in = history.people["ann"].seats
+    history.becomes("ann", KIND.SEAT_CHECKED_IN, STATUS.CONFIRMED, seats=checked_in)
+    history.becomes("ann", KIND.SEAT_CHECK_IN_UNDONE, STATUS.CONFIRMED, seats=not_checked_in)
+    history.becomes("ann", KIND.SEAT_CHECKED_IN, STATUS.CONFIRMED, seats=checked_in)
+    assert history.complaints() == ""
+    history.becomes("ann", KIND.SEAT_CHECKED_IN, STATUS.CONFIRMED, seats=checked_in)
+    assert "seat 1 was already in" in history.complaints()
+    history.comes("ben", STATUS.HELD, hold_deadline_ms=90_000, hold_number=1)
+    history.becomes("ben", KIND.SEAT_CHECKED_IN, STATUS.HELD, seats=checked_in)
+    assert "a ticket of a held registration was scanned" in history.complaints()
 
 
-def test_a_seat_number_of_two():
-    """A number belongs to one registration."""
-    story = Story(5)
-    story.comes("ann", STATUS.CONFIRMED)
-    story.seats = 0
-    story.comes("ben", STATUS.CONFIRMED)
-    assert "seat 1 of evt_1 belongs to reg_ann and to reg_ben" in story.complaints()
+def test_ticket_number_shared_by_two_registrations_is_reported():
+    history = Story(5)
+    history.comes("ann", STATUS.CONFIRMED)
+    history.seats = 0
+    history.comes("ben", STATUS.CONFIRMED)
+    assert "seat 1 of evt_1 belongs to reg_ann and to reg_ben" in history.complaints()
 
 
-def test_promotions_that_nobody_goes_on_with():
-    """Where a decision could not promote all whom it might, a command that goes on must follow."""
-    story = Story(2)
-    story.comes("ann", STATUS.CONFIRMED, seats=2)
-    story.comes("ben", STATUS.WAITLISTED)
-    story.comes("cat", STATUS.WAITLISTED)
-    story.becomes("ann", KIND.REGISTRATION_CANCELLED, STATUS.CANCELLED)
-    story.becomes("ben", KIND.REGISTRATION_PROMOTED, STATUS.CONFIRMED)
-    story.becomes("cat", KIND.REGISTRATION_CHANGED, STATUS.WAITLISTED)
-    said = "after the decision at 0/5 no continuation follows, and reg_cat"
-    assert said in "\n".join(check_seats(story.facts, {}))
-    assert said not in "\n".join(check_seats(story.facts, {"evt_1": 6}))
+def test_unfinished_promotions_without_a_continuation_are_reported():
+    history = Story(2)
+    history.comes("ann", STATUS.CONFIRMED, seats=2)
+    history.comes("ben", STATUS.WAITLISTED)
+    history.comes("cat", STATUS.WAITLISTED)
+    history.becomes("ann", KIND.REGISTRATION_CANCELLED, STATUS.CANCELLED)
+    history.becomes("ben", KIND.REGISTRATION_PROMOTED, STATUS.CONFIRMED)
+    history.becomes("cat", KIND.REGISTRATION_CHANGED, STATUS.WAITLISTED)
+    message = "after the decision at 0/5 no continuation follows, and reg_cat"
+    assert message in "\n".join(check_seats(history.facts, {}))
+    assert message not in "\n".join(check_seats(history.facts, {"evt_1": 6}))
 
 
-def test_numbers_are_those_of_their_offset():
-    """What people are told of an event is what all commands before that offset came to."""
-    story = Story(2)
-    story.comes("ada", STATUS.CONFIRMED)
-    story.comes("bob", STATUS.CONFIRMED)
-    story.comes("cyd", STATUS.WAITLISTED)
-    true = [Count("evt_1", 2 + taken, {"main": (2, taken)}, 0) for taken in range(3)]
-    true.append(Count("evt_1", 9, {"main": (2, 2)}, 1))
-    assert list(check_seats(story.facts, {}, true)) == []
+def test_published_counts_must_match_the_state_at_their_offset():
+    history = Story(2)
+    history.comes("ada", STATUS.CONFIRMED)
+    history.comes("bob", STATUS.CONFIRMED)
+    history.comes("cyd", STATUS.WAITLISTED)
+    correct_counts = [Count("evt_1", 2 + taken, {"main": (2, taken)}, 0) for taken in range(3)]
+    correct_counts.append(Count("evt_1", 9, {"main": (2, 2)}, 1))
+    assert list(check_seats(history.facts, {}, correct_counts)) == []
     early = Count("evt_1", 3, {"main": (2, 2)}, 0)
     assert "as of 3: told {'main': (2, 2)}, 0 waiting; it was {'main': (2, 1)}" in "\n".join(
-        check_seats(story.facts, {}, [early])
+        check_seats(history.facts, {}, [early])
     )
-    assert "before it existed" in "\n".join(check_seats(story.facts, {}, [replace(early, offset=0)]))
+    assert "before it existed" in "\n".join(check_seats(history.facts, {}, [replace(early, offset=0)]))

@@ -1,4 +1,7 @@
-"""Wrong add-ons, codes and payments are seen in the facts alone."""
+"""Tests that `check_seats` detects invalid add-ons, access codes, payments and transfers.
+
+Most tests corrupt the last fact of a valid history.
+"""
 
 from __future__ import annotations
 
@@ -22,7 +25,7 @@ Change = Callable[[Fact], Fact]
 
 
 class Story:
-    """What the rules of version 4 make of commands, as numbered facts."""
+    """A recorder of the facts that rules version 4 produces for one event."""
 
     def __init__(self, spec: EventSpec) -> None:
         self.partition: Partition = under_rules(TICKETING)
@@ -31,23 +34,21 @@ class Story:
         self.add(self.partition.ask(ask.OpenEvent(), self.event))
 
     def add(self, judgement: Judgement) -> list[Fact]:
-        """Keep the facts of a decision."""
+        """Record and return the facts of a decision."""
         assert judgement.facts, judgement.decision.detail
         self.facts += [self._numbered(fact) for fact in judgement.facts]
         return judgement.facts
 
-    def comes(self, *categories: str, **rest: Any) -> Registration:
-        """Somebody registers."""
-        registration = self.add(self.partition.register(self.event, *categories, **rest))[-1].registration
+    def comes(self, *categories: str, **options: Any) -> Registration:
+        registration = self.add(self.partition.register(self.event, *categories, **options))[-1].registration
         assert registration is not None
         return registration
 
     def asks(self, body: ask.Command) -> None:
-        """Something is asked of a registration."""
         self.add(self.partition.ask(body, self.event))
 
     def complaints(self, change: Change = lambda fact: fact) -> str:
-        """What is wrong, after a change of the last fact."""
+        """Return the violations reported after applying `change` to the last fact."""
         *facts, last = self.facts
         return "\n".join(check_seats([*facts, replace(last, fact=change(last.fact))]))
 
@@ -59,7 +60,7 @@ class Story:
 
 @pytest.fixture
 def story() -> Story:
-    """A conference for three, with two workshops for one each, and tickets for speakers."""
+    """Return a conference with three seats, two single-seat workshops and a ticket type for speakers."""
     return Story(
         event_spec(
             pools=(PoolSpec("main", 3), PoolSpec("rust", 1), PoolSpec("cook", 1)),
@@ -78,12 +79,11 @@ def story() -> Story:
 
 
 def changed(**changes: Any) -> Change:
-    """Another state of the registration."""
+    """Return a function that replaces these fields in a fact's registration."""
     return lambda fact: replace(fact, registration=replace(fact.registration, **changes))
 
 
-def test_a_good_conference_is_good(story: Story):
-    """Held, paid, waiting for a workshop, passed on, cancelled: nothing to say."""
+def test_valid_history_has_no_violations(story: Story):
     first = story.comes("std", addons=((0, "rust"),))
     second = story.comes("speaker", access_code="code", addons=((0, "rust"),))
     story.asks(ask.RecordPayment(first.id, first.person, 100))
@@ -92,61 +92,56 @@ def test_a_good_conference_is_good(story: Story):
     assert story.complaints() == ""
 
 
-def test_an_addon_without_its_ticket(story: Story):
-    """A workshop is not kept when the ticket is cancelled."""
+def test_addon_of_a_cancelled_ticket_is_reported(story: Story):
     party = story.comes("std", "std", addons=((0, "rust"),))
     story.asks(ask.Cancel(party.id, party.seats[0].number))
     kept = replace(party.seats[0], active=False), *party.seats[1:]
     assert "add-on 3 has no ticket" in story.complaints(changed(seats=kept))
 
 
-def test_two_workshops_at_the_same_time(story: Story):
-    """A ticket has one add-on of a group."""
+def test_two_addons_of_one_group_are_reported(story: Story):
     ticket, rust = story.comes("std", addons=((0, "rust"),)).seats
     both = ticket, rust, replace(rust, number=9, category="cook")
     assert "ticket 1 has two add-ons of group morning" in story.complaints(changed(seats=both))
 
 
-def test_codes_that_are_missing_or_used_up(story: Story):
-    """A locked category needs a code, and a code counts for as many tickets as it says."""
+def test_missing_or_overused_access_code_is_reported(story: Story):
     [seat] = story.comes("speaker", access_code="code").seats
-    without = replace(seat, code=UNSET)
-    assert "in category speaker, without a code for it" in story.complaints(changed(seats=(without,)))
+    without_code = replace(seat, code=UNSET)
+    assert "in category speaker, without a code for it" in story.complaints(changed(seats=(without_code,)))
     twice = seat, replace(seat, number=2)
     assert "code code was used 2 times, 1 are allowed" in story.complaints(changed(seats=twice))
 
 
-def test_a_ticket_that_is_confirmed_unpaid(story: Story):
-    """Bank transfers are held until the money is there."""
+def test_ticket_confirmed_before_its_bank_transfer_is_reported(story: Story):
     story.comes("std")
     confirmed = changed(status=RegistrationStatus.CONFIRMED)
-    said = story.complaints(lambda fact: replace(confirmed(fact), kind=FactKind.REGISTRATION_CONFIRMED))
-    assert "is confirmed for 100, of which 0 are paid" in said
+    report = story.complaints(lambda fact: replace(confirmed(fact), kind=FactKind.REGISTRATION_CONFIRMED))
+    assert "is confirmed for 100, of which 0 are paid" in report
 
 
-def test_a_ticket_that_is_given_and_kept(story: Story):
-    """Who receives a ticket has the seat that the giver had, and no other."""
+def test_transfer_that_gains_a_seat_is_reported(story: Story):
     giver = story.comes("speaker", access_code="code")
     story.asks(ask.Transfer(giver.id, "cleo", sealed("cmd_1"), giver.seats[0].number))
     [seat] = story.facts[-1].fact.registration.seats
-    two = seat, replace(seat, number=9, code=UNSET)
-    assert "receives {'main': 2}, and the giver gave {'main': 1}" in story.complaints(changed(seats=two))
+    two_tickets = seat, replace(seat, number=9, code=UNSET)
+    assert "receives {'main': 2}, and the giver gave {'main': 1}" in story.complaints(
+        changed(seats=two_tickets)
+    )
 
 
-def test_somebody_who_waits_for_what_is_free(story: Story):
-    """People wait only for pools that are short."""
+def test_waitlisting_despite_free_seats_is_reported(story: Story):
     story.comes("std")
-    waits = changed(status=RegistrationStatus.WAITLISTED, hold_deadline_ms=None)
-    said = story.complaints(lambda fact: replace(waits(fact), kind=FactKind.REGISTRATION_WAITLISTED))
-    assert "must wait for {'main': 1}, although that is free" in said
+    waitlisted = changed(status=RegistrationStatus.WAITLISTED, hold_deadline_ms=None)
+    report = story.complaints(lambda fact: replace(waitlisted(fact), kind=FactKind.REGISTRATION_WAITLISTED))
+    assert "must wait for {'main': 1}, although that is free" in report
 
 
 def test_without_payment_terms_a_half_paid_ticket_is_confirmed():
-    """A payment that the organizer records does not make the event wait for the rest."""
     tickets = (category("std", price_minor=100),)
-    story = Story(event_spec(pools=(PoolSpec("main", 1),), categories=tickets, waitlist=Waitlist(9)))
-    first, second = story.comes("std"), story.comes("std")
-    story.asks(ask.RecordPayment(second.id, second.person, 50))
-    story.asks(ask.Cancel(first.id))
-    assert story.facts[-1].fact.registration.status is RegistrationStatus.CONFIRMED
-    assert story.complaints() == ""
+    event_history = Story(event_spec(pools=(PoolSpec("main", 1),), categories=tickets, waitlist=Waitlist(9)))
+    first, second = event_history.comes("std"), event_history.comes("std")
+    event_history.asks(ask.RecordPayment(second.id, second.person, 50))
+    event_history.asks(ask.Cancel(first.id))
+    assert event_history.facts[-1].fact.registration.status is RegistrationStatus.CONFIRMED
+    assert event_history.complaints() == ""

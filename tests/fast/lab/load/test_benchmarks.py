@@ -1,12 +1,11 @@
-"""The benchmarks work; what they measure is no test's business."""
+"""Tests for the Prometheus metrics parser that the benchmarks use."""
 
 import pytest
 
 from benchmarks.metrics import Page
 
 
-def test_a_histogram_is_read_between_two_looks():
-    """Mean and quantiles are of what was added, over all series; a quantile lies within its bucket."""
+def test_histogram_difference_gives_mean_and_quantiles_across_series():
 
     def page(*counts: int) -> Page:
         lines = ["# TYPE t histogram"]
@@ -19,14 +18,13 @@ def test_a_histogram_is_read_between_two_looks():
             ]
         return Page("\n".join([*lines, ""]))
 
-    gained = page(110, 120, 120).histogram("t").since(page(10, 10, 10).histogram("t"))
-    assert gained.count == 220
-    assert gained.mean_s == pytest.approx(0.01)
-    assert gained.quantile_s(0.5) == pytest.approx(0.01 * 110 / 200)
-    assert 0.01 < gained.quantile_s(0.99) < 0.1
+    difference = page(110, 120, 120).histogram("t").since(page(10, 10, 10).histogram("t"))
+    assert difference.count == 220
+    assert difference.mean_s == pytest.approx(0.01)
+    assert difference.quantile_s(0.5) == pytest.approx(0.01 * 110 / 200)
+    assert 0.01 < difference.quantile_s(0.99) < 0.1
     assert page(1, 1, 1).total("t_count") == 2
 
 
-def test_labels_may_have_braces():
-    """Routes have them."""
+def test_label_values_with_braces_are_parsed():
     assert Page('requests{route="/e/{event}",method="GET"} 3.0\n').total("requests") == 3

@@ -1,4 +1,4 @@
-"""The demo against the real platform: it passes, says what it did, can be repeated, and cleans up."""
+"""Tests for the demo command: configuration isolation, cleanup, verdict and interrupt handling."""
 
 import signal
 from dataclasses import replace
@@ -17,13 +17,13 @@ from veltrix.lab.load.platform import shipped_environment
 
 @pytest.fixture(autouse=True)
 def patient(monkeypatch):
-    """Wait until the platform has started or ended, however long that takes."""
+    """Extend the platform's start and stop timeouts."""
     monkeypatch.setattr(platform, "_START_S", LIMIT_S)
     monkeypatch.setattr(platform, "_STOP_S", LIMIT_S)
 
 
-def test_the_demo_uses_no_configuration_of_the_machine(tmp_path):
-    """Its people are invented, and a real mail server must never hear of them."""
+def test_demo_ignores_the_system_configuration(tmp_path):
+    """Mail to the demo's made-up addresses must never reach a real mail server."""
     system = tmp_path / "veltrix.toml"
     system.write_text(
         '[notification]\nchannel = "smtp"\nsender = "a@example.org"\n[smtp]\nhost = "127.0.0.1"\n'
@@ -32,8 +32,7 @@ def test_the_demo_uses_no_configuration_of_the_machine(tmp_path):
     assert load(environ=shipped_environment(tmp_path), system=system).config.notification.channel == "spool"
 
 
-def test_only_the_last_runs_are_kept(tmp_path):
-    """Old runs of the demo are removed, and nothing else that lies beside them."""
+def test_only_the_last_three_runs_and_unrelated_files_are_kept(tmp_path):
     (tmp_path / "mine").mkdir()
     homes = [demo._fresh_directory(tmp_path) for _ in range(6)]
     assert [home.is_dir() for home in homes] == [False, False, False, True, True, True]
@@ -41,7 +40,7 @@ def test_only_the_last_runs_are_kept(tmp_path):
 
 
 @pytest.mark.parametrize(
-    ("changes", "words"),
+    ("changes", "message"),
     [
         ({}, "VERDICT PASS"),
         (
@@ -54,36 +53,36 @@ def test_only_the_last_runs_are_kept(tmp_path):
         ({"audit": {}}, "audit: None"),
     ],
 )
-async def test_what_goes_wrong_after_the_load_fails_the_demo(changes, words):
-    """Who was not told once, a notice that did not get out, and a failed audit are each in the verdict."""
+async def test_mail_notice_or_audit_problems_fail_the_demo(changes, message):
     async with serving() as (_, url):
         report = await execute(LoadOptions(url=url, api_key=KEY, registrants=10))
-    shown = demo.DemoResult(report, {"accepted": 10}, 10, 1.0, [], {"verdict": "PASS"})
-    verdict = replace(shown, **changes).verdict
-    assert words in str(verdict)
+    result = demo.DemoResult(report, {"accepted": 10}, 10, 1.0, [], {"verdict": "PASS"})
+    verdict = replace(result, **changes).verdict
+    assert message in str(verdict)
     assert verdict.exit_code == (1 if changes else 0)
 
 
-async def test_a_load_that_fails_fails_the_demo():
-    """The demo's verdict begins with the load's own."""
+async def test_failed_load_test_fails_the_demo():
     async with serving(Faults(lose=2)) as (_, url):
         report = await execute(LoadOptions(url=url, api_key=KEY, registrants=10))
-    shown = demo.DemoResult(report, {"accepted": 10}, 10, 1.0, [], {"verdict": "PASS"})
-    assert str(shown.verdict).startswith("VERDICT FAIL: lost (")
+    result = demo.DemoResult(report, {"accepted": 10}, 10, 1.0, [], {"verdict": "PASS"})
+    assert str(result.verdict).startswith("VERDICT FAIL: lost (")
 
 
 @pytest.mark.filterwarnings("ignore::pytest.PytestUnraisableExceptionWarning")
-@pytest.mark.parametrize("number", [signal.SIGINT, signal.SIGTERM])
-def test_an_interrupt_that_python_drops_counts(number):
-    """An exception in a destructor is dropped; the interrupt holds all the same."""
+@pytest.mark.parametrize("signal_number", [signal.SIGINT, signal.SIGTERM])
+def test_interrupt_inside_a_destructor_is_not_lost(signal_number):
+    """Python ignores exceptions raised in `__del__`."""
 
-    class Dropping:
+    class SignalOnDelete:
         def __del__(self):
-            signal.raise_signal(number)
+            signal.raise_signal(signal_number)
 
-    before = signal.signal(number, signal.SIG_DFL)  # whoever runs the tests in the background may ignore it
+    previous_handler = signal.signal(
+        signal_number, signal.SIG_DFL
+    )  # a background test run may ignore the signal
     try:
         with pytest.raises(KeyboardInterrupt), demo._interruptible():
-            Dropping()
+            SignalOnDelete()
     finally:
-        signal.signal(number, before)
+        signal.signal(signal_number, previous_handler)

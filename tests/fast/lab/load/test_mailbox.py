@@ -1,4 +1,6 @@
-"""Who was told: what people are owed, what lies in the spool, and how long the demo waits for it."""
+"""Tests for the load test's mail check: expected mail counts, reading the spool directory, and waiting for
+delivery.
+"""
 
 from collections import Counter
 
@@ -21,7 +23,7 @@ TERMS = EventRules("evt_1", {"house": 2}, {"standard": ("house",)}, exclusive=Tr
 
 
 def attempt(email: str, offset: int, status: str, kind: Kind = Kind.REGISTER, refusal: str = "") -> Attempt:
-    """A decided request of somebody; registrations are called after the person."""
+    """Return a decided request whose registration id is derived from the address."""
     name = email.partition("@")[0]
     registration = "" if refusal else f"reg_{name}"
     answer = Answer(0, offset, registration, status, f"0.{offset}", (), refusal)
@@ -42,13 +44,12 @@ def attempt(email: str, offset: int, status: str, kind: Kind = Kind.REGISTER, re
 
 
 def seen(*attempts: Attempt, **statuses: str) -> History:
-    """A history that ended with these statuses in the ledger."""
+    """Return a history that ends with these statuses in the ledger."""
     rows = tuple(Row(f"reg_{name}", "", status, ()) for name, status in statuses.items())
     return History(TERMS, attempts, rows)
 
 
-def test_each_decision_is_owed_one_mail():
-    """A seat, a wait, a promotion and a cancellation are one mail each; a refusal is none."""
+def test_one_mail_is_expected_per_status_change_and_none_per_refusal():
     history = seen(
         attempt("anna@example.org", 1, "confirmed"),
         attempt("Bert@example.org", 2, "waitlisted"),
@@ -71,7 +72,7 @@ def test_each_decision_is_owed_one_mail():
 
 
 @pytest.mark.parametrize(
-    ("mails", "words"),
+    ("mails", "message"),
     [
         ({"anna@example.org": 1}, None),
         ({}, "anna@example.org was sent 0 mails instead of 1"),
@@ -79,10 +80,9 @@ def test_each_decision_is_owed_one_mail():
         ({"anna@example.org": 1, "zoe@example.org": 1}, "zoe@example.org was sent mail without a reason"),
     ],
 )
-def test_who_was_not_told_once_is_named(mails, words):
-    """A mail too few, one too many, and one to a stranger are each found."""
+def test_missing_extra_and_unexpected_mails_are_reported(mails, message):
     history = seen(attempt("anna@example.org", 1, "confirmed"), anna="confirmed")
-    assert list(wrong_mail_counts(history, Spooled(Counter(mails), 0.0))) == ([words] if words else [])
+    assert list(wrong_mail_counts(history, Spooled(Counter(mails), 0.0))) == ([message] if message else [])
 
 
 @pytest.mark.parametrize(
@@ -95,8 +95,7 @@ def test_who_was_not_told_once_is_named(mails, words):
         "A name that is so long that it has to be broken somewhere in\r\n the middle\r\n <anna@example.org>",
     ],
 )
-def test_the_address_is_found_in_a_mail(tmp_path, to):
-    """Whatever the name before it, and wherever the header is folded, the address is found."""
+def test_recipient_is_parsed_despite_display_names_and_header_folding(tmp_path, to):
     (tmp_path / "ntc_1.eml").write_bytes(f"From: x@y.invalid\r\nTo: {to}\r\nDate: now\r\n\r\nTo: no".encode())
     assert address_of(tmp_path / "ntc_1.eml") == "anna@example.org"
     assert Spooled.read(tmp_path).by_address == {"anna@example.org": 1}
@@ -104,14 +103,13 @@ def test_the_address_is_found_in_a_mail(tmp_path, to):
 
 
 class Pages:
-    """Stands in for a platform: one metrics page after the other, the last for ever."""
+    """A client that returns one metrics page per (accepted, pending) pair and then repeats the last."""
 
     def __init__(self, *pages: tuple[int, int]) -> None:
         self.pages = list(pages)
         self.asked = 0
 
     async def ask(self, method: str, path: str) -> Response:
-        """The next page: so many accepted, so many pending."""
         self.asked += 1
         accepted, pending = self.pages.pop(0) if len(self.pages) > 1 else self.pages[0]
         lines = [
@@ -123,8 +121,7 @@ class Pages:
         return Response(200, {}, "\n".join([*lines, ""]).encode())
 
 
-def test_what_was_never_answered_may_have_led_to_mail():
-    """Somebody whose request was not answered may have been told or not; both are right."""
+def test_unanswered_request_allows_zero_to_two_mails():
     lost = attempt("anna@example.org", 1, "confirmed")
     lost.answer, lost.outcome = None, Outcome.TIMED_OUT
     history = seen(lost)
@@ -134,8 +131,7 @@ def test_what_was_never_answered_may_have_led_to_mail():
     assert list(wrong_mail_counts(history, Spooled(Counter({"anna@example.org": 3}), 0.0)))
 
 
-async def test_waiting_ends_when_all_are_out(monkeypatch):
-    """Neither enough notices with some still open, nor too few with none open, ends the wait."""
+async def test_wait_ends_when_enough_notices_are_sent_and_none_is_pending(monkeypatch):
     monkeypatch.setattr("veltrix.lab.load.mailbox._POLL_S", 0.0)
     pages = Pages((0, 0), (5, 0), (8, 3), (10, 1), (10, 0))
     counts = await wait_for_notices(pages, 10, NoProgress(), 60.0)  # type: ignore[arg-type] # a stand-in
@@ -143,8 +139,7 @@ async def test_waiting_ends_when_all_are_out(monkeypatch):
     assert pages.asked > 5
 
 
-async def test_waiting_ends_at_its_time(monkeypatch):
-    """A notice that never goes out does not keep the demo for ever; the counts show it."""
+async def test_wait_times_out_and_returns_the_pending_count(monkeypatch):
     monkeypatch.setattr("veltrix.lab.load.mailbox._POLL_S", 0.0)
     counts = await wait_for_notices(Pages((9, 1)), 10, NoProgress(), 0.01)  # type: ignore[arg-type] # a stand-in
     assert counts["pending"] == 1

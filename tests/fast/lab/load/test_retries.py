@@ -1,4 +1,7 @@
-"""People who do not give up: several URLs, the same key again, a 202 followed, mails counted."""
+"""Tests for the load generator's retries, failover between URLs, polling after a 202, and mail counting.
+
+`patience_s` is how long a client keeps retrying.
+"""
 
 import asyncio
 import socket
@@ -20,27 +23,30 @@ MIX = Mix(duplicates=0.2, retries=0.2, other_bodies=0.1, again=0.2, cancels=0.2)
 
 @asynccontextmanager
 async def another_door(server):
-    """A second URL of the same platform; yields its listener and the URL."""
+    """Serve the same fake server on a second port, and yield the listener and its URL."""
     loop = asyncio.get_running_loop()
-    door = await loop.create_server(lambda: Speaker(server), "127.0.0.1", 0, backlog=1024)
+    listener = await loop.create_server(lambda: Speaker(server), "127.0.0.1", 0, backlog=1024)
     try:
-        yield door, f"http://127.0.0.1:{door.sockets[0].getsockname()[1]}"
+        yield listener, f"http://127.0.0.1:{listener.sockets[0].getsockname()[1]}"
     finally:
-        door.close()
+        listener.close()
 
 
-async def load(server, url, also, **options):
-    """120 patient people for 60 seats and 40 places on the waitlist."""
-    base = {"registrants": 120, "capacity": 60, "waitlist": 40, "mix": MIX, "patience_s": 20.0}
+async def load(server, url, extra_urls, **options):
+    """Run 120 retrying registrants against 60 seats and a waitlist of 40."""
+    defaults = {"registrants": 120, "capacity": 60, "waitlist": 40, "mix": MIX, "patience_s": 20.0}
     return await execute(
         LoadOptions(
-            url=url, also=also, api_key=KEY, **{"timeout_s": 5.0, "concurrency": 20, **base, **options}
+            url=url,
+            also=extra_urls,
+            api_key=KEY,
+            **{"timeout_s": 5.0, "concurrency": 20, **defaults, **options},
         )
     )
 
 
 def found(report) -> dict[str, int]:
-    """The checks that found something."""
+    """Return the number of violations for each failed check."""
     return {finding.check: finding.breaches for finding in report.findings if finding.breaches}
 
 
@@ -53,42 +59,40 @@ def found(report) -> dict[str, int]:
         (Faults(hang=40), Outcome.TIMED_OUT),
     ],
 )
-async def test_what_is_not_answered_is_asked_again_under_its_key(faults, outcome):
-    """Whoever is not answered repeats the request: all are answered in the end, and each try is counted."""
+async def test_unanswered_request_is_retried_with_the_same_key(faults, outcome):
     async with serving(faults) as (server, url), another_door(server) as (_, second):
         report = await load(server, url, (second,), timeout_s=0.5)
-    failed = [each for each in report.history.attempts if each.outcome is outcome]
+    failed = [attempt for attempt in report.history.attempts if attempt.outcome is outcome]
     assert failed
     assert found(report) == {}
     assert report.repeated == len(failed)
-    assert all(each.retried for each in failed)
-    for asked in report.history.commands.values():
-        assert asked.attempts[-1].outcome in ANSWERED
+    assert all(attempt.retried for attempt in failed)
+    for sent_command in report.history.commands.values():
+        assert sent_command.attempts[-1].outcome in ANSWERED
     assert as_json(report)["requests_repeated"] == report.repeated
 
 
-async def test_patience_ends():
-    """A request that is never answered is given up when patience is over, and counts as unanswered once."""
+async def test_request_counts_as_unanswered_once_when_retries_run_out():
     async with serving(Faults(unavailable=1)) as (server, url):
         report = await load(server, url, (), patience_s=0.4, registrants=5, mix=SINGLES_ONLY)
     assert found(report) == {"unanswered": 5}
     assert report.repeated > 5
 
 
-async def test_a_202_is_followed_to_its_decision():
-    """A 202 is no answer yet: the decision is fetched, the person goes on, and latency runs until then."""
+async def test_202_response_is_polled_until_the_decision_arrives():
     async with serving(Faults(undecided=3)) as (server, url), another_door(server) as (_, second):
         report = await load(server, url, (second,))
-    followed = [each for each in report.history.attempts if each.settled_ns is not None]
+    followed = [attempt for attempt in report.history.attempts if attempt.settled_ns is not None]
     assert followed
     assert found(report) == {}
     assert report.followed >= len(followed)
-    assert all(each.settled_ns > each.received_ns and each.status_code == 202 for each in followed)
+    assert all(
+        attempt.settled_ns > attempt.received_ns and attempt.status_code == 202 for attempt in followed
+    )
     assert any(line.outcome.endswith("after 202") for line in report.figures.lines)
 
 
-async def test_lost_promises_are_found_behind_repetition_and_202():
-    """Patience hides nothing: an answer that is not kept is found whichever way it came."""
+async def test_violations_are_detected_despite_retries_and_202_responses():
     async with serving(Faults(undecided=3, reset=7, lose=9)) as (server, url):
         report = await load(server, url, ())
     assert found(report).keys() >= {"lost"}
@@ -97,89 +101,85 @@ async def test_lost_promises_are_found_behind_repetition_and_202():
     assert "doubled" in found(report)
 
 
-async def test_a_door_that_closes_is_left_for_the_other(monkeypatch):
-    """When one URL stops accepting and ends its connections, everybody is served at the other."""
-    async with serving() as (server, url), another_door(server) as (door, second):
-        speakers: list[asyncio.Transport] = []
-        made = Speaker.connection_made
+async def test_clients_fail_over_when_one_url_stops_listening(monkeypatch):
+    async with serving() as (server, url), another_door(server) as (listener, second):
+        transports: list[asyncio.Transport] = []
+        original_connection_made = Speaker.connection_made
 
-        def remembered(self, transport):
-            made(self, transport)
-            if transport.get_extra_info("sockname")[1] == door_port:
-                speakers.append(transport)
+        def record_connection(self, transport):
+            original_connection_made(self, transport)
+            if transport.get_extra_info("sockname")[1] == listener_port:
+                transports.append(transport)
 
-        door_port = door.sockets[0].getsockname()[1]
-        monkeypatch.setattr(Speaker, "connection_made", remembered)
+        listener_port = listener.sockets[0].getsockname()[1]
+        monkeypatch.setattr(Speaker, "connection_made", record_connection)
         post = server.post
 
-        def close_one(path, headers, body):
-            if len(server.parties) == 30 and door.is_serving():
-                door.close()
-                for transport in speakers:
+        def post_and_close_listener(path, headers, body):
+            if len(server.parties) == 30 and listener.is_serving():
+                listener.close()
+                for transport in transports:
                     transport.abort()
             return post(path, headers, body)
 
-        server.post = close_one
+        server.post = post_and_close_listener
         report = await load(server, url, (second,), registrants=2_000)  # the rest takes longer than to reopen
-    assert not door.is_serving()
+    assert not listener.is_serving()
     assert found(report) == {}
     assert report.reopened > 0
 
 
-async def test_who_sets_up_asks_at_the_next_door():
-    """Setting up and exporting do not depend on one URL; without any that answers it is said so."""
-    with socket.socket() as nobody:
-        nobody.bind(("127.0.0.1", 0))
-        closed = f"http://127.0.0.1:{nobody.getsockname()[1]}"
+async def test_setup_client_tries_the_next_url_and_raises_if_none_responds():
+    with socket.socket() as unused_socket:
+        unused_socket.bind(("127.0.0.1", 0))
+        closed = f"http://127.0.0.1:{unused_socket.getsockname()[1]}"
         async with serving() as (server, url):
             server.spec = {"id": "evt_1"}
             http = HttpClient(Target.of(closed), KEY, 1.0, (Target.of(url),), patience_s=5.0)
             assert (await http.ask("GET", "/v1/events/evt_1")).status == 200
             await http.close()
-        alone = HttpClient(Target.of(closed), KEY, 1.0, patience_s=0.5)
+        without_fallback = HttpClient(Target.of(closed), KEY, 1.0, patience_s=0.5)
         with pytest.raises(ClientError, match="no server"):
-            await alone.ask("GET", "/v1/events/evt_1")
+            await without_fallback.ask("GET", "/v1/events/evt_1")
 
 
-async def test_impatient_people_do_not_wait():
-    """A share of people asks for an answer at once, and the others are asked for what they were before."""
+async def test_impatient_share_of_clients_sends_prefer_wait_0():
     async with serving() as (server, url):
         waits = []
         post = server.post
 
-        def watched(path, headers, body):
+        def recording_post(path, headers, body):
             waits.append(headers["prefer"])
             return post(path, headers, body)
 
-        server.post = watched
+        server.post = recording_post
         await load(server, url, (), mix=Mix(impatient=0.5), registrants=60)
     assert {"wait=0", "wait=20"} == set(waits)
 
 
 async def test_mails_of_all_spools_are_counted_once(tmp_path, monkeypatch):
-    """The same notice in two spools is one; who was told too little or too often is named."""
     first, second = tmp_path / "one", tmp_path / "two"
     first.mkdir()
     second.mkdir()
-    real = answers.check
+    original_check = answers.check
 
     def deliver(history):
         for number, attempt in enumerate(history.attempts):
             mail = f"To: {attempt.email}\r\n\r\nhello".encode()
             for spool in (first, second) if number % 2 else (first,):
                 spool.joinpath(f"ntc_{number}.eml").write_bytes(mail)
-        if lost:
+        if corrupt_spool:
             first.joinpath("ntc_0.eml").unlink()
             first.joinpath("ntc_again.eml").write_bytes(f"To: {history.attempts[3].email}\r\n\r\nx".encode())
-        return real(history)
+        return original_check(history)
 
     monkeypatch.setattr(command, "check", deliver)
     mix = Mix(duplicates=0, retries=0, other_bodies=0, again=0, cancels=0)
     options = {"mix": mix, "registrants": 20, "spools": (first, second), "telling_s": 0.3}
-    lost = False
+    corrupt_spool = False
     async with serving() as (server, url):
         assert found(await load(server, url, (), **options)) == {}
-    lost = True
+    corrupt_spool = True
     async with serving() as (server, url):
         report = await load(server, url, (), **options)
     assert found(report) == {"untold": 2}

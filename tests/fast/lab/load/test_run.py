@@ -1,4 +1,4 @@
-"""The generator: connections, schedules, lateness, limits, the command itself."""
+"""Tests for the load generator: request plans, schedules, connections, file limits and command output."""
 
 import asyncio
 import io
@@ -27,19 +27,17 @@ VENUE = LoadEvent(
 
 
 def planned(**options):
-    """The scripts of 300 people."""
-    wanted = LoadOptions(url="http://h:1", **options)
-    return Planner(wanted, VENUE, Target.of("http://h:1"), "t").scripts(300)
+    """Return the request scripts for 300 registrants."""
+    load_options = LoadOptions(url="http://h:1", **options)
+    return Planner(load_options, VENUE, Target.of("http://h:1"), "t").scripts(300)
 
 
-def test_the_same_seed_gives_the_same_bytes():
-    """A mix can be repeated: the same seed, tag and event make the same requests, another seed others."""
+def test_same_seed_gives_the_same_requests():
     assert planned(seed=3) == planned(seed=3)
     assert planned(seed=3) != planned(seed=4)
 
 
-def test_the_mix_is_asked_for():
-    """Every kind of request is drawn, parties fit the event, and nobody real is written to."""
+def test_default_mix_has_every_request_kind_and_only_example_addresses():
     scripts = planned()
     requests = [request for script in scripts for request in script.requests()]
     assert {request.kind for request in requests} == set(Kind)
@@ -49,16 +47,14 @@ def test_the_mix_is_asked_for():
     assert all(request.email.isascii() for request in requests)
 
 
-def test_a_plain_mix_asks_once():
-    """The mix for measuring is one request a person, for one seat."""
+def test_singles_mix_sends_one_single_ticket_request_per_person():
     scripts = planned(mix=SINGLES_ONLY)
     assert all(list(script.requests()) == script.steps[:1] for script in scripts)
     assert {len(script.steps[0].categories) for script in scripts} == {1}
 
 
 @pytest.mark.parametrize("gaps", list(Gaps))
-def test_a_schedule_is_drawn_from_its_seed(gaps):
-    """A schedule rises, keeps within its duration, has about the rate asked for, and can be repeated."""
+def test_schedule_is_reproducible_sorted_and_close_to_the_requested_rate(gaps):
     schedule = draw_schedule(500.0, 4.0, gaps, seed=7)
     assert schedule == draw_schedule(500.0, 4.0, gaps, seed=7)
     assert schedule == sorted(schedule)
@@ -67,43 +63,41 @@ def test_a_schedule_is_drawn_from_its_seed(gaps):
 
 
 @pytest.mark.parametrize(
-    "wrong",
+    "invalid_option",
     [{"registrants": 0}, {"rate_per_s": -1.0}, {"capacity": -1}, {"pools": 3}, {"timeout_s": 0.0}],
 )
-def test_impossible_runs_are_refused(wrong):
-    """Numbers that make no run are refused by name before anything is opened."""
-    with pytest.raises(ValueError, match=next(iter(wrong))):
-        LoadOptions(url="http://h", **wrong)
+def test_invalid_load_option_raises_an_error_that_names_it(invalid_option):
+    with pytest.raises(ValueError, match=next(iter(invalid_option))):
+        LoadOptions(url="http://h", **invalid_option)
 
 
-@pytest.mark.parametrize("wrong", [{"cancels": 1.5}, {"party_weights": ()}, {"party_weights": (0.0,)}])
-def test_impossible_mixes_are_refused(wrong):
-    """A share above the whole, and parties of nobody, are refused by name."""
-    with pytest.raises(ValueError, match=next(iter(wrong))):
-        Mix(**wrong)
+@pytest.mark.parametrize(
+    "invalid_option", [{"cancels": 1.5}, {"party_weights": ()}, {"party_weights": (0.0,)}]
+)
+def test_invalid_mix_option_raises_an_error_that_names_it(invalid_option):
+    with pytest.raises(ValueError, match=next(iter(invalid_option))):
+        Mix(**invalid_option)
 
 
 async def test_each_registrant_has_a_connection_and_all_are_open_before_the_first_request():
-    """The server sees one connection a person, second devices included, and then the first registration."""
-    seen = []
+    connection_counts = []
     async with serving() as (server, url):
         post = server.post
 
-        def watched(path, headers, body):
-            seen.append(server.connections)
+        def recording_post(path, headers, body):
+            connection_counts.append(server.connections)
             return post(path, headers, body)
 
-        server.post = watched
+        server.post = recording_post
         mix = Mix(duplicates=0.5)
         report = await command.execute(LoadOptions(url=url, api_key=KEY, registrants=50, mix=mix))
-    twins = sum(1 for each in report.history.attempts if each.kind is Kind.DUPLICATE)
-    assert report.connections == 50 + twins > 60
-    assert seen[0] == server.connections >= report.connections
+    duplicates = sum(1 for attempt in report.history.attempts if attempt.kind is Kind.DUPLICATE)
+    assert report.connections == 50 + duplicates > 60
+    assert connection_counts[0] == server.connections >= report.connections
     assert report.reopened == 0
 
 
-async def test_an_open_loop_measures_from_the_intended_start():
-    """A request that leaves late is slow by as much: its latency starts when it should have left."""
+async def test_open_loop_latency_counts_from_the_scheduled_send_time():
     async with serving() as (server, url):
         post = server.post
 
@@ -127,8 +121,7 @@ async def test_an_open_loop_measures_from_the_intended_start():
     assert "late" in report.verdict.reason
 
 
-async def test_a_broken_promise_outweighs_lateness():
-    """A run whose generator was late still fails when a promise was broken."""
+async def test_violation_fails_the_run_even_if_the_generator_was_late():
     async with serving(Faults(lose=2)) as (_, url):
         options = LoadOptions(
             url=url, api_key=KEY, registrants=20, rate_per_s=200.0, duration_s=0.1, late_ms=1e-6
@@ -137,8 +130,7 @@ async def test_a_broken_promise_outweighs_lateness():
     assert report.verdict.word == "FAIL"
 
 
-async def test_fewer_connections_than_wanted_is_a_reduced_run(monkeypatch):
-    """Where the open-file limit is too low, what fits is run, and the verdict says so."""
+async def test_low_open_file_limit_reduces_the_run(monkeypatch):
     monkeypatch.setattr(command, "raise_file_limit", lambda: client.FILES_SPARE + 40)
     async with serving() as (_, url):
         report = await command.execute(
@@ -148,19 +140,18 @@ async def test_fewer_connections_than_wanted_is_a_reduced_run(monkeypatch):
     assert str(report.verdict) == "VERDICT PASS (reduced: 40, open-file limit)"
 
 
-async def test_a_limit_met_while_connecting_reduces_the_run_too(monkeypatch):
-    """When the system refuses further files before the limit is reached, the run goes on smaller."""
+async def test_running_out_of_files_while_connecting_reduces_the_run(monkeypatch):
     opened = 0
-    real = client.open_connection
+    original_open = client.open_connection
 
-    async def scarce(target, connection):
+    async def open_up_to_30(target, connection):
         nonlocal opened
         opened += 1
         if opened > 30:
             raise OSError(24, "Too many open files")
-        return await real(target, connection)
+        return await original_open(target, connection)
 
-    monkeypatch.setattr(client, "open_connection", scarce)
+    monkeypatch.setattr(client, "open_connection", open_up_to_30)
     async with serving() as (_, url):
         report = await command.execute(
             LoadOptions(url=url, api_key=KEY, registrants=100, mix=SINGLES_ONLY, capacity=5)
@@ -170,7 +161,6 @@ async def test_a_limit_met_while_connecting_reduces_the_run_too(monkeypatch):
 
 
 def test_the_file_limit_is_raised_to_the_hard_one():
-    """This process may open as many files as its hard limit says; a lower wish is left as it is."""
     before = resource.getrlimit(resource.RLIMIT_NOFILE)
     try:
         resource.setrlimit(resource.RLIMIT_NOFILE, (min(256, before[1]), before[1]))
@@ -182,8 +172,7 @@ def test_the_file_limit_is_raised_to_the_hard_one():
         resource.setrlimit(resource.RLIMIT_NOFILE, before)
 
 
-async def test_a_server_that_dies_leaves_everyone_else_unanswered():
-    """When nothing can be connected to any more the run ends by itself, with all the rest unanswered."""
+async def test_run_ends_with_unanswered_requests_when_the_server_dies():
     async with serving() as (server, url):
         post = server.post
 
@@ -211,28 +200,26 @@ async def test_a_server_that_dies_leaves_everyone_else_unanswered():
 
 
 async def run_command(options: LoadOptions) -> tuple[int, str]:
-    """`run_load` in a thread, as it brings a loop of its own; its exit code and what it printed."""
+    """Return the exit code and output of `run_load`, which needs a thread because it starts its own loop."""
     console = Console(file=io.StringIO(), width=100)
     code = await asyncio.to_thread(command.run_load, options, console)
     return code, console.file.getvalue()  # type: ignore[attr-defined] # it is the StringIO from above
 
 
 async def test_the_command_prints_a_table_and_the_verdict_last():
-    """People get one table and a last line that says whether all is well, with the exit code to match."""
     async with serving() as (_, url):
         code, text = await run_command(LoadOptions(url=url, api_key=KEY, registrants=50))
     assert code == 0
     assert text.splitlines()[-1] == "VERDICT PASS"
-    for words in ("register: confirmed", "p99.9", "all registered after", "oversold", "out of order"):
-        assert words in text
+    for expected in ("register: confirmed", "p99.9", "all registered after", "oversold", "out of order"):
+        assert expected in text
     async with serving(Faults(lose=5)) as (_, url):
         code, text = await run_command(LoadOptions(url=url, api_key=KEY, registrants=50))
     assert code == 1
     assert text.splitlines()[-1].startswith("VERDICT FAIL: lost (")
 
 
-async def test_the_command_speaks_json():
-    """Programs get one object with the same verdict, figures and findings."""
+async def test_json_output_has_verdict_figures_and_findings():
     async with serving(Faults(lose=5)) as (_, url):
         code, text = await run_command(LoadOptions(url=url, api_key=KEY, registrants=50, json=True))
     report = json.loads(text)
@@ -243,25 +230,22 @@ async def test_the_command_speaks_json():
 
 
 @pytest.mark.parametrize("as_json", [False, True])
-async def test_a_server_that_is_not_there_is_said_so(as_json):
-    """Without a server the command says where it looked, and ends with the code for "could not run"."""
-    with socket.socket() as nobody:
-        nobody.bind(("127.0.0.1", 0))
-        url = f"http://127.0.0.1:{nobody.getsockname()[1]}"
+async def test_unreachable_server_is_reported_with_the_unusable_exit_code(as_json):
+    with socket.socket() as unused_socket:
+        unused_socket.bind(("127.0.0.1", 0))
+        url = f"http://127.0.0.1:{unused_socket.getsockname()[1]}"
         code, text = await run_command(LoadOptions(url=url, api_key=KEY, json=as_json))
     assert code == EXIT_UNUSABLE
     assert "no server at" in text
 
 
 @pytest.mark.parametrize("url", ["ftp://h", "http://", "http://h:99999"])
-def test_what_is_no_url_is_said_so(url):
-    """A URL that cannot be one is named."""
+def test_invalid_url_is_rejected(url):
     with pytest.raises(ClientError, match="is not a valid URL"):
         Target.of(url)
 
 
-async def test_a_missing_or_wrong_key_is_said_so():
-    """Publishing without a key, or with one that is not known, ends with the remedy or the server's words."""
+async def test_missing_or_wrong_api_key_is_reported():
     async with serving() as (_, url):
         code, text = await run_command(LoadOptions(url=url))
         assert (code, "veltrix key create" in text) == (EXIT_UNUSABLE, True)
@@ -279,18 +263,16 @@ async def test_a_missing_or_wrong_key_is_said_so():
         ("/e/evt_1", "evt_1"),
     ],
 )
-def test_an_event_is_found_in_its_url(path, event):
-    """The API's URL of an event, and that of its page, name the event."""
+def test_event_id_is_extracted_from_api_and_page_urls(path, event):
     assert event_in(path) == event
 
 
-async def test_a_server_that_is_gone_at_the_end_costs_no_results(monkeypatch):
-    """What was measured is told, and that the ledger could not be compared is a reason to fail."""
+async def test_unreadable_ledger_fails_the_run_but_keeps_the_measurements(monkeypatch):
 
-    async def gone(*_):
+    async def failing_read(*_):
         raise ClientError("no server at http://h:1")
 
-    monkeypatch.setattr(command, "read_ledger", gone)
+    monkeypatch.setattr(command, "read_ledger", failing_read)
     async with serving() as (_, url):
         report = await command.execute(LoadOptions(url=url, api_key=KEY, registrants=20, mix=SINGLES_ONLY))
     assert report.figures.registered == 20

@@ -1,4 +1,6 @@
-"""Months of failures in the model: what is computed agrees with what can be computed by hand."""
+"""Tests that the availability model, which simulates months of failures, agrees with results calculated by
+hand.
+"""
 
 from __future__ import annotations
 
@@ -22,12 +24,11 @@ BEHAVIOUR = Behaviour(held_s=10, patience_s=60, dedupe=True, decided_late=0.0, d
 
 
 def profile(*failures: Failure, behaviour: Behaviour = BEHAVIOUR) -> Profile:
-    """A profile with these failures."""
     return Profile("a test", 0.2, behaviour, list(failures))
 
 
-def failure(stops: Stops, every_days: float, length_s: float, **more: object) -> Failure:
-    """A failure that is felt for exactly so long."""
+def failure(stops: Stops, every_days: float, length_s: float, **overrides: object) -> Failure:
+    """Return a failure whose outage lasts exactly `length_s` seconds."""
     spread = (length_s, length_s, length_s)
     return msgspec.convert(
         {
@@ -36,99 +37,99 @@ def failure(stops: Stops, every_days: float, length_s: float, **more: object) ->
             "stops": stops,
             "every_days": every_days,
             "recovery_s": spread,
-            **more,
+            **overrides,
         },
         Failure,
     )
 
 
-def many(one: Profile, months: float = 4.0, runs: int = 10) -> Outcome:
-    """Several runs together."""
+def many(failure_profile: Profile, months: float = 4.0, runs: int = 10) -> Outcome:
+    """Return the summed outcome of several seeded runs."""
     total = Outcome(0.0)
     for seed in range(runs):
-        total.add(simulate(one, seed, months))
+        total.add(simulate(failure_profile, seed, months))
     return total
 
 
 def test_without_failures_nothing_is_late():
-    """Nothing is refused, late, lost or doubled where nothing fails."""
-    found = simulate(profile(), 1, 1.0)
-    assert found.commands == pytest.approx(0.2 * MONTH_S, rel=0.01)
-    assert (found.accepted, found.in_time, found.lost, found.doubled) == (1.0, 1.0, 0, 0)
+    outcome = simulate(profile(), 1, 1.0)
+    assert outcome.commands == pytest.approx(0.2 * MONTH_S, rel=0.01)
+    assert (outcome.accepted, outcome.in_time, outcome.lost, outcome.doubled) == (1.0, 1.0, 0, 0)
 
 
-def test_the_same_seed_is_the_same_outcome_and_another_is_another():
-    """A table can be had again."""
+def test_outcome_is_determined_by_the_seed():
     ha = load("ha")
     assert simulate(ha, 3, 6.0) == simulate(ha, 3, 6.0)
     assert simulate(ha, 3, 6.0) != simulate(ha, 4, 6.0)
 
 
-def test_refused_is_whom_the_stop_outlasts():
-    """Of a stop of 100 s in which a request is held for 10 s, nine tenths of those who come are refused."""
-    found = many(profile(failure(Stops.INTAKE, 1.0, 100.0)))
-    met = found.failures * 20.0
-    assert found.refused == pytest.approx(0.9 * met, rel=0.05)
-    assert found.decided_late == pytest.approx(0.09 * met, rel=0.1), "between one and ten seconds they wait"
+def test_intake_outage_refuses_requests_whose_hold_time_runs_out():
+    """Requests are held for 10 s, so a 100 s outage refuses 90% of those that arrive during it."""
+    outcome = many(profile(failure(Stops.INTAKE, 1.0, 100.0)))
+    affected = outcome.failures * 20.0
+    assert outcome.refused == pytest.approx(0.9 * affected, rel=0.05)
+    assert outcome.decided_late == pytest.approx(0.09 * affected, rel=0.1), (
+        "between one and ten seconds they wait"
+    )
 
 
-def test_deciding_that_stops_refuses_nobody():
-    """The log takes what comes; whoever comes in the last second is still in time."""
-    found = many(profile(failure(Stops.DECIDING, 1.0, 20.0)))
-    assert found.refused == 0
-    assert found.decided_late == pytest.approx(found.failures * 0.2 * 19.2, rel=0.1)
+def test_processing_outage_delays_decisions_but_refuses_nothing():
+    """The log still accepts commands, and those from the outage's last second are decided in time."""
+    outcome = many(profile(failure(Stops.DECIDING, 1.0, 20.0)))
+    assert outcome.refused == 0
+    assert outcome.decided_late == pytest.approx(outcome.failures * 0.2 * 19.2, rel=0.1)
 
 
-def test_two_of_three_away_stop_intake_until_one_is_back():
-    """What one failure alone does not do, two at once do: they are counted by their repair times."""
-    alone = failure(Stops.NOTHING, 30.0, 0.0, repair_h=(24.0, 24.0, 24.0), group="hosts", units=3, needs=1)
-    assert many(profile(alone)).refused < many(profile(msgspec.structs.replace(alone, needs=2))).refused
-    found = many(profile(msgspec.structs.replace(alone, needs=2)), 12.0, 40)
-    # Each of three is away for p = 1/31 of the time, so two are for 3 p² (1 - p) of it, and all for p³.
+def test_intake_stops_while_two_of_three_hosts_are_down():
+    host_failure = failure(
+        Stops.NOTHING, 30.0, 0.0, repair_h=(24.0, 24.0, 24.0), group="hosts", units=3, needs=1
+    )
+    assert (
+        many(profile(host_failure)).refused
+        < many(profile(msgspec.structs.replace(host_failure, needs=2))).refused
+    )
+    outcome = many(profile(msgspec.structs.replace(host_failure, needs=2)), 12.0, 40)
+    # Each host is down for p = 1/31 of the time, so two are down for 3 p² (1 - p) and all three for p³.
     share = 3 * (1 / 31) ** 2 * (30 / 31) + (1 / 31) ** 3
-    assert found.refused / found.commands == pytest.approx(share, rel=0.25)
+    assert outcome.refused / outcome.commands == pytest.approx(share, rel=0.25)
 
 
-def test_an_asynchronous_copy_loses_what_was_told():
-    """What was acknowledged shortly before a failure is gone, and its notice was wrong."""
-    found = many(profile(failure(Stops.INTAKE, 1.0, 0.0, loses_s=5.0)))
-    assert found.lost == pytest.approx(found.failures, rel=0.1)
-    assert found.wrong_notices == found.lost
+def test_asynchronous_replication_loses_acknowledged_commands():
+    outcome = many(profile(failure(Stops.INTAKE, 1.0, 0.0, loses_s=5.0)))
+    assert outcome.lost == pytest.approx(outcome.failures, rel=0.1)
+    assert outcome.wrong_notices == outcome.lost
 
 
-def test_without_keys_and_time_outs_repeats_double():
-    """Where nothing tells a repeated request, what hung and was given up is carried out twice."""
-    careless = Behaviour(
+def test_retries_without_deduplication_execute_commands_twice():
+    without_dedupe = Behaviour(
         held_s=0, patience_s=30, dedupe=False, decided_late=0, decided_per_s=100, executed_late=1.0
     )
-    stop = failure(Stops.INTAKE, 1.0, 600.0, repeats_s=3.0)
-    found = many(profile(stop, behaviour=careless))
-    assert found.doubled > found.failures * 100
-    assert found.timed_out == found.refused
-    careful = many(profile(stop, behaviour=msgspec.structs.replace(careless, dedupe=True)))
-    assert careful.doubled == 0
+    outage = failure(Stops.INTAKE, 1.0, 600.0, repeats_s=3.0)
+    outcome = many(profile(outage, behaviour=without_dedupe))
+    assert outcome.doubled > outcome.failures * 100
+    assert outcome.timed_out == outcome.refused
+    deduplicated = many(profile(outage, behaviour=msgspec.structs.replace(without_dedupe, dedupe=True)))
+    assert deduplicated.doubled == 0
 
 
-def test_as_shipped_keeps_its_objective_and_as_found_does_not():
-    """The profiles say what the story says: minutes, doubles, wrong notices, time-outs before; none after."""
-    ours, before = many(load("ha"), 6.0), many(load("as-found"), 6.0)
-    assert ours.accepted >= 0.9999
-    assert ours.in_time >= 0.999
-    assert (ours.lost, ours.doubled, ours.wrong_notices, ours.timed_out) == (0, 0, 0, 0)
-    assert before.longest_s > 300
-    assert min(before.lost, before.doubled, before.wrong_notices, before.timed_out) > 0
-    assert before.in_time < 0.999
+def test_ha_profile_meets_the_objective_and_as_found_profile_does_not():
+    ha, as_found = many(load("ha"), 6.0), many(load("as-found"), 6.0)
+    assert ha.accepted >= 0.9999
+    assert ha.in_time >= 0.999
+    assert (ha.lost, ha.doubled, ha.wrong_notices, ha.timed_out) == (0, 0, 0, 0)
+    assert as_found.longest_s > 300
+    assert min(as_found.lost, as_found.doubled, as_found.wrong_notices, as_found.timed_out) > 0
+    assert as_found.in_time < 0.999
 
 
-def test_every_rate_has_its_source():
-    """A rate without a source is a guess that looks like knowledge: guesses begin with the word."""
+def test_every_shipped_failure_rate_cites_a_source():
     for name in shipped():
-        for each in load(name).failure:
-            assert each.source, each.cause
+        for entry in load(name).failure:
+            assert entry.source, entry.cause
 
 
 @pytest.mark.parametrize(
-    ("text", "said"),
+    ("text", "message"),
     [
         ("title = 3", "title"),
         ("nonsense", "key/value"),
@@ -140,9 +141,8 @@ def test_every_rate_has_its_source():
         ('stops = "the world"', "stops"),
     ],
 )
-def test_a_malformed_profile_is_refused_with_the_field(tmp_path: Path, text: str, said: str):
-    """The message names the field, and there is no traceback."""
-    whole = {
+def test_a_malformed_profile_is_refused_with_the_field(tmp_path: Path, text: str, message: str):
+    valid_lines = {
         "title": 'title = "a test"',
         "commands_per_s": "commands_per_s = 1",
         "behaviour": "[behaviour]\nheld_s = 1\npatience_s = 1\ndedupe = true\n"
@@ -153,18 +153,20 @@ def test_a_malformed_profile_is_refused_with_the_field(tmp_path: Path, text: str
         "recovery_s": "recovery_s = [1, 2, 3]",
     }
     name = text.partition(" ")[0]
-    lines = [] if not text else list((whole | {name: text}).values())
+    lines = [] if not text else list((valid_lines | {name: text}).values())
     path = tmp_path / "profile.toml"
     path.write_text("\n".join(lines))
-    with pytest.raises(Malformed, match=said):
+    with pytest.raises(Malformed, match=message):
         load(str(path))
 
 
 @pytest.mark.parametrize(
     ("length_s", "pages_wait", "failed"), [(21.0, True, 0), (21.0, False, 11), (600.0, True, 144)]
 )
-def test_journeys_fail_without_waiting_pages_or_after_the_buyers_patience(length_s, pages_wait, failed):
-    """A database failover can break journeys although the API accepts every command."""
+def test_checkouts_fail_if_pages_do_not_wait_or_the_buyer_gives_up(length_s, pages_wait, failed):
+    """A database failover can break a buyer's journey through the pages although the API accepts every
+    command.
+    """
     behaviour = msgspec.structs.replace(BEHAVIOUR, pages_wait=pages_wait)
     outcome = many(profile(failure(Stops.DECIDING, 10.0, length_s), behaviour=behaviour))
     assert outcome.accepted == 1.0

@@ -1,4 +1,6 @@
-"""Runs with days, approval, invitations, guests, a link to join and a limit on unpaid seats."""
+"""Simulator runs with the "courses" feature: multi-day events, approval, invitations, guests, join links
+and a limit on unpaid tickets.
+"""
 
 from __future__ import annotations
 
@@ -10,14 +12,13 @@ from veltrix.lab.simulator.scenarios import Scenario, from_text, to_text
 SECONDS = 10.0
 
 
-def test_the_laws_of_courses_hold(full: bool):
-    """Under the usual faults. The planted bugs show that these runs reach the features."""
+def test_course_invariants_hold_under_faults(full: bool):
+    """The mutation tests show that these runs exercise the features."""
     for seed in islice(seeds_with(["courses"]), 20 if full else 2):
         assert run(seed, SECONDS).complaints == [], f"veltrix simulate replay {seed} --seconds {SECONDS:g}"
 
 
-def test_a_saved_run_with_courses_has_the_same_history():
-    """The run is deterministic, also from a scenario file."""
+def test_saved_course_scenario_replays_identically():
     first = run(next(seeds_with(["courses"])), 4.0)
     assert first.plan is not None
     saved = from_text(to_text(Scenario(first.plan, found="nothing")))

@@ -1,4 +1,6 @@
-"""Outages of hours and restores of older backups, with bookings and jobs running."""
+"""Simulator runs with disasters: hours-long outages and restores from backup while bookings and jobs are
+running.
+"""
 
 from __future__ import annotations
 
@@ -14,8 +16,7 @@ SECONDS = 10.0
 
 
 @pytest.mark.parametrize("disaster", DISASTERS)
-def test_no_work_and_no_money_is_lost(disaster: str, full: bool):
-    """All laws hold, and the disaster did happen."""
+def test_invariants_hold_after_a_disaster(disaster: str, full: bool):
     for seed in islice(seeds_with([disaster]), 5 if full else 1):
         result = run(seed, SECONDS)
         assert result.complaints == [], f"veltrix simulate replay {seed} --seconds {SECONDS:g}"
@@ -23,16 +24,15 @@ def test_no_work_and_no_money_is_lost(disaster: str, full: bool):
         assert result.simulated_s > 3_600 or "restore" in disaster
 
 
-def test_a_saved_restore_has_the_same_history():
-    """A scenario file keeps the disaster, and the run is deterministic."""
+def test_saved_restore_scenario_replays_identically():
     first = run(next(seeds_with(["restore"])), 2.0)
     assert first.plan is not None
     saved = from_text(to_text(Scenario(first.plan, found="nothing")))
     assert run_plan(saved.plan).digest == first.digest
 
 
-def test_low_seeds_keep_their_runs():
-    """Recordings and other tests rely on them."""
+def test_low_seeds_enable_no_newer_features():
+    """Recordings and other tests depend on the runs of these seeds."""
     assert not any(
         {"disaster", "courses", "draws"} & features_of(seed) for seed in range(FIRST_DISASTER_SEED)
     )

@@ -1,4 +1,6 @@
-"""The simulated engines on bad days: what they may lose, what they must not, and what they say."""
+"""Tests for the simulated log, ledger and coordinator under faults: which data they may lose and which
+errors they raise.
+"""
 
 from __future__ import annotations
 
@@ -19,12 +21,10 @@ LOG = LogIdentity("simulated", 2, 0)
 
 
 def empty(term: Term, old: int = 0, new: int = 0) -> Changes:
-    """A batch of nothing, which moves nothing."""
     return Changes(0, term, old, new, 0, 1, 1, "")
 
 
-def test_silence_is_unknown_for_what_writes():
-    """A lost request and a lost answer look alike; only the latter had an effect."""
+def test_lost_request_and_lost_response_both_raise_outcome_unknown():
     cluster = a_cluster()
 
     async def main() -> list[int]:
@@ -42,9 +42,8 @@ def test_silence_is_unknown_for_what_writes():
     assert cluster.loop.time() > 2 * PATIENCE_S
 
 
-def test_power_loss_takes_what_was_not_acknowledged():
-    """Of appends under way any first part may stay; what was acknowledged is always there."""
-    kept: set[int] = set()
+def test_power_loss_drops_only_unacknowledged_appends():
+    surviving_counts: set[int] = set()
     for seed in range(20):
         cluster = a_cluster(seed)
 
@@ -52,44 +51,42 @@ def test_power_loss_takes_what_was_not_acknowledged():
             log, server = SimLog(cluster.engines), cluster.engines.servers["log"]
             first = await log.append(0, Record(b"acknowledged"))
             cluster.engines.log.behaviour.quorum = False  # nothing is synced from here on
-            under_way = [asyncio.create_task(log.append(0, Record(b"%d" % n))) for n in range(5)]
+            in_flight = [asyncio.create_task(log.append(0, Record(b"%d" % n))) for n in range(5)]
             await asyncio.sleep(0.1)
             server.down()
             cluster.engines.log.lose_tail()
             cluster.engines.log.behaviour.quorum = True
             server.back()
-            ended = await asyncio.gather(*under_way, return_exceptions=True)
-            assert all(isinstance(each, OutcomeUnknown) for each in ended)
+            results = await asyncio.gather(*in_flight, return_exceptions=True)
+            assert all(isinstance(result, OutcomeUnknown) for result in results)
             await log.append(0, Record(b"last"))
-            found = await log.read(0, 0, 100, 0)
-            assert found[first.offset].value == b"acknowledged"
-            assert [record.offset for record in found] == list(range(len(found)))
-            assert found[-1].value == b"last"
-            return len(found) - 2
+            records = await log.read(0, 0, 100, 0)
+            assert records[first.offset].value == b"acknowledged"
+            assert [record.offset for record in records] == list(range(len(records)))
+            assert records[-1].value == b"last"
+            return len(records) - 2
 
-        kept.add(on(cluster, main))
-    assert {0, 5} <= kept <= set(range(6))
+        surviving_counts.add(on(cluster, main))
+    assert {0, 5} <= surviving_counts <= set(range(6))
 
 
-def test_weak_acknowledgements_lose_what_was_said():
-    """A log that acknowledges before it syncs loses what it acknowledged: the variant that is forbidden."""
+def test_acknowledging_before_sync_loses_acknowledged_records():
     cluster = a_cluster(3)
 
     async def main() -> tuple[int, int]:
         log, engine = SimLog(cluster.engines), cluster.engines.log
         engine.behaviour.weak = True
-        said = [(await log.append(0, Record(b"%d" % n))).offset for n in range(20)]
+        acknowledged = [(await log.append(0, Record(b"%d" % n))).offset for n in range(20)]
         engine.change_leader()
         await asyncio.sleep(2)
-        return len(said), (await log.bounds(0))[1]
+        return len(acknowledged), (await log.bounds(0))[1]
 
-    said, there = on(cluster, main)
-    assert there < said
-    assert cluster.engines.log.lost_acknowledged == said - there
+    acknowledged, stored = on(cluster, main)
+    assert stored < acknowledged
+    assert cluster.engines.log.lost_acknowledged == acknowledged - stored
 
 
-def test_a_new_leader_shows_less_at_first_and_has_another_clock():
-    """After a change of the leader nothing acknowledged is lost, but for a moment it is not shown."""
+def test_new_leader_briefly_lags_and_has_a_different_clock():
     cluster = a_cluster(4)
 
     async def main() -> tuple[list[int], bool]:
@@ -108,7 +105,7 @@ def test_a_new_leader_shows_less_at_first_and_has_another_clock():
 
 
 @pytest.mark.parametrize(
-    ("mood", "error", "happened"),
+    ("fault", "error", "committed"),
     [
         ("reset_before", Unavailable, False),
         ("reset_after", OutcomeUnknown, True),
@@ -117,40 +114,40 @@ def test_a_new_leader_shows_less_at_first_and_has_another_clock():
         ("exhausted", Unavailable, False),
     ],
 )
-def test_the_ledgers_errors_say_what_happened(mood: str, error: type[Exception], happened: bool):
-    """`Unavailable` means that nothing was written; after a reset during a commit nobody knows."""
+def test_ledger_fault_raises_unavailable_only_if_nothing_was_written(
+    fault: str, error: type[Exception], committed: bool
+):
     cluster = a_cluster()
 
     async def main() -> None:
         ledger = SimLedger(cluster.engines)
         await ledger.take_over(0, Term(1, 1), "me", LOG)
         before = cluster.engines.ledger.version
-        setattr(cluster.engines.ledger.behaviour, mood, 1.0)
+        setattr(cluster.engines.ledger.behaviour, fault, 1.0)
         with pytest.raises(error):
             await ledger.commit(empty(Term(1, 1)))
-        assert (cluster.engines.ledger.version > before) is happened
+        assert (cluster.engines.ledger.version > before) is committed
 
     on(cluster, main)
 
 
-def test_a_slow_commit_arrives_after_its_owner_gave_up_and_is_fenced():
-    """Its time-out says nothing: it comes, behind the take-over of a successor, and changes nothing."""
+def test_timed_out_commit_arriving_after_a_takeover_is_fenced():
     cluster = a_cluster()
     refused: list[Exception] = []
 
     async def main() -> None:
         engine, ledger, other = cluster.engines.ledger, SimLedger(cluster.engines), SimLedger(cluster.engines)
         await ledger.take_over(0, Term(1, 1), "me", LOG)
-        honest = engine.commit
+        original_commit = engine.commit
 
-        async def watched(changes: Changes) -> None:
+        async def recording_commit(changes: Changes) -> None:
             try:
-                await honest(changes)
+                await original_commit(changes)
             except Fenced as error:
                 refused.append(error)
                 raise
 
-        engine.commit = watched  # type: ignore[method-assign]  # a witness around the method
+        engine.commit = recording_commit  # type: ignore[method-assign]  # a spy
         engine.behaviour.slow, engine.behaviour.slow_s = 1.0, 1_000.0
         with pytest.raises(OutcomeUnknown):
             await ledger.commit(empty(Term(1, 1)))
@@ -162,40 +159,40 @@ def test_a_slow_commit_arrives_after_its_owner_gave_up_and_is_fenced():
     assert len(refused) == 1
 
 
-def test_a_failover_takes_back_what_no_standby_had():
-    """Without a standby a commit can be read and is not acknowledged; the next primary does not have it, and
-    what was acknowledged it has. Where the standbys come back instead, the commit stands."""
+def test_failover_loses_only_unreplicated_commits():
+    """Without a standby, a commit is readable but not acknowledged.
+
+    It is lost in a failover, and kept if the standbys return.
+    """
     cluster = a_cluster()
 
     async def main() -> list[int]:
         engine, ledger = cluster.engines.ledger, SimLedger(cluster.engines)
-        server, offsets = cluster.engines.servers["ledger"], []
+        server, revisions = cluster.engines.servers["ledger"], []
         await ledger.take_over(0, Term(1, 1), "me", LOG)
         for revision, lost in ((2, True), (3, False)):
             mark, server.replicated = engine.mark(), False
             with pytest.raises(Unavailable):
                 await ledger.take_over(0, Term(1, revision), "me", LOG)
-            offsets.append(await revision_at(ledger))
+            revisions.append(await revision_at(ledger))
             if lost:
                 engine.lose_since(mark)
             server.replicated = True
             server.replicate()
-            offsets.append(await revision_at(ledger))
-        return offsets
+            revisions.append(await revision_at(ledger))
+        return revisions
 
     assert on(cluster, main) == [2, 1, 3, 3]
 
 
 async def revision_at(ledger: SimLedger) -> int:
-    """The term under which the partition is owned, as anybody reads it."""
+    """Return the revision of the partition's current ownership term."""
     head = await ledger.head(0)
     assert head is not None
     return head.term.revision
 
 
-def test_stale_reads_keep_to_the_ports():
-    """A replica that is behind shows old heads to others, never to who wrote; a barrier defeats it, and no
-    process sees less than it saw before."""
+def test_lagging_replica_honours_own_writes_barriers_and_monotonic_reads():
     cluster = a_cluster()
 
     async def main() -> list[int]:
@@ -204,32 +201,31 @@ def test_stale_reads_keep_to_the_ports():
         await asyncio.sleep(10)
         cluster.engines.ledger.behaviour.behind_s = 5.0
         await writer.take_over(0, Term(1, 2), "me", LOG)
-        seen = []
+        revisions = []
         for ledger in (reader, writer):
             head = await ledger.head(0)
             assert head is not None
-            seen.append(head.term.revision)
+            revisions.append(head.term.revision)
         await reader.barrier()
         for _ in range(2):
             head = await reader.head(0)
             assert head is not None
-            seen.append(head.term.revision)
-        return seen
+            revisions.append(head.term.revision)
+        return revisions
 
     assert on(cluster, main) == [1, 2, 2, 2]
     assert cluster.engines.ledger.stale_reads == 1
 
 
-def test_a_lease_ends_while_its_holder_stands_still():
-    """A paused owner still holds its grant when another one has a greater term; later it learns of it."""
+def test_paused_owner_loses_its_lease_and_notices_after_resuming():
     cluster = a_cluster()
 
     async def main() -> None:
         loop = cluster.loop
         processes = [loop.begin("one"), loop.begin("two")]
-        one, two = (SimCoordinator(cluster.elections, process.host) for process in processes)
-        first = await loop.spawn(processes[0], one.acquire("partition/0"))
-        waiting = loop.spawn(processes[1], two.acquire("partition/0"))
+        node_a, node_b = (SimCoordinator(cluster.elections, process.host) for process in processes)
+        first = await loop.spawn(processes[0], node_a.acquire("partition/0"))
+        waiting = loop.spawn(processes[1], node_b.acquire("partition/0"))
         await asyncio.sleep(3 * LEASE_TTL_S)
         assert not waiting.done()
         loop.pause(processes[0])
@@ -244,8 +240,7 @@ def test_a_lease_ends_while_its_holder_stands_still():
     assert cluster.elections.expired == 1
 
 
-def test_without_a_quorum_no_lease_ends():
-    """While the coordinator is away nothing is granted, and owners stay owners; their leases begin anew."""
+def test_leases_survive_a_coordinator_outage():
     cluster = a_cluster()
 
     async def main() -> None:
@@ -261,25 +256,23 @@ def test_without_a_quorum_no_lease_ends():
     on(cluster, main)
 
 
-def test_word_that_a_compacted_watch_swallowed_is_asked_for():
-    """Who waits for a grant gets it although nobody tells."""
+def test_waiter_gets_the_grant_even_if_the_watch_event_was_compacted():
     cluster = a_cluster()
 
     async def main() -> None:
-        one, two = SimCoordinator(cluster.elections, "one"), SimCoordinator(cluster.elections, "two")
-        grant = await one.acquire("ticker")
-        waiting = asyncio.create_task(two.acquire("ticker"))
+        node_a, node_b = SimCoordinator(cluster.elections, "one"), SimCoordinator(cluster.elections, "two")
+        grant = await node_a.acquire("ticker")
+        waiting = asyncio.create_task(node_b.acquire("ticker"))
         await asyncio.sleep(0.5)
         cluster.elections.behaviour.compacted = 1.0
-        await one.release(grant)
+        await node_a.release(grant)
         async with asyncio.timeout(5):
             assert (await waiting).term > grant.term
 
     on(cluster, main)
 
 
-def test_what_is_clogged_comes_in_another_order():
-    """Nothing between a clog and its end; then all of it, shuffled, effects long after the caller gave up."""
+def test_clogged_requests_are_delivered_late_and_reordered():
     orders: set[tuple[bytes, ...]] = set()
     for seed in range(5):
         cluster = a_cluster(seed)
@@ -287,9 +280,9 @@ def test_what_is_clogged_comes_in_another_order():
         async def main(cluster=cluster) -> tuple[bytes, ...]:
             log = SimLog(cluster.engines)
             cluster.network.clog("tester", "log")
-            asked = [asyncio.create_task(log.append(0, Record(b"%d" % n))) for n in range(4)]
-            ended = await asyncio.gather(*asked, return_exceptions=True)
-            assert all(isinstance(each, OutcomeUnknown) for each in ended)
+            appends = [asyncio.create_task(log.append(0, Record(b"%d" % n))) for n in range(4)]
+            results = await asyncio.gather(*appends, return_exceptions=True)
+            assert all(isinstance(result, OutcomeUnknown) for result in results)
             assert cluster.engines.log.shown == [0, 0]
             cluster.network.unclog("tester", "log")
             return tuple(
@@ -300,8 +293,7 @@ def test_what_is_clogged_comes_in_another_order():
     assert len(orders) > 1
 
 
-def test_hints_come_twice_and_requests_do_not():
-    """A duplicate is for facts and replies; what an engine is asked to do it does once."""
+def test_network_duplicates_feed_messages_but_not_requests():
     cluster = a_cluster()
 
     async def main() -> tuple[int, int]:

@@ -1,4 +1,7 @@
-"""While a simulation runs the real world is out of reach; outside of one, everything is as it was."""
+"""Tests for the simulator's guards against real time and randomness, and for its hooks in production code.
+
+A site is a `buggify()` call that can inject a fault; a mark is a `sometimes()` call that records coverage.
+"""
 
 from __future__ import annotations
 
@@ -20,60 +23,58 @@ from veltrix.ports import simulated
 from veltrix.ports.simulated import MARKS, SITES, buggify, sometimes
 
 
-@pytest.mark.parametrize("reach", [time.time, lambda: os.urandom(1), random.random, uuid.uuid4, Random])
-def test_afterwards_all_is_as_it_was(reach: Callable[[], object]):
-    """The guards end with the run, also when it fails."""
+@pytest.mark.parametrize(
+    "guarded_call", [time.time, lambda: os.urandom(1), random.random, uuid.uuid4, Random]
+)
+def test_guards_are_removed_even_after_an_error(guarded_call: Callable[[], object]):
     with pytest.raises(ZeroDivisionError), guarded():
         _ = 1 / 0
-    reach()
+    guarded_call()
 
 
-def test_seeded_chance_and_other_threads_go_on():
-    """A generator with a seed is repeatable, so it is allowed; a progress bar's thread is no part of it."""
-    looked: list[float] = []
+def test_guards_allow_seeded_randomness_and_other_threads():
+    timestamps: list[float] = []
     began, ended = threading.Event(), threading.Event()
 
-    def look() -> None:
+    def read_clock() -> None:
         began.wait()
-        looked.append(time.time())
+        timestamps.append(time.time())
         ended.set()
 
-    thread = threading.Thread(target=look)
+    thread = threading.Thread(target=read_clock)
     thread.start()
     with guarded():
         assert Random("seed").random() == Random("seed").random()
         began.set()
         ended.wait()
     thread.join()
-    assert len(looked) == 1
+    assert len(timestamps) == 1
 
 
 SRC = Path(simulated.__file__).parents[1]
 
 
 def named(function: str) -> set[str]:
-    """What the code asks or tells, by the name it gives."""
-    found: set[str] = set()
+    """Return the string literals passed to `function` anywhere in the source."""
+    names: set[str] = set()
     for path in SRC.rglob("*.py"):
-        found |= set(re.findall(rf'\b{function}\("([^"]+)"\)', path.read_text(encoding="utf-8")))
-    return found
+        names |= set(re.findall(rf'\b{function}\("([^"]+)"\)', path.read_text(encoding="utf-8")))
+    return names
 
 
-def test_the_tables_name_what_the_code_has():
-    """Every site and every mark in the code stands in its table, and nothing else does; there are many."""
+def test_site_and_mark_tables_match_the_source():
     assert named("buggify") == set(SITES)
     assert named("sometimes") == set(MARKS)
     assert len(SITES) >= 10
 
 
-def test_production_is_never_difficult():
-    """Outside of a simulation no site is difficult, and a mark tells nobody."""
+def test_hooks_do_nothing_outside_a_simulation():
     assert not any(buggify(site) for site in SITES for _ in range(100))
     sometimes("not even in the table")
 
 
 def drawn(seed: int) -> tuple[dict[str, float], list[bool]]:
-    """Which sites a seed enables, and what they say in a run."""
+    """Return the sites that the seed enables, and the results of their `buggify()` calls."""
     loop, sites = SimulatedLoop(Random(1)), Buggify(Random(seed))
     loop.environment.append(sites.installed)
     sites.calm = False
@@ -81,23 +82,21 @@ def drawn(seed: int) -> tuple[dict[str, float], list[bool]]:
     async def main() -> list[bool]:
         return [buggify(site) for _ in range(200) for site in sorted(SITES)]
 
-    said = loop.run(main())
+    activations = loop.run(main())
     loop.dispose()
-    assert sum(sites.reached.values()) == sum(said)
+    assert sum(sites.reached.values()) == sum(activations)
     assert set(sites.reached) <= set(sites.shares)
-    return sites.shares, said
+    return sites.shares, activations
 
 
-def test_a_run_draws_a_half_of_the_sites():
-    """The seed decides which sites are difficult, and when; over some seeds each of them is."""
+def test_seed_enables_a_reproducible_subset_of_sites():
     assert drawn(1) == drawn(1)
     enabled = [drawn(seed)[0] for seed in range(20)]
     assert all(0 < len(shares) < len(SITES) for shares in enabled)
     assert set().union(*enabled) == set(SITES)
 
 
-def test_who_only_watches_and_who_is_calm_meets_no_difficulty():
-    """Code that belongs to no host, and everybody once all is calm, is left alone."""
+def test_no_fault_is_injected_outside_hosts_or_in_the_calm_phase():
     loop, sites = SimulatedLoop(Random(1)), Buggify(Random(2))
     loop.environment.append(sites.installed)
     sites.calm = False
@@ -111,8 +110,7 @@ def test_who_only_watches_and_who_is_calm_meets_no_difficulty():
     loop.dispose()
 
 
-def test_an_unknown_name_is_a_defect():
-    """A site or a mark that is not in its table is an error where it is met, so that none is forgotten."""
+def test_unknown_site_or_mark_raises_an_assertion_error():
     sites = Buggify(Random(1))
     with pytest.raises(AssertionError, match="not in the table"):
         sites.activated("nowhere")

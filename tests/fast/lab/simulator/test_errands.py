@@ -1,4 +1,4 @@
-"""Runs with errands."""
+"""Simulator runs with errands, which are short scripted sequences of API calls."""
 
 import asyncio
 from itertools import islice
@@ -23,7 +23,10 @@ PLAIN_SEED = next(seed for seed in seeds_with(["errands"], FIRST_ERRANDS_SEED) i
 
 
 def play_without_faults(monkeypatch, names):
-    """The steps at which errands ended early, and the complaints. Every change is sent twice."""
+    """Run the errands, sending every change twice.
+
+    Return the step at which each incomplete errand stopped, and the violations.
+    """
     ended_at = {}
 
     async def play_all(workload, _seconds):
@@ -41,8 +44,8 @@ def test_every_step_succeeds_without_faults(monkeypatch):
     assert play_without_faults(monkeypatch, errands.script().errands) == ({}, [])
 
 
-def test_a_second_effect_is_found(monkeypatch):
-    """The planted bug loses the Idempotency-Key."""
+def test_operation_that_takes_effect_twice_is_reported(monkeypatch):
+    """The injected bug drops the Idempotency-Key header."""
     monkeypatch.setattr("veltrix.web.requests.HttpRequest.idempotency_key", key_unless_seats)
     _, complaints = play_without_faults(monkeypatch, ["added_guest"])
     assert complaints == ["errand added_guest took effect twice: registration.seats is 3, not 2"]
@@ -53,23 +56,21 @@ def key_unless_seats(request):
     return None if key is None or request.scope["path"].endswith("/seats") else key.decode()
 
 
-def test_the_laws_hold_for_errands_under_faults(full: bool):
-    """The other clients of these runs are active too."""
+def test_invariants_hold_for_errands_under_faults(full: bool):
     for seed in islice(seeds_with(["errands"], FIRST_ERRANDS_SEED), 20 if full else 1):
         assert run(seed, 10.0).complaints == [], f"veltrix simulate replay {seed} --seconds 10"
 
 
 @pytest.mark.slow
 @pytest.mark.parametrize("feature", PLAYED_BY_CLIENTS)
-def test_other_clients_play_the_operations_that_no_errand_has(feature, monkeypatch):
-    """Each of these operations succeeds in some run with the feature."""
+def test_operations_without_an_errand_are_covered_by_other_clients(feature, monkeypatch):
     missing, router, meters = set(PLAYED_BY_CLIENTS[feature].split()), api_router(), NoMeters()
 
-    def answered(route, method, status, _seconds):
+    def record_response(route, method, status, _seconds):
         if status in (200, 201, 204):
             missing.discard(router.find(route)[0].operations[method].name)
 
-    meters.answered = answered
+    meters.answered = record_response
     monkeypatch.setattr("veltrix.lab.simulator.cluster.NoMeters", lambda: meters)
     for seed in islice(seeds_with([feature], FIRST_SPOTS_SEED), 30):
         if missing:

@@ -1,4 +1,4 @@
-"""Requests and answers as histories have them."""
+"""Tests for converting the simulator's recorded import requests into one registration attempt per row."""
 
 from __future__ import annotations
 
@@ -9,7 +9,6 @@ from veltrix.lab.simulator.exchanges import Exchange, arrivals_of, attempts_of, 
 
 
 def asked_for(*names: str) -> list[dict[str, Any]]:
-    """Their rows on an organizer's list."""
     return [
         {"contact": {"name": name, "email": f"{name}@example.org"}, "seats": [{"category": "std"}]}
         for name in names
@@ -17,7 +16,7 @@ def asked_for(*names: str) -> list[dict[str, Any]]:
 
 
 def imported(status: int | None, *rows: dict[str, Any]) -> Exchange:
-    """A list of three, and what was reported of it."""
+    """Return an import of three people with these result rows. A status of None means no response."""
     body, path = asked_for("ada", "grace", "joan"), "/v1/events/evt_1/imports"
     exchange = Exchange(7, "client 1", "registration-0.1", "POST", path, "key", body, 1.0, public=False)
     if status is not None:
@@ -26,18 +25,16 @@ def imported(status: int | None, *rows: dict[str, Any]) -> Exchange:
 
 
 def attempts(exchange: Exchange) -> list[Attempt]:
-    """The history of its rows."""
     return list(attempts_of(list(row_by_row([exchange])), []))
 
 
-def test_an_import_is_a_request_for_each_row():
-    """Each with the decision that the report names, and with none where it names none."""
-    places = [{"partition": 0, "offset": offset} for offset in (4, 5)]
-    seated = {"registration": "reg_1", "status": "confirmed", "arrival": "0.4", "decision": places[0]}
+def test_import_yields_one_attempt_per_row_with_its_decision():
+    positions = [{"partition": 0, "offset": offset} for offset in (4, 5)]
+    confirmed = {"registration": "reg_1", "status": "confirmed", "arrival": "0.4", "decision": positions[0]}
     exchange = imported(
         200,
-        {"row": 1, "result": "accepted", **seated},
-        {"row": 2, "result": "refused", "refusal": "full", "decision": places[1]},
+        {"row": 1, "result": "accepted", **confirmed},
+        {"row": 2, "result": "refused", "refusal": "full", "decision": positions[1]},
         {"row": 3, "result": "undecided", "location": "/v1/decisions/d1"},
     )
     ada, grace, joan = attempts(exchange)
@@ -46,9 +43,8 @@ def test_an_import_is_a_request_for_each_row():
     assert grace.answer is not None
     assert (grace.email, grace.answer.refusal) == ("grace@example.org", "full")
     assert (joan.email, joan.outcome) == ("joan@example.org", Outcome.UNDECIDED)
-    assert [each.offset for each in arrivals_of(row_by_row([exchange]))[0]] == [4, 5]
+    assert [arrival.offset for arrival in arrivals_of(row_by_row([exchange]))[0]] == [4, 5]
 
 
-def test_an_import_without_an_answer_leaves_every_row_open():
-    """Nobody knows what became of them."""
-    assert [each.outcome for each in attempts(imported(None))] == [Outcome.TIMED_OUT] * 3
+def test_unanswered_import_marks_every_row_as_timed_out():
+    assert [attempt.outcome for attempt in attempts(imported(None))] == [Outcome.TIMED_OUT] * 3

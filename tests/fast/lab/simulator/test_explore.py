@@ -1,4 +1,4 @@
-"""Whole runs of the explorer."""
+"""Tests for complete simulator runs, in which a seed determines the features, workload and faults."""
 
 from __future__ import annotations
 
@@ -14,31 +14,28 @@ SECONDS = 8.0
 
 
 @pytest.mark.parametrize("seed", SEEDS)
-def test_nothing_is_found(seed):
-    """Under the faults that the seed draws, everything that Veltrix promises holds."""
-    found = run(seed, SECONDS)
-    assert found.complaints == []
-    assert found.requests > 30
-    assert sum(found.reached.values()) > 1
+def test_invariants_hold_under_seeded_faults(seed):
+    result = run(seed, SECONDS)
+    assert result.complaints == []
+    assert result.requests > 30
+    assert sum(result.reached.values()) > 1
 
 
-def test_seeds_are_chosen_by_what_their_runs_have():
-    """Somebody pays online in such a run, and wants an invoice."""
+def test_seeds_can_be_selected_by_feature():
     seed = next(seeds_with(("online", "invoices"), 20))
     assert seed >= 20
     assert features_of(seed) >= {"conference", "online", "invoices"}
     assert next(seeds_with(())) == 0
 
 
-def test_a_run_that_failed_is_json():
-    """With how often it reached each fault."""
+def test_failed_run_serializes_its_verdict_and_fault_counts():
     failed = Run(7, ["a seat was sold twice"], reached=Counter(crash=2))
-    told = json.loads(json.dumps(failed.to_json()))
-    assert (told["verdict"], told["reached"]) == ("FAIL", {"crash": 2})
+    document = json.loads(json.dumps(failed.to_json()))
+    assert (document["verdict"], document["reached"]) == ("FAIL", {"crash": 2})
 
 
 def test_no_mail_is_lost_under_a_quota():
-    """Earlier seeds have no quota, so their runs stay as they are."""
+    """Seeds below 20,000 have no mail quota, so that their runs stay unchanged."""
     seed = next(seed for seed in seeds_with({"quotas"}) if "online" not in features_of(seed))
     assert seed >= 20_000
     assert run(seed, SECONDS).complaints == []

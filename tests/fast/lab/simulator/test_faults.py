@@ -1,4 +1,7 @@
-"""Faults: each kind happens, ends, and can be left out; afterwards a core is well, whatever the rest is."""
+"""Tests for the simulator's fault injector, the nemesis.
+
+A strike is one injected fault, and `calm()` ends the faults and heals at least one host of each kind.
+"""
 
 from __future__ import annotations
 
@@ -29,7 +32,6 @@ NEEDS_WORK = {"late_writes", "stuck_write"}
 
 
 async def with_hosts(cluster: Cluster, each: int = 2) -> None:
-    """Services on so many hosts of each kind, started."""
     for kind in KINDS:
         for number in range(each):
             cluster.ensure(cluster.add(f"{kind}-{number}", kind))
@@ -38,7 +40,7 @@ async def with_hosts(cluster: Cluster, each: int = 2) -> None:
 
 
 def well(cluster: Cluster) -> bool:
-    """Whether nothing of any fault is left, but clocks and releases."""
+    """Return whether no fault remains in effect, ignoring clocks and releases."""
     log, ledger, elections = cluster.engines.log, cluster.engines.ledger, cluster.elections
     return (
         not cluster.network.cuts
@@ -58,8 +60,7 @@ def well(cluster: Cluster) -> bool:
 
 
 @pytest.mark.parametrize("name", sorted(FAULTS))
-def test_each_kind_happens_and_ends(name: str):
-    """A fault tells that it happened, and when it is over nothing of it is left."""
+def test_each_fault_is_recorded_and_cleans_up_after_itself(name: str):
     cluster = a_cluster(2)
     context = FaultContext(cluster, cluster.channel)
 
@@ -76,8 +77,8 @@ def test_each_kind_happens_and_ends(name: str):
 
 
 @pytest.mark.parametrize("name", sorted(FAULTS))
-def test_each_kind_can_be_ended_at_once(name: str):
-    """A fault that is cancelled mends what it broke; hosts that it crashed are for `calm` to bring back."""
+def test_each_fault_cleans_up_when_cancelled(name: str):
+    """Crashed hosts are the exception: `calm()` normally restarts them."""
     cluster = a_cluster(3)
     context = FaultContext(cluster, cluster.channel)
 
@@ -97,17 +98,17 @@ def test_each_kind_can_be_ended_at_once(name: str):
 
 
 def drawn(only: set[int] | None) -> list[str]:
-    """What a nemesis does in a minute, by its own story; of `only` these strikes."""
+    """Return the strikes drawn in 20 seconds. `only` limits which of them are executed."""
     cluster = a_cluster(5)
     cluster.channel = UnreliableMailbox(cluster, Random(1))
 
     async def main() -> list[str]:
         await with_hosts(cluster)
         nemesis = Nemesis(cluster, Chance(5).stream("nemesis"), cluster.channel, only)
-        raging = asyncio.create_task(nemesis.rage())
+        nemesis_task = asyncio.create_task(nemesis.rage())
         await asyncio.sleep(20)
         await nemesis.calm()
-        await raging
+        await nemesis_task
         return [f"{strike.number} {strike.at_s:.6f} {strike.fault}" for strike in nemesis.strikes]
 
     try:
@@ -116,44 +117,42 @@ def drawn(only: set[int] | None) -> list[str]:
         cluster.loop.dispose()
 
 
-def test_a_strike_that_is_left_out_shifts_no_other():
-    """The same strikes at the same times are drawn, whichever of them may happen."""
+def test_skipping_a_strike_does_not_change_the_schedule():
     assert drawn(None) == drawn(set()) == drawn({0, 3})
 
 
-def test_a_core_is_healed_for_good():
-    """After calm at least one host of each kind is well, with its way to every engine; of the others some
-    stay broken, in different ways, over some seeds."""
-    ways: set[str] = set()
+def test_calm_heals_one_host_of_each_kind_and_may_leave_others_broken():
+    failure_modes: set[str] = set()
     for seed in range(12):
         cluster = a_cluster(seed)
 
         async def main(cluster: Cluster = cluster, seed: int = seed) -> dict[str, str]:
             await with_hosts(cluster, 3)
             nemesis = Nemesis(cluster, Chance(seed).stream("nemesis"), cluster.channel)
-            raging = asyncio.create_task(nemesis.rage())
+            nemesis_task = asyncio.create_task(nemesis.rage())
             await asyncio.sleep(5)
             await nemesis.calm()
-            await raging
+            await nemesis_task
             return nemesis.broken
 
         broken = cluster.loop.run(main())
         for kind in KINDS:
-            core = [host for host in cluster.hosts.values() if host.kind == kind and host.name not in broken]
-            assert core
-            assert all(host.process is not None and not host.process.paused for host in core)
+            healthy_hosts = [
+                host for host in cluster.hosts.values() if host.kind == kind and host.name not in broken
+            ]
+            assert healthy_hosts
+            assert all(host.process is not None and not host.process.paused for host in healthy_hosts)
         names = {name for pair in cluster.network.cuts for name in pair}
         assert names & set(cluster.hosts) <= set(broken)
         cuts = cluster.network.cuts
         assert all(((host, "ledger") in cuts) == ((host, "documents") in cuts) for host in broken)
         assert all(server.up for server in cluster.engines.servers.values())
-        ways |= {how.partition(" ")[0] for how in broken.values()}
+        failure_modes |= {failure.partition(" ")[0] for failure in broken.values()}
         cluster.loop.dispose()
-    assert ways == {"crashed", "paused", "cut", "slow"}
+    assert failure_modes == {"crashed", "paused", "cut", "slow"}
 
 
-def test_after_calm_no_notice_waits_for_hours():
-    """One that failed again and again under faults is tried soon; one that is due keeps its time."""
+def test_make_due_by_shortens_only_long_notice_backoffs():
     cluster = a_cluster()
     notices: Any = cluster.engines.notices
 
@@ -170,7 +169,7 @@ def test_after_calm_no_notice_waits_for_hours():
 
 
 SWEEPS = (
-    # share of fault kinds, seconds between faults, share of organizers, seeds that reach rare things
+    # share of fault kinds, seconds between faults, share of organizers, seeds that reach rare cases
     (1.0, 0.4, 0.1, (37, 6, 15, 38, 26, 34, 40, 100)),
     (0.3, 2.0, 0.3, (2,)),
 )
@@ -178,16 +177,18 @@ SEEDS = 40
 
 
 def with_sites(plan: Plan, sites: Iterable[str]) -> Run:
-    """The same run once more, with trouble at these places whenever it is possible."""
+    """Rerun the plan with these fault injection sites always active."""
     return run_plan(replace(plan, sites=tuple((site, 1.0) for site in sites)))
 
 
 @pytest.mark.timeout(600)  # on a busy machine it may take long; nothing is asserted about it
-def test_a_fixed_sweep_reaches_everything(monkeypatch: pytest.MonkeyPatch, record_property, full: bool):
-    """With every kind of fault enabled, more of them and more clients, some seeds reach each fault, site and
-    mark, and nothing is found. What everybody is told takes a calmer evening, with busy organizers.
+def test_fixed_sweep_reaches_every_fault_site_and_mark_without_violations(
+    monkeypatch: pytest.MonkeyPatch, record_property, full: bool
+):
+    """The second sweep has fewer faults and more organizers, to reach notices that go to all attendees.
 
-    The known seeds come first. When they no longer suffice, the last lines of the output have one to add."""
+    Known seeds run first. If they no longer suffice, the end of the output names a seed to add to `SWEEPS`.
+    """
     first = [(*sweep, seed) for *sweep, known in SWEEPS for seed in known]
     others = [(*sweep, seed) for *sweep, known in SWEEPS for seed in range(SEEDS) if seed not in known]
     missed = set(REACHABLE)
@@ -196,16 +197,16 @@ def test_a_fixed_sweep_reaches_everything(monkeypatch: pytest.MonkeyPatch, recor
         monkeypatch.setattr(nemesis, "ENABLED_SHARE", enabled)
         monkeypatch.setattr(plans, "MEAN_PAUSE_S", pause_s)
         monkeypatch.setattr(workload, "ORGANIZER_SHARE", organizers)
-        found = run(seed, 10.0)
-        assert found.complaints == []
-        if number >= len(first) and missed & set(found.reached) and not full:
+        result = run(seed, 10.0)
+        assert result.complaints == []
+        if number >= len(first) and missed & set(result.reached) and not full:
             record_property("add to SWEEPS", f"seed {seed} of the sweep with {pause_s} s between faults")
-        missed -= set(found.reached)
+        missed -= set(result.reached)
         sites = [site for site in SITES if f"site {site}" in missed]
         if sites and len(sites) == len(missed):  # some are rare, and need not wait for a lucky seed
-            found = with_sites(found.plan, sites)
-            assert found.complaints == []
-            missed -= set(found.reached)
+            result = with_sites(result.plan, sites)
+            assert result.complaints == []
+            missed -= set(result.reached)
         if not missed and not full:
             break
     assert missed == set()

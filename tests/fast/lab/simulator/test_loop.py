@@ -1,4 +1,4 @@
-"""The simulated event loop: time, order, crashes and pauses."""
+"""Tests for the simulated event loop: virtual time, scheduling order, crashes and pauses."""
 
 from __future__ import annotations
 
@@ -18,19 +18,18 @@ DAY_S = 86_400.0
 
 @pytest.fixture
 def loop():
-    """A loop; what is left in it is buried."""
     loop = SimulatedLoop(Random(1))
     yield loop
     loop.dispose()
 
 
 def interleaving(seed: int) -> str:
-    """In which order three hosts with the same work come to their turns."""
-    loop, said = SimulatedLoop(Random(seed)), []
+    """Return the order in which the loop schedules three hosts that do the same work."""
+    loop, trace = SimulatedLoop(Random(seed)), []
 
     async def work(name: str) -> None:
         for _ in range(5):
-            said.append(name)
+            trace.append(name)
             await asyncio.sleep(0)
 
     async def main() -> None:
@@ -38,68 +37,62 @@ def interleaving(seed: int) -> str:
 
     loop.run(main())
     loop.dispose()
-    return "".join(said)
+    return "".join(trace)
 
 
 def test_the_seed_decides_the_order():
-    """The same seed gives the same order, another seed another one."""
     assert interleaving(1) == interleaving(1)
     assert len({interleaving(seed) for seed in range(20)}) > 10
 
 
-def test_a_host_keeps_its_own_order(loop: SimulatedLoop):
-    """Callbacks of one host run in the order in which they were scheduled, as asyncio promises."""
-    said: list[int] = []
+def test_callbacks_of_one_host_run_in_scheduling_order(loop: SimulatedLoop):
+    trace: list[int] = []
     done = loop.create_future()
 
     async def main() -> None:
         for number in range(50):
-            loop.call_soon(said.append, number)
+            loop.call_soon(trace.append, number)
         loop.call_soon(done.set_result, None)
         await done
 
     loop.run(main())
-    assert said == list(range(50))
+    assert trace == list(range(50))
 
 
-def test_time_costs_nothing(loop: SimulatedLoop):
-    """A day of waiting passes at once, and the loop's clock says so."""
+def test_sleeping_advances_virtual_time_without_waiting(loop: SimulatedLoop):
     began_s = time.process_time()
     loop.run(asyncio.sleep(DAY_S - 1))
     assert time.process_time() - began_s < 1
     assert loop.time() == DAY_S - 1
 
 
-def test_timers_come_by_their_times(loop: SimulatedLoop):
-    """Near or far, set early or late, and many at one instant: who was set first for a time comes first then,
-    and who was cancelled never comes."""
+def test_timers_fire_by_deadline_then_creation_order_unless_cancelled(loop: SimulatedLoop):
     random = Random(2)
-    said: list[tuple[float, int]] = []
+    trace: list[tuple[float, int]] = []
     expected: list[tuple[float, int, bool]] = []
 
-    def set_some(count: int) -> None:
+    def schedule_timers(count: int) -> None:
         for _ in range(count):
             delay_s = random.choice([0.0, 0.0625, 0.125, 1.0, random.random(), 50 * random.random()])
             when_s, number = loop.time() + delay_s, len(expected)
-            timer = loop.call_later(delay_s, come, number)
+            timer = loop.call_later(delay_s, on_timer, number)
             cancelled = random.random() < 0.3
             expected.append((when_s, number, cancelled))
             if cancelled:
                 timer.cancel()
 
-    def come(number: int) -> None:
-        said.append((loop.time(), number))
+    def on_timer(number: int) -> None:
+        trace.append((loop.time(), number))
         if len(expected) < 2_000:
-            set_some(3)
+            schedule_timers(3)
 
-    set_some(50)
+    schedule_timers(50)
     loop.run(asyncio.sleep(200))
     assert len(expected) >= 2_000
-    assert said == sorted((when_s, number) for when_s, number, cancelled in expected if not cancelled)
+    assert trace == sorted((when_s, number) for when_s, number, cancelled in expected if not cancelled)
 
 
-def test_asyncio_works(loop: SimulatedLoop):
-    """Time-outs, events, queues, locks, shields and gathering do what they do on a real loop."""
+def test_asyncio_primitives_behave_as_on_a_real_loop(loop: SimulatedLoop):
 
     async def main() -> list[object]:
         queue: asyncio.Queue[int] = asyncio.Queue(1)
@@ -114,7 +107,7 @@ def test_asyncio_works(loop: SimulatedLoop):
         async def consume() -> list[int]:
             return [await queue.get() for _ in range(3)]
 
-        got = await asyncio.gather(produce(), consume())
+        received = await asyncio.gather(produce(), consume())
         await event.wait()
         with pytest.raises(TimeoutError):
             async with asyncio.timeout(5):
@@ -123,28 +116,27 @@ def test_asyncio_works(loop: SimulatedLoop):
         outer = asyncio.create_task(asyncio.wait_for(asyncio.shield(inner), 0.5))
         with pytest.raises(TimeoutError):
             await outer
-        return [got, await inner, loop.time()]
+        return [received, await inner, loop.time()]
 
     assert loop.run(main()) == [[None, [0, 1, 2]], "shielded", 6.0]
 
 
-def test_after_a_crash_nothing_runs(loop: SimulatedLoop):
-    """No callback, timer, `finally` or child of a crashed life ever runs; who waits for it waits on."""
-    said: list[str] = []
+def test_crashed_process_runs_no_timers_tasks_or_finally_blocks(loop: SimulatedLoop):
+    trace: list[str] = []
 
     async def child() -> None:
         try:
             await asyncio.sleep(5)
-            said.append("child woke up")
+            trace.append("child woke up")
         finally:
-            said.append("child's finally")
+            trace.append("child's finally")
 
     async def work() -> None:
         try:
-            asyncio.get_running_loop().call_later(3, said.append, "timer")
+            asyncio.get_running_loop().call_later(3, trace.append, "timer")
             await asyncio.gather(child(), asyncio.sleep(2))
         finally:
-            said.append("finally")
+            trace.append("finally")
 
     async def main() -> bool:
         process = loop.begin("a")
@@ -155,39 +147,37 @@ def test_after_a_crash_nothing_runs(loop: SimulatedLoop):
         return task.done()
 
     assert loop.run(main()) is False
-    assert said == []
+    assert trace == []
     loop.dispose()
 
 
-def test_a_message_on_its_way_outlives_its_sender(loop: SimulatedLoop):
-    """What was sent to another life arrives there although the sender crashed; to a dead one it is lost."""
-    got: list[str] = []
+def test_message_survives_a_sender_crash_but_not_a_receiver_crash(loop: SimulatedLoop):
+    received: list[str] = []
 
     async def main() -> None:
         sender, receiver = loop.begin("sender"), loop.begin("receiver")
 
         async def send() -> None:
-            loop.later(receiver, 1, got.append, "hello")
+            loop.later(receiver, 1, received.append, "hello")
 
         await loop.spawn(sender, send())
         loop.crash(sender)
         await asyncio.sleep(2)
-        loop.later(receiver, 1, got.append, "too late")
+        loop.later(receiver, 1, received.append, "too late")
         loop.crash(receiver)
         await asyncio.sleep(2)
 
     loop.run(main())
-    assert got == ["hello"]
+    assert received == ["hello"]
 
 
-def test_a_pause_parks_and_a_resume_goes_on(loop: SimulatedLoop):
-    """A paused life does nothing; when it goes on, its timers are late and nothing is lost."""
-    said: list[float] = []
+def test_paused_process_runs_its_timers_late_after_resuming(loop: SimulatedLoop):
+    trace: list[float] = []
 
     async def work() -> None:
         for _ in range(3):
             await asyncio.sleep(1)
-            said.append(loop.time())
+            trace.append(loop.time())
 
     async def main() -> None:
         process = loop.begin("a")
@@ -195,16 +185,15 @@ def test_a_pause_parks_and_a_resume_goes_on(loop: SimulatedLoop):
         await asyncio.sleep(1.5)
         loop.pause(process)
         await asyncio.sleep(10)
-        assert said == [1.0]
+        assert trace == [1.0]
         loop.resume(process)
         await task
 
     loop.run(main())
-    assert said == [1.0, 11.5, 12.5]
+    assert trace == [1.0, 11.5, 12.5]
 
 
-def test_a_slow_host_takes_its_time(loop: SimulatedLoop):
-    """Each callback of a slow life takes virtual time, and others go on meanwhile."""
+def test_slow_process_consumes_virtual_time_without_delaying_others(loop: SimulatedLoop):
 
     async def spin() -> float:
         for _ in range(10):
@@ -221,26 +210,24 @@ def test_a_slow_host_takes_its_time(loop: SimulatedLoop):
     assert slow_s == pytest.approx(1.0)
 
 
-def test_what_stands_still_is_noticed(loop: SimulatedLoop):
-    """Waiting for nobody, beyond the time, or in a circle ends with an error that says which."""
+def test_deadlock_timeout_and_busy_loop_raise_stalled(loop: SimulatedLoop):
 
-    async def circle() -> None:
-        while True:  # noqa: ASYNC110 - to stand still is the point
+    async def busy_loop() -> None:
+        while True:  # noqa: ASYNC110 - a deliberate busy loop
             await asyncio.sleep(0)
 
-    async def nobody() -> None:
+    async def wait_forever() -> None:
         await asyncio.get_running_loop().create_future()
 
     with pytest.raises(Stalled, match="nobody"):
-        loop.run(nobody())
+        loop.run(wait_forever())
     with pytest.raises(Stalled, match="not done"):
         loop.run(asyncio.sleep(2 * DAY_S))
     with pytest.raises(Stalled, match="circle"):
-        SimulatedLoop(Random(1)).run(circle())
+        SimulatedLoop(Random(1)).run(busy_loop())
 
 
-def test_a_defect_is_kept(loop: SimulatedLoop):
-    """An exception that nobody handles is told, whoever's callback raised it."""
+def test_unhandled_callback_exception_is_recorded(loop: SimulatedLoop):
 
     async def main() -> None:
         process = loop.begin("a")
@@ -248,12 +235,11 @@ def test_a_defect_is_kept(loop: SimulatedLoop):
         await asyncio.sleep(2)
 
     loop.run(main())
-    (said,) = loop.defects
-    assert "ZeroDivisionError" in said
+    (defect,) = loop.defects
+    assert "ZeroDivisionError" in defect
 
 
-def test_an_asynchronous_generator_ends_in_its_host(loop: SimulatedLoop):
-    """One that is dropped is closed by its own life; one of a crashed life is not closed at all."""
+def test_async_generator_is_closed_unless_its_process_crashed(loop: SimulatedLoop):
     closed: list[str] = []
 
     async def numbers(name: str):
@@ -286,17 +272,16 @@ def test_an_asynchronous_generator_ends_in_its_host(loop: SimulatedLoop):
     assert closed == ["a"]
 
 
-def test_a_future_may_outlive_the_loop_that_garbage_collection_has_emptied():
-    """An exception that nobody asked for any more is no error of the collection either."""
-    loop, told = SimulatedLoop(Random(1)), list[object]()
+def test_failed_future_can_be_collected_after_its_loop():
+    loop, unraisable = SimulatedLoop(Random(1)), list[object]()
     future = loop.create_future()
     future.set_exception(ValueError("too late"))
     loop.dispose()
-    loop.__dict__.clear()  # as the collection does, in whatever order it comes to things
+    loop.__dict__.clear()  # the garbage collector may clear the loop first
     with pytest.MonkeyPatch.context() as patch:
-        patch.setattr("sys.unraisablehook", told.append)
+        patch.setattr("sys.unraisablehook", unraisable.append)
         del future
-    assert told == []
+    assert unraisable == []
 
 
 def test_an_asynchronous_generator_may_outlive_its_loop():

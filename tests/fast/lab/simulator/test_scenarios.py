@@ -1,4 +1,6 @@
-"""Scenarios in files: what is kept runs for ever; what cannot be run is refused with the reason."""
+"""Tests for scenario files (saved simulator runs): replaying the regression scenarios and rejecting
+invalid files.
+"""
 
 from __future__ import annotations
 
@@ -18,31 +20,28 @@ SECONDS = 3.0
 
 @pytest.fixture(scope="module")
 def scenario() -> Scenario:
-    """A scenario of a run that passes."""
+    """Return the scenario of a passing run."""
     plan = run(SEED, SECONDS).plan
     assert plan is not None
     return Scenario(plan, found="nothing; it is an example")
 
 
 @pytest.mark.parametrize("path", KEPT, ids=lambda path: path.stem)
-def test_what_is_kept_passes(path):
-    """A failure that was once found, and mended or planted on purpose, does not come back."""
-    kept = from_text(path.read_text(encoding="utf-8"), any_python=True)
-    assert run_plan(kept.plan).complaints == []
-    assert kept.found
-    assert kept.mutant in MUTANTS or not kept.mutant
+def test_saved_regression_scenario_passes(path):
+    saved = from_text(path.read_text(encoding="utf-8"), any_python=True)
+    assert run_plan(saved.plan).complaints == []
+    assert saved.found
+    assert saved.mutant in MUTANTS or not saved.mutant
 
 
-def test_something_is_kept():
-    """There are scenarios to run."""
+def test_saved_scenarios_exist():
     assert KEPT
 
 
-def test_a_file_is_the_run_again(scenario):
-    """What is written and read is the same plan, and leads to the very run of its seed."""
-    read = from_text(to_text(scenario))
-    assert read == scenario
-    assert run_plan(read.plan).digest == run(SEED, SECONDS).digest
+def test_scenario_round_trips_and_reproduces_its_run(scenario):
+    loaded = from_text(to_text(scenario))
+    assert loaded == scenario
+    assert run_plan(loaded.plan).digest == run(SEED, SECONDS).digest
 
 
 @pytest.mark.parametrize(
@@ -73,25 +72,23 @@ def test_a_file_is_the_run_again(scenario):
         ({"weather": "fine"}, "weather"),
     ],
 )
-def test_what_cannot_be_run_is_refused(scenario, change, field):
-    """A wrong field, another version or another Python: named with the field and the remedy."""
+def test_invalid_field_is_rejected_with_fault_and_remedy(scenario, change, field):
     document = json.loads(to_text(scenario)) | change
-    with pytest.raises(ScenarioError) as refused:
+    with pytest.raises(ScenarioError) as raised:
         from_text(json.dumps(document))
-    assert refused.value.field == field
-    assert refused.value.fault
-    assert refused.value.remedy
+    assert raised.value.field == field
+    assert raised.value.fault
+    assert raised.value.remedy
 
 
 @pytest.mark.parametrize("text", ["", "[1, 2]", "{", "null", '{"scenario": 1}', "\x00"])
-def test_what_is_no_scenario_is_refused(text):
-    """Whatever a file holds: an error that says what is wrong."""
+def test_malformed_file_raises_scenario_error(text):
     with pytest.raises(ScenarioError):
         from_text(text)
 
 
-def test_another_python_is_refused_unless_it_is_asked_for(scenario):
-    """It would be another history; who wants to run it all the same must say so."""
+def test_other_python_version_is_rejected_unless_explicitly_allowed(scenario):
+    """A different Python version would produce a different run."""
     text = to_text(scenario).replace(f'"python": "{PYTHON}"', '"python": "3.99"')
     with pytest.raises(ScenarioError, match=r"3\.99"):
         from_text(text)

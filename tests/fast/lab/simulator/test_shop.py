@@ -1,4 +1,4 @@
-"""When a simulated shop has nothing left to do."""
+"""Tests for `Shop.is_settled`, which tells the simulator that no payment or invoice work is pending."""
 
 from types import SimpleNamespace
 
@@ -14,7 +14,7 @@ from veltrix.ports.documents import Document
 
 
 @pytest.mark.parametrize(
-    ("is_wished", "is_paid", "due_s", "is_settled"),
+    ("invoice_requested", "is_paid", "due_s", "is_settled"),
     [
         (True, False, 700, True),
         (True, False, 20, False),
@@ -22,11 +22,15 @@ from veltrix.ports.documents import Document
         (False, False, 700, False),
     ],
 )
-async def test_an_invoice_that_waits_for_its_payment_is_no_work(is_wished, is_paid, due_s, is_settled):
-    """Its check is repeated for as long as the order is held. Any other check must still come."""
+async def test_invoice_check_awaiting_payment_does_not_count_as_pending_work(
+    invoice_requested, is_paid, due_s, is_settled
+):
+    """That check repeats for as long as the order is held. Every other check must still run."""
     partition = under_rules()
-    wish = {"invoice": InvoiceWish("A-", "en", sealed("cmd_wish"), together=True)} if is_wished else {}
-    order = partition.registration(partition.registered(paid_conference(partition), **wish))
+    invoice_request = (
+        {"invoice": InvoiceWish("A-", "en", sealed("cmd_wish"), together=True)} if invoice_requested else {}
+    )
+    order = partition.registration(partition.registered(paid_conference(partition), **invoice_request))
     if is_paid:
         order = recorded(partition, order, order.total_minor())
     documents, check = MemoryDocuments(), f"{order.id}/{order_of(order)}"

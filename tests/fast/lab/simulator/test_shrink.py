@@ -1,4 +1,6 @@
-"""Shrinking: what is left is needed, and nothing else."""
+"""Tests for the shrinker, which reduces a failing simulator plan to the faults (strikes), clients (visits)
+and fault injection sites that the failure needs.
+"""
 
 from __future__ import annotations
 
@@ -8,7 +10,7 @@ from veltrix.lab.simulator.shrink import Shrinker, kind_of
 
 
 def plan() -> Plan:
-    """Forty faults, two hundred clients, three difficult sites, in twenty seconds."""
+    """Return a 20-second plan with 40 faults, 200 clients and three fault injection sites."""
     return Plan(
         seed=1,
         seconds=20.0,
@@ -18,50 +20,46 @@ def plan() -> Plan:
     )
 
 
-def test_what_is_left_is_what_is_needed():
-    """A failure that needs two faults, three clients and a site keeps those, and the time until them."""
+def test_shrinking_keeps_exactly_what_the_failure_needs():
     needed = ({3, 17}, {5, 6, 80}, {"desk.give_up"})
 
-    def fails(tried: Plan) -> bool:
+    def fails(candidate: Plan) -> bool:
         return (
-            needed[0] <= {strike.number for strike in tried.strikes}
-            and needed[1] <= {visit.number for visit in tried.visits}
-            and needed[2] <= {site for site, _ in tried.sites}
+            needed[0] <= {strike.number for strike in candidate.strikes}
+            and needed[1] <= {visit.number for visit in candidate.visits}
+            and needed[2] <= {site for site, _ in candidate.sites}
         )
 
     shrinker = Shrinker(fails)
-    small = shrinker.shrink(plan())
-    assert {strike.number for strike in small.strikes} == needed[0]
-    assert {visit.number for visit in small.visits} == needed[1]
-    assert {site for site, _ in small.sites} == needed[2]
-    assert 8.0 < small.seconds < 9.0
+    shrunk = shrinker.shrink(plan())
+    assert {strike.number for strike in shrunk.strikes} == needed[0]
+    assert {visit.number for visit in shrunk.visits} == needed[1]
+    assert {site for site, _ in shrunk.sites} == needed[2]
+    assert 8.0 < shrunk.seconds < 9.0
     assert shrinker.tried < 200
 
 
-def test_a_failure_that_needs_nothing_keeps_nothing():
-    """When it fails whatever is left out, everything is."""
-    small = Shrinker(lambda tried: True).shrink(plan())
-    assert small.size() == (0, 0)
-    assert small.seconds <= 1.01
+def test_plan_that_always_fails_shrinks_to_nothing():
+    shrunk = Shrinker(lambda candidate: True).shrink(plan())
+    assert shrunk.size() == (0, 0)
+    assert shrunk.seconds <= 1.01
 
 
-def test_it_ends_when_its_runs_are_used_up():
-    """No more runs than it may; the smallest plan so far is what is left."""
+def test_shrinking_stops_at_the_run_limit_with_a_failing_plan():
     runs = 0
 
-    def fails(tried: Plan) -> bool:
+    def fails(candidate: Plan) -> bool:
         nonlocal runs
         runs += 1
-        return len(tried.visits) > 90
+        return len(candidate.visits) > 90
 
-    small = Shrinker(fails, most=10).shrink(plan())
+    shrunk = Shrinker(fails, most=10).shrink(plan())
     assert runs == 10
-    assert len(small.visits) > 90
+    assert len(shrunk.visits) > 90
 
 
-def test_complaints_of_one_kind_are_alike():
-    """Ids, numbers and places are no difference; words are."""
-    one = kind_of("partition 0 offset 12: quarantined: cmd_00ff has a first decision (at 3.125 s)")
-    other = kind_of("partition 2 offset 7: quarantined: cmd_aa01 has a first decision (at 11.000 s)")
-    assert one == other
-    assert one != kind_of("partition 2 offset 7: log time runs back by 5 ms")
+def test_violation_kind_ignores_ids_and_numbers():
+    first = kind_of("partition 0 offset 12: quarantined: cmd_00ff has a first decision (at 3.125 s)")
+    second = kind_of("partition 2 offset 7: quarantined: cmd_aa01 has a first decision (at 11.000 s)")
+    assert first == second
+    assert first != kind_of("partition 2 offset 7: log time runs back by 5 ms")

@@ -1,11 +1,11 @@
-"""Runs with reserved seats."""
+"""Simulator runs with reserved seats (the "spots" feature)."""
 
 from itertools import islice
 
 from veltrix.lab.simulator.explore import FIRST_SPOTS_SEED, run, seeds_with
 
 
-def test_the_laws_of_spots_hold(full: bool):
-    """Under the usual faults. The planted bugs show that these runs reach the spots."""
+def test_reserved_seat_invariants_hold_under_faults(full: bool):
+    """The mutation tests show that these runs exercise the reserved seats."""
     for seed in islice(seeds_with(["spots"], FIRST_SPOTS_SEED), 20 if full else 3):
         assert run(seed, 10.0).complaints == [], f"veltrix simulate replay {seed} --seconds 10"

@@ -1,7 +1,8 @@
-"""A few seeds, the same on every run. With `--full` they are new: what they find is a defect, whoever changed
-what. `make simulate` runs many.
+"""Runs the simulator on a few fixed seeds, or with `--full` on new seeds until the time budget is spent.
 
-The first of them is run twice, for the base is a multiple of what `sweep` runs twice.
+A failure on a new seed is a real bug, even if it is unrelated to your change. `make simulate` runs many more.
+
+The base seed is chosen so that it runs twice, which checks determinism.
 """
 
 from __future__ import annotations
@@ -20,19 +21,18 @@ SECONDS = 10.0
 
 
 @pytest.mark.timeout(900)  # on a busy machine the last seed may take long; nothing is asserted about it
-def test_seeds_find_nothing(record_property, full: bool):
-    """With `--full` as many as the time allows, from a base that is printed. Nothing is found."""
+def test_seed_sweep_finds_no_violations(record_property, full: bool):
     base = int(time.time()) * 1_000 if full else BASE
     print("from seed", base)  # noqa: T201 - shown when this fails in any way
-    swept, ends_s = Sweep(), time.monotonic() + (BUDGET_S if full else 0)
-    for found in explore(count(base), SECONDS):
-        swept.add(found)
-        if swept.failed or (swept.runs >= SEEDS_MIN and time.monotonic() > ends_s):
+    sweep, deadline_s = Sweep(), time.monotonic() + (BUDGET_S if full else 0)
+    for result in explore(count(base), SECONDS):
+        sweep.add(result)
+        if sweep.failed or (sweep.runs >= SEEDS_MIN and time.monotonic() > deadline_s):
             break
-    told = f"seeds {base} to {found.seed}, {swept.twice} twice, {swept.simulated_s:,.0f} simulated s"
-    record_property("explored", told)
-    for found in swept.failed:
+    summary = f"seeds {base} to {result.seed}, {sweep.twice} twice, {sweep.simulated_s:,.0f} simulated s"
+    record_property("explored", summary)
+    for result in sweep.failed:
         pytest.fail(
-            f"veltrix simulate replay {found.seed} --seconds {SECONDS:g}:\n"
-            + "\n".join(found.complaints[:20])
+            f"veltrix simulate replay {result.seed} --seconds {SECONDS:g}:\n"
+            + "\n".join(result.complaints[:20])
         )

@@ -1,4 +1,6 @@
-"""The configuration of Prometheus, Alertmanager and Grafana, read by their own tools where there are some."""
+"""Tests for Grafana's provisioning files and for the YAML writer that generates the monitoring
+configuration.
+"""
 
 from __future__ import annotations
 
@@ -18,12 +20,11 @@ DEPLOY = ROOT / "deploy"
 @pytest.mark.parametrize(
     "path", sorted((DEPLOY / "grafana" / "provisioning").rglob("*.yml")), ids=lambda path: path.parent.name
 )
-def test_grafanas_provisioning_is_yaml_of_its_shape(path: Path):
-    """Each file of Grafana's provisioning names the version, and one source of data or of dashboards."""
+def test_grafana_provisioning_file_has_a_version_and_one_source(path: Path):
     document = yaml.safe_load(path.read_text(encoding="utf-8"))
     assert document["apiVersion"] == 1
-    (one,) = document.get("datasources") or document["providers"]
-    assert one["type"] in ("prometheus", "file")
+    (source,) = document.get("datasources") or document["providers"]
+    assert source["type"] in ("prometheus", "file")
 
 
 TEXTS = st.text(st.characters(exclude_categories=["Cs", "Cc"]) | st.just("\n"), max_size=20)
@@ -36,6 +37,5 @@ VALUES = st.recursive(
 
 
 @given(st.dictionaries(TEXTS, VALUES, min_size=1, max_size=4))
-def test_what_is_written_is_what_is_read(document):
-    """Any mapping of texts, numbers, lists and mappings comes back the same from a parser not ours."""
+def test_generated_yaml_round_trips_through_pyyaml(document):
     assert yaml.safe_load(to_yaml(document)) == document
