@@ -1,4 +1,7 @@
-"""A double of Mollie: payments and refunds."""
+"""A test double of Mollie's HTTP API: payments, refunds and settlements.
+
+A `page` is the double's record of one payment and its hosted checkout page.
+"""
 
 import re
 from datetime import UTC, datetime
@@ -8,7 +11,7 @@ from urllib.parse import urlencode, urlsplit
 from tests.payment_doubles.double import Double, Payment, Refused
 
 KEY, BOOKS_KEY = "live_1", "access_1"
-"""The second one is the organization's, and reads settlements."""
+"""The API key, and the organization's access token, which can read settlements."""
 SETTLEMENT_PERMISSIONS = {
     "payments": "payments.read",
     "refunds": "refunds.read",
@@ -67,8 +70,11 @@ _OTHER_SHOP = {
 
 
 class MollieDouble(Double):
-    """Mollie. Its webhooks have only the payment's id, and are sent only for payments with a `webhookUrl`;
-    `endpoint` stands for that public address. Another shop uses the same account."""
+    """A fake Mollie account, which an unrelated shop also uses.
+
+    Webhooks contain only the payment's id, and are sent only for payments with a `webhookUrl`. They are
+    delivered to `endpoint` instead of that public address.
+    """
 
     name = "mollie"
     secret = KEY
@@ -101,24 +107,24 @@ class MollieDouble(Double):
             self.pay(self._open(_OTHER_SHOP | {"metadata": metadata}).id)
 
     def pay(self, payment, method="creditcard"):
-        """Somebody pays on the page; False if it is closed."""
+        """Pay on the checkout page. Return False if the payment is no longer open."""
         with self.lock:
-            found = self._found(payment)
-            if found.state != "open":
+            page = self._found(payment)
+            if page.state != "open":
                 return False
-            found.state, found.method = "paid", method
+            page.state, page.method = "paid", method
             if method != "paypal":  # PayPal pays the organizer directly
                 self.move(
                     "charge",
-                    _value(found),
-                    Decimal("0.01") if "." in found.sent["amount"]["value"] else 1,
-                    found,
+                    _value(page),
+                    Decimal("0.01") if "." in page.sent["amount"]["value"] else 1,
+                    page,
                 )
-            self._tell(found)
+            self._tell(page)
             return True
 
     def dispute(self, payment):
-        """Whoever paid wants the money back from their bank."""
+        """Simulate a chargeback by the payer's bank."""
         with self.lock:
             self.payments[payment].disputed, self.payments[payment].dispute_status = True, "lost"
             self.move("dispute", -_value(self.payments[payment]), 0, self.payments[payment])
@@ -145,65 +151,69 @@ class MollieDouble(Double):
                 self._tell(page)
 
     def settle_refund(self, refund, state):
-        """Days later, a refund has arrived, or failed."""
+        """Set the final state of a refund, as Mollie does days later."""
         with self.lock:
             for page in self.payments.values():
-                for each in page.refunds:
-                    if each.id == refund:
-                        if state in ("failed", "canceled") and each.state != "queued":
-                            self.move("refund_failure", each.amount, 0, page, each)
-                        each.state = "refunded" if state == "succeeded" else state
+                for candidate in page.refunds:
+                    if candidate.id == refund:
+                        if state in ("failed", "canceled") and candidate.state != "queued":
+                            self.move("refund_failure", candidate.amount, 0, page, candidate)
+                        candidate.state = "refunded" if state == "succeeded" else state
                         if state != "canceled":
                             self._tell(page)
 
-    def do(self, asked):
+    def do(self, request):
         """Answer a request."""
-        if asked.secret == BOOKS_KEY and asked.steps in (["payments"], ["refunds"]):
-            if f"{asked.steps[0]}.read" not in self.token_permissions:
+        if request.secret == BOOKS_KEY and request.steps in (["payments"], ["refunds"]):
+            if f"{request.steps[0]}.read" not in self.token_permissions:
                 raise Refused(403, {"title": "Forbidden"})
-            return self._listed(asked.steps[0], [], asked, None)
-        if asked.secret != (BOOKS_KEY if asked.steps[0] in ("settlements", "balances") else self.secret):
+            return self._listed(request.steps[0], [], request, None)
+        if request.secret != (BOOKS_KEY if request.steps[0] in ("settlements", "balances") else self.secret):
             raise Refused(401, {"title": "Unauthorized Request"})
-        if asked.steps[0] == "balances":
-            return self._primary_balance(asked)
-        if asked.steps[0] == "settlements":
-            needed = {"settlements.read", *(SETTLEMENT_PERMISSIONS[part] for part in asked.steps[2:])}
+        if request.steps[0] == "balances":
+            return self._primary_balance(request)
+        if request.steps[0] == "settlements":
+            needed = {"settlements.read", *(SETTLEMENT_PERMISSIONS[part] for part in request.steps[2:])}
             if not needed <= self.token_permissions:
                 raise Refused(403, {"title": "Forbidden"})
-        return self._route(asked)
+        return self._route(request)
 
-    def _route(self, asked):
-        match asked.method, *asked.steps:
+    def _route(self, request):
+        match request.method, *request.steps:
             case "POST", "payments":
-                return self._payment(self._open(asked.sent))
+                return self._payment(self._open(request.sent))
             case "GET", "payments":
                 pages = [Payment("tr_other", _OTHER_SHOP, "expired"), *map(self._found, self.payments)]
-                return self._listed("payments", pages, asked, self._payment)
+                return self._listed("payments", pages, request, self._payment)
             case "GET", "settlements":
-                return self._listed("settlements", self.payouts, asked, self._settlement)
+                return self._listed("settlements", self.payouts, request, self._settlement)
             case "GET", "settlements", payout if payout in {known.id for known in self.payouts}:
-                return next(self._settlement(each) for each in self.payouts if each.id == payout)
+                return next(self._settlement(known) for known in self.payouts if known.id == payout)
             case "GET", "settlements", payout, part:
                 kind = _PARTS[part]
-                moved = [each for each in self.moved if (each.payout, each.kind) == (payout, kind)]
-                return self._listed(part, moved, asked, self._settled)
+                transactions = [
+                    transaction
+                    for transaction in self.moved
+                    if (transaction.payout, transaction.kind) == (payout, kind)
+                ]
+                return self._listed(part, transactions, request, self._settled)
             case "GET", "payments", payment:
                 return self._payment(self._found(payment))
             case "DELETE", "payments", payment:
-                found = self._found(payment)
-                if not self._is_cancelable(found):
+                stored = self._found(payment)
+                if not self._is_cancelable(stored):
                     raise Refused(422, {"title": "Unprocessable Entity"})
-                found.state = "canceled"
-                return self._payment(found)
+                stored.state = "canceled"
+                return self._payment(stored)
             case "POST", "payments", payment, "refunds":
                 page = self._found(payment)
-                self._refuse_duplicate(page, Decimal(asked.sent["amount"]["value"]))
-                shown = self._shown_refund(page, self._refund(page, asked.sent))
-                return shown | {"_links": self._links("self", "payment", "documentation")}
+                self._refuse_duplicate(page, Decimal(request.sent["amount"]["value"]))
+                body = self._shown_refund(page, self._refund(page, request.sent))
+                return body | {"_links": self._links("self", "payment", "documentation")}
             case "GET", "payments", payment, "refunds":
                 page = self._found(payment)
                 return self._listed(
-                    "refunds", page.refunds, asked, lambda made: self._shown_refund(page, made)
+                    "refunds", page.refunds, request, lambda refund: self._shown_refund(page, refund)
                 )
             case "DELETE", "payments", payment, "refunds", refund_id:
                 return self._cancel_refund(self._found(payment), refund_id)
@@ -212,12 +222,14 @@ class MollieDouble(Double):
                 return _PROFILE | {"id": "pfl_1", "mode": self.mode, "_links": links}
         raise Refused(404, {"title": "Not Found"})
 
-    def _primary_balance(self, asked):
+    def _primary_balance(self, request):
         if "balances.read" not in self.token_permissions:
             raise Refused(403, {"title": "Forbidden"})
-        assert ("testmode" in asked.sent) == (self.mode == "test"), "the token reads the other mode's balance"
-        if asked.steps[-1] == "transactions":
-            return self._listed("balance_transactions", self.transactions(), asked, self._transaction)
+        assert ("testmode" in request.sent) == (self.mode == "test"), (
+            "the token reads the other mode's balance"
+        )
+        if request.steps[-1] == "transactions":
+            return self._listed("balance_transactions", self.transactions(), request, self._transaction)
         return {
             "resource": "balance",
             "id": "bal_1",
@@ -231,23 +243,25 @@ class MollieDouble(Double):
             "_links": self._links("self", "documentation"),
         }
 
-    def _transaction(self, moved):
+    def _transaction(self, transaction):
         return {
             "resource": "balance-transaction",
-            "id": moved.id,
-            "type": _TYPES[moved.kind],
-            "initialAmount": _money(moved.amount, self.currency),
-            "resultAmount": _money(moved.amount - moved.fee - moved.reserve, self.currency),
+            "id": transaction.id,
+            "type": _TYPES[transaction.kind],
+            "initialAmount": _money(transaction.amount, self.currency),
+            "resultAmount": _money(transaction.amount - transaction.fee - transaction.reserve, self.currency),
             "deductionDetails": {
-                "fees": _money(-moved.fee, self.currency),
-                "reservations": _money(-moved.reserve, self.currency),
+                "fees": _money(-transaction.fee, self.currency),
+                "reservations": _money(-transaction.reserve, self.currency),
             },
-            "createdAt": datetime.fromtimestamp(moved.at_s, UTC).isoformat(),
-            "context": {_TYPES[moved.kind]: {"paymentId": moved.page.id}} if moved.page else None,
+            "createdAt": datetime.fromtimestamp(transaction.at_s, UTC).isoformat(),
+            "context": {_TYPES[transaction.kind]: {"paymentId": transaction.page.id}}
+            if transaction.page
+            else None,
         }
 
     def _cancel_refund(self, page, refund_id):
-        (refund,) = [made for made in page.refunds if made.id == refund_id]
+        (refund,) = [refund for refund in page.refunds if refund.id == refund_id]
         if refund.state not in ("queued", "pending"):
             raise Refused(422, {"title": "Unprocessable Entity"})
         refund.state = "canceled"
@@ -261,9 +275,9 @@ class MollieDouble(Double):
             raise Refused(422, {"title": "Unprocessable Entity", "field": "method"})
         if "webhookUrl" in sent and _UNREACHABLE.fullmatch(urlsplit(sent["webhookUrl"]).hostname):
             raise Refused(422, {"title": "Unprocessable Entity", "field": "webhookUrl"})
-        made = Payment(self.new_id("tr_"), sent)
-        self.payments[made.id], self._created_s[made.id] = made, self.now_s()
-        return made
+        payment = Payment(self.new_id("tr_"), sent)
+        self.payments[payment.id], self._created_s[payment.id] = payment, self.now_s()
+        return payment
 
     def _found(self, payment):
         if payment not in self.payments:
@@ -286,7 +300,9 @@ class MollieDouble(Double):
         return page.state == "open" and self.methods(page) == ["banktransfer"]
 
     def _refuse_duplicate(self, page, amount):
-        if any(made.amount == amount and self._age_s(made) < DUPLICATE_REFUND_S for made in page.refunds):
+        if any(
+            refund.amount == amount and self._age_s(refund) < DUPLICATE_REFUND_S for refund in page.refunds
+        ):
             self.duplicate_refunds += 1
             raise Refused(409, {"title": "Conflict", "detail": "A duplicate refund has been detected"})
 
@@ -298,12 +314,12 @@ class MollieDouble(Double):
         self._created_s[refund.id] = self.now_s()
         return refund
 
-    def _listed(self, name, items, asked, shown):
-        """A page of a list, and where the next one begins."""
-        page, more = self.part(items, asked.sent.get("from"), after=False)
-        following = self._link(f"{asked.path}?from={more[0].id}&limit=250") if more else None
+    def _listed(self, name, items, request, serialize):
+        """Return one page of a list, with a link to the next page."""
+        page, remaining = self.part(items, request.sent.get("from"), after=False)
+        following = self._link(f"{request.path}?from={remaining[0].id}&limit=250") if remaining else None
         links = self._links("self", "documentation") | {"previous": None, "next": following}
-        return {"count": len(page), "_embedded": {name: [shown(item) for item in page]}, "_links": links}
+        return {"count": len(page), "_embedded": {name: [serialize(item) for item in page]}, "_links": links}
 
     def _link(self, path):
         return {"href": self.url + path, "type": "application/hal+json"}
@@ -312,8 +328,10 @@ class MollieDouble(Double):
         return {name: self._link(f"/{name}") for name in names}
 
     def _settlement(self, payout):
-        fees = [each for each in self.moved if each.payout == payout.id and each.fee]
-        costs = [_cost(_money(moved.fee, payout.currency)) for moved in fees]
+        fees = [
+            transaction for transaction in self.moved if transaction.payout == payout.id and transaction.fee
+        ]
+        costs = [_cost(_money(transaction.fee, payout.currency)) for transaction in fees]
         return {
             "resource": "settlement",
             "balanceId": "bal_1",
@@ -326,26 +344,28 @@ class MollieDouble(Double):
             "periods": {"2030": {"3": {"costs": costs}}},
         }
 
-    def _settled(self, moved):
+    def _settled(self, transaction):
         """A payment, a refund or a chargeback of a settlement."""
-        currency = moved.page.sent["amount"]["currency"]
-        amount = _money(moved.refund.amount if moved.refund else _value(moved.page), currency)
-        shown = {"id": moved.id, "amount": amount, "createdAt": AT, "mode": "live"}
-        shown["settlementAmount"] = _money(moved.amount, self.account_currency or currency)
-        if moved.kind == "charge":
-            shown = self._payment(moved.page) | shown
-        elif moved.kind == "refund":
-            shown = self._shown_refund(moved.page, moved.refund) | shown | {"status": "refunded"}
+        currency = transaction.page.sent["amount"]["currency"]
+        amount = _money(
+            transaction.refund.amount if transaction.refund else _value(transaction.page), currency
+        )
+        body = {"id": transaction.id, "amount": amount, "createdAt": AT, "mode": "live"}
+        body["settlementAmount"] = _money(transaction.amount, self.account_currency or currency)
+        if transaction.kind == "charge":
+            body = self._payment(transaction.page) | body
+        elif transaction.kind == "refund":
+            body = self._shown_refund(transaction.page, transaction.refund) | body | {"status": "refunded"}
         else:
             links = self._links("self", "payment")
-            shown |= {"resource": "chargeback", "paymentId": moved.page.id, "_links": links}
-        return shown
+            body |= {"resource": "chargeback", "paymentId": transaction.page.id, "_links": links}
+        return body
 
     def _payment(self, page):
         links = {"checkout": self._link(f"/pay/{page.id}")} if page.state == "open" else {}
         if page.state == "paid" and self.mode == "test":
             links = {"changePaymentState": self._link(f"/change/{page.id}")}
-        shown = {
+        body = {
             "resource": "payment",
             "mode": self.mode,
             "profileId": "pfl_1",
@@ -363,7 +383,7 @@ class MollieDouble(Double):
             "createdAt": self._created_at(page),
             "_links": self._links("self", "dashboard") | links,
         }
-        return shown | ({"amountChargedBack": page.sent["amount"]} if page.disputed else {})
+        return body | ({"amountChargedBack": page.sent["amount"]} if page.disputed else {})
 
     def _shown_refund(self, page, refund):
         return {

@@ -1,4 +1,7 @@
-"""A double of Stripe: Checkout sessions, refunds and disputes."""
+"""A test double of Stripe's HTTP API: Checkout sessions, refunds, disputes and payouts.
+
+A `page` is the double's record of one payment and its hosted checkout page.
+"""
 
 import hashlib
 import hmac
@@ -29,7 +32,7 @@ LOCALES = {"auto", "da", "de", "en", "es", "fr", "it", "ja", "nl", "pl", "pt"}
 DISPUTE_FEE = 1500
 DISPUTE_RESPONSE_S = 10 * 86_400
 KEY, NARROW_KEY = "rk_live_1", "rk_live_narrow"
-"""The second one may not read what Stripe charged as its fee."""
+"""Two API keys. `NARROW_KEY` lacks the permission to read Stripe's fees."""
 MINUTE_S = 60
 
 
@@ -39,7 +42,7 @@ def now_ms():
 
 
 class StripeDouble(Double):
-    """Stripe. Signed events go to `endpoint`."""
+    """A fake Stripe account, which sends signed webhooks to `endpoint`."""
 
     name = "stripe"
     endpoint_status = "enabled"
@@ -74,18 +77,18 @@ class StripeDouble(Double):
         return self.now_s() >= int(page.sent["expires_at"])
 
     def pay(self, session):
-        """Somebody pays on the page; False if it is closed."""
+        """Pay on the checkout page. Return False if the session is no longer open."""
         with self.lock:
-            found = self._found(session)
-            if found.state != "open":
+            page = self._found(session)
+            if page.state != "open":
                 return False
-            found.state = "complete"
-            self.move("charge", _amount(found), _amount(found) // 50, found)
-            self._tell("checkout.session.completed", self._session(found))
+            page.state = "complete"
+            self.move("charge", _amount(page), _amount(page) // 50, page)
+            self._tell("checkout.session.completed", self._session(page))
             return True
 
     def dispute(self, session):
-        """Whoever paid wants the money back from their bank."""
+        """Open a dispute, which withdraws the amount and a fee from the balance."""
         with self.lock:
             self.payments[session].disputed = True
             self.payments[session].dispute_status = "needs_response"
@@ -94,7 +97,7 @@ class StripeDouble(Double):
             self._tell("charge.dispute.created", {"object": "dispute", "payment_intent": f"pi_{session}"})
 
     def set_dispute_status(self, session, status):
-        """No money moves, as in an inquiry."""
+        """Change a dispute's status without moving money, as in an inquiry."""
         with self.lock:
             self.payments[session].disputed, self.payments[session].dispute_status = True, status
             self._tell("charge.dispute.updated", {"object": "dispute", "payment_intent": f"pi_{session}"})
@@ -123,59 +126,69 @@ class StripeDouble(Double):
             self._tell("charge.refunded", self._intent(page, whole=False) | {"object": "charge"})
 
     def settle_refund(self, refund, state):
-        """Days later, a refund has arrived, or failed."""
+        """Set the final state of a refund, as Stripe does days later."""
         with self.lock:
-            found = next(
-                each for page in self.payments.values() for each in page.refunds if each.id == refund
+            stored = next(
+                candidate
+                for page in self.payments.values()
+                for candidate in page.refunds
+                if candidate.id == refund
             )
-            if state == "failed" and found.state != "queued":
-                self.move("refund_failure", found.amount, refund=found)
-            found.state = state
-            self._tell("refund.updated", self._refund_object(found))
+            if state == "failed" and stored.state != "queued":
+                self.move("refund_failure", stored.amount, refund=stored)
+            stored.state = state
+            self._tell("refund.updated", self._refund_object(stored))
 
-    def do(self, asked):
+    def do(self, request):
         """Answer a request."""
-        if asked.secret not in (self.secret, NARROW_KEY):
-            raise Refused(401, _error(f"Invalid API Key provided: {_masked(asked.secret)}"))
-        if asked.method == "POST" and asked.steps[0] in self.read_only_resources:
-            raise _forbidden(asked, f"rak_{asked.steps[0]}_write")
-        if asked.steps[0] in self.unreadable_resources:
-            raise _forbidden(asked, f"rak_{asked.steps[0]}_read")
-        if asked.secret == NARROW_KEY and ("expand[]" in asked.sent or asked.steps[0] == "payouts"):
-            raise _forbidden(asked, "rak_balance_read")
-        match asked.method, *asked.steps:
+        if request.secret not in (self.secret, NARROW_KEY):
+            raise Refused(401, _error(f"Invalid API Key provided: {_masked(request.secret)}"))
+        if request.method == "POST" and request.steps[0] in self.read_only_resources:
+            raise _forbidden(request, f"rak_{request.steps[0]}_write")
+        if request.steps[0] in self.unreadable_resources:
+            raise _forbidden(request, f"rak_{request.steps[0]}_read")
+        if request.secret == NARROW_KEY and ("expand[]" in request.sent or request.steps[0] == "payouts"):
+            raise _forbidden(request, "rak_balance_read")
+        match request.method, *request.steps:
             case "POST", "checkout", "sessions":
-                return self._session(self._open(asked.sent))
+                return self._session(self._open(request.sent))
             case "GET", "checkout", "sessions":
-                page, more = self.part(self.payments.values(), asked.sent.get("starting_after"), after=True)
-                shown = [self._session(each, whole="expand[]" in asked.sent) for each in page]
-                return {"data": shown, "has_more": bool(more)}
+                page, remaining = self.part(
+                    self.payments.values(), request.sent.get("starting_after"), after=True
+                )
+                sessions = [self._session(item, whole="expand[]" in request.sent) for item in page]
+                return {"data": sessions, "has_more": bool(remaining)}
             case "GET", "checkout", "sessions", session:
-                return self._session(self._found(session), whole="expand[]" in asked.sent)
+                return self._session(self._found(session), whole="expand[]" in request.sent)
             case "POST", "checkout", "sessions", session, "expire":
-                found = self._found(session)
-                if found.state != "open":
+                stored = self._found(session)
+                if stored.state != "open":
                     raise Refused(400, {"error": {"param": "session"}})
-                found.state = "expired"
-                return self._session(found)
+                stored.state = "expired"
+                return self._session(stored)
             case "POST", "refunds":
-                return self._refund_object(self._refund(asked.sent))
+                return self._refund_object(self._refund(request.sent))
             case "GET", "refunds":
-                pages = [self._of(asked.sent)] if "payment_intent" in asked.sent else self.payments.values()
+                pages = (
+                    [self._of(request.sent)] if "payment_intent" in request.sent else self.payments.values()
+                )
                 refunds = [refund for page in pages for refund in page.refunds]
-                listed, more = self.part(refunds, asked.sent.get("starting_after"), after=True)
-                return {"data": [self._refund_object(refund) for refund in listed], "has_more": bool(more)}
+                listed, remaining = self.part(refunds, request.sent.get("starting_after"), after=True)
+                return {
+                    "data": [self._refund_object(refund) for refund in listed],
+                    "has_more": bool(remaining),
+                }
             case "GET", "payment_intents", intent:
                 return self._intent(self._found(intent.removeprefix("pi_")), whole=False)
             case "GET", "account":
                 return {"id": self.account_id, "business_profile": {"name": "Acme"}}
-        return self._webhooks(asked) if asked.steps == ["webhook_endpoints"] else self._books(asked)
+        return self._webhooks(request) if request.steps == ["webhook_endpoints"] else self._books(request)
 
-    def _webhooks(self, asked):
-        if asked.method == "POST":
-            self.endpoint = asked.sent["url"]
+    def _webhooks(self, request):
+        if request.method == "POST":
+            self.endpoint = request.sent["url"]
             self.endpoint_events = [
-                event for name, event in asked.sent.items() if name.startswith("enabled_events")
+                event for name, event in request.sent.items() if name.startswith("enabled_events")
             ]
         endpoint = {
             "url": self.endpoint,
@@ -183,46 +196,56 @@ class StripeDouble(Double):
             "api_version": self.endpoint_version,
             "enabled_events": list(self.endpoint_events),
         }
-        return endpoint | {"secret": self.signing_secret} if asked.method == "POST" else {"data": [endpoint]}
+        return (
+            endpoint | {"secret": self.signing_secret} if request.method == "POST" else {"data": [endpoint]}
+        )
 
-    def _books(self, asked):
+    def _books(self, request):
         """Answer a request about payouts and disputes."""
-        match asked.method, *asked.steps:
+        match request.method, *request.steps:
             case "GET", "payment_intents" | "charges":
                 return {"data": []}
             case "GET", "payouts":
-                page, more = self.part(self.payouts, asked.sent.get("starting_after"), after=True)
-                return {"data": [_payout(each) for each in page], "has_more": bool(more)}
+                page, remaining = self.part(self.payouts, request.sent.get("starting_after"), after=True)
+                return {"data": [_payout(item) for item in page], "has_more": bool(remaining)}
             case "GET", "payouts", payout if payout in {known.id for known in self.payouts}:
-                return next(_payout(each) for each in self.payouts if each.id == payout)
+                return next(_payout(item) for item in self.payouts if item.id == payout)
             case "GET", "balance":
                 return {
                     "available": [{"amount": self.balance, "currency": self.currency.lower()}],
                     "pending": [],
                 }
-            case "GET", "balance_transactions" if "payout" not in asked.sent:
-                moved = [
+            case "GET", "balance_transactions" if "payout" not in request.sent:
+                transactions = [
                     item
                     for item in self.transactions()
-                    if item.at_s >= int(asked.sent.get("created[gte]", 0))
+                    if item.at_s >= int(request.sent.get("created[gte]", 0))
                 ]
-                page, more = self.part(moved, asked.sent.get("starting_after"), after=True)
-                return {"data": [self._moved(item, self.currency) for item in page], "has_more": bool(more)}
+                page, remaining = self.part(transactions, request.sent.get("starting_after"), after=True)
+                return {
+                    "data": [self._moved(item, self.currency) for item in page],
+                    "has_more": bool(remaining),
+                }
             case "GET", "balance_transactions":
-                payout = next(each for each in self.payouts if each.id == asked.sent["payout"])
+                payout = next(item for item in self.payouts if item.id == request.sent["payout"])
                 if not payout.automatic:
                     raise Refused(400, {"error": {"message": "Only automatic payouts can be filtered on."}})
-                moved = [each for each in self.moved if each.payout == payout.id]
-                page, more = self.part(moved, asked.sent.get("starting_after"), after=True)
-                return {"data": [self._moved(each, payout.currency) for each in page], "has_more": bool(more)}
+                transactions = [item for item in self.moved if item.payout == payout.id]
+                page, remaining = self.part(transactions, request.sent.get("starting_after"), after=True)
+                return {
+                    "data": [self._moved(item, payout.currency) for item in page],
+                    "has_more": bool(remaining),
+                }
             case "GET", "disputes":
                 return {
-                    "data": [self._dispute(self._of(asked.sent))] if "payment_intent" in asked.sent else []
+                    "data": [self._dispute(self._of(request.sent))]
+                    if "payment_intent" in request.sent
+                    else []
                 }
         raise Refused(404, {"error": {"code": "resource_missing"}})
 
     def _open(self, sent):
-        """A session, if Stripe would take its amount and times."""
+        """Create a session, after validating its parameters as Stripe does."""
         amount = int(sent["line_items[0][price_data][unit_amount]"])
         currency, left_s = _currency(sent), int(sent["expires_at"]) - self.now_s()
         methods = [name for field, name in sent.items() if field.startswith("payment_method_types")]
@@ -236,9 +259,9 @@ class StripeDouble(Double):
         }
         if param := next((name for name, is_wrong in wrong.items() if is_wrong), None):
             raise Refused(400, {"error": {"param": param}})
-        made = Payment(self.new_id(f"cs_{self.mode}_"), sent)
-        self.payments[made.id] = made
-        return made
+        payment = Payment(self.new_id(f"cs_{self.mode}_"), sent)
+        self.payments[payment.id] = payment
+        return payment
 
     def _found(self, session):
         if session not in self.payments:
@@ -260,7 +283,7 @@ class StripeDouble(Double):
 
     def _refund_object(self, refund):
         (page,) = [page for page in self.payments.values() if refund in page.refunds]
-        shown = {
+        body = {
             "id": refund.id,
             "object": "refund",
             "amount": refund.amount,
@@ -273,14 +296,16 @@ class StripeDouble(Double):
             "pending": {"pending_reason": "processing"},
             "failed": {"failure_reason": refund.failure},
         }
-        return shown | details.get(refund.state, {})
+        return body | details.get(refund.state, {})
 
     def _dispute(self, page):
-        """Its amount is in the payment's currency, and its balance transactions are in the account's."""
+        """Return a dispute, with its amount in the payment's currency and its transactions in the
+        account's.
+        """
         transactions = [
-            self._transaction(moved)
-            for moved in self.moved
-            if moved.kind.startswith("dispute") and moved.page is page
+            self._transaction(transaction)
+            for transaction in self.moved
+            if transaction.kind.startswith("dispute") and transaction.page is page
         ]
         currency = _currency(page.sent).lower()
         return {
@@ -291,9 +316,17 @@ class StripeDouble(Double):
             "evidence_details": {"due_by": page.respond_by_s},
         }
 
-    def _transaction(self, moved):
-        amounts = {"amount": moved.amount, "fee": moved.fee, "currency": self._balance_currency(moved.page)}
-        return {"id": moved.id, "created": moved.at_s, "reporting_category": moved.kind} | amounts
+    def _transaction(self, transaction):
+        amounts = {
+            "amount": transaction.amount,
+            "fee": transaction.fee,
+            "currency": self._balance_currency(transaction.page),
+        }
+        return {
+            "id": transaction.id,
+            "created": transaction.at_s,
+            "reporting_category": transaction.kind,
+        } | amounts
 
     def _balance_currency(self, page):
         return (self.account_currency or _currency(page.sent)).lower()
@@ -318,28 +351,30 @@ class StripeDouble(Double):
             else None,
         }
 
-    def _moved(self, moved, currency):
-        """A balance transaction, with what it is about."""
-        source = {"object": moved.kind}
-        if moved.refund is not None:
-            source = self._refund_object(moved.refund)
-        elif moved.kind.startswith("dispute"):
-            source = {"object": "dispute", "payment_intent": f"pi_{moved.page.id}"}
-        elif moved.page is not None:
-            source["metadata"] = self._intent(moved.page, whole=False)["metadata"]
+    def _moved(self, transaction, currency):
+        """Return a balance transaction with its `source` expanded."""
+        source = {"object": transaction.kind}
+        if transaction.refund is not None:
+            source = self._refund_object(transaction.refund)
+        elif transaction.kind.startswith("dispute"):
+            source = {"object": "dispute", "payment_intent": f"pi_{transaction.page.id}"}
+        elif transaction.page is not None:
+            source["metadata"] = self._intent(transaction.page, whole=False)["metadata"]
         return {
-            "id": moved.id,
-            "type": "adjustment" if moved.kind.startswith("dispute") else moved.kind,
-            "reporting_category": moved.kind,
-            "amount": moved.amount,
-            "fee": moved.fee,
+            "id": transaction.id,
+            "type": "adjustment" if transaction.kind.startswith("dispute") else transaction.kind,
+            "reporting_category": transaction.kind,
+            "amount": transaction.amount,
+            "fee": transaction.fee,
             "currency": currency.lower(),
-            "created": moved.at_s,
+            "created": transaction.at_s,
             "source": source,
         }
 
     def _intent(self, page, *, whole):
-        balance = next((self._transaction(moved) for moved in self.moved if moved.page is page), None)
+        balance = next(
+            (self._transaction(transaction) for transaction in self.moved if transaction.page is page), None
+        )
         charge = {"balance_transaction": balance, "disputed": page.disputed, "amount_refunded": page.refunded}
         return {
             "id": f"pi_{page.id}",
@@ -348,9 +383,8 @@ class StripeDouble(Double):
             "latest_charge": charge if whole else "ch_1",
         }
 
-    def _tell(self, kind, about):
-        """Have a signed event."""
-        body = json.dumps({"type": kind, "data": {"object": about}}).encode()
+    def _tell(self, kind, subject):
+        body = json.dumps({"type": kind, "data": {"object": subject}}).encode()
         self.happened((self.endpoint, {"stripe-signature": self.signature(body)}, body))
 
     def signature(self, body, at_s=None):
@@ -361,7 +395,7 @@ class StripeDouble(Double):
 
 
 def _error(message):
-    """Errors about the key have no code."""
+    """Return the body of an authentication or permission error, which has no `code`."""
     return {"error": {"type": "invalid_request_error", "message": message}}
 
 
@@ -369,8 +403,8 @@ def _masked(secret):
     return f"{secret[:8]}{'*' * 90}{secret[-4:]}"
 
 
-def _forbidden(asked, permission):
-    denied = f"The key '{_masked(asked.secret)}' lacks permissions on account 'acct_1Acme'."
+def _forbidden(request, permission):
+    denied = f"The key '{_masked(request.secret)}' lacks permissions on account 'acct_1Acme'."
     return Refused(403, _error(f"{denied} It needs the '{permission}' permission."))
 
 
@@ -382,13 +416,13 @@ def _amount(page):
     return int(page.sent["line_items[0][price_data][unit_amount]"])
 
 
-def _payout(found):
+def _payout(payout):
     return {
-        "id": found.id,
+        "id": payout.id,
         "status": "paid",
-        "amount": found.amount,
-        "currency": found.currency.lower(),
+        "amount": payout.amount,
+        "currency": payout.currency.lower(),
         "arrival_date": 1_900_000_000,
-        "automatic": found.automatic,
-        "reconciliation_status": "completed" if found.automatic else "not_applicable",
+        "automatic": payout.automatic,
+        "reconciliation_status": "completed" if payout.automatic else "not_applicable",
     }

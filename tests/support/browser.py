@@ -1,5 +1,4 @@
-"""A headless Chromium that tests look at pages with, driven over its debugging pipe (Chrome DevTools
-Protocol)."""
+"""Drives a headless Chromium for page tests, using the Chrome DevTools Protocol over a pipe."""
 
 from __future__ import annotations
 
@@ -44,37 +43,41 @@ KEYS = {
 }
 """Code and text of the keys that `press` knows."""
 _NAMED = """(kinds, name, group) => {
-  const text = (each) => each?.textContent.trim().split("\\n")[0];
+  const text = (node) => node?.textContent.trim().split("\\n")[0];
   const top = document.querySelector(":popover-open, dialog[open]") ?? document;
   const groups = [...top.querySelectorAll("fieldset, form, section")];
-  const place = group ? groups.find((each) => text(each.querySelector("legend, h2")) === group) : top;
-  const found = [...(place?.querySelectorAll(kinds) ?? [])].find((each) => each.checkVisibility()
-    && [each.ariaLabel, text(each), ...[...(each.labels ?? [])].map(text)].includes(name));
-  if (!found) throw new Error(`no "${name}" to see in "${group}" of ${location}`);
-  return found;
+  const place = group ? groups.find((node) => text(node.querySelector("legend, h2")) === group) : top;
+  const result = [...(place?.querySelectorAll(kinds) ?? [])].find((node) => node.checkVisibility()
+    && [node.ariaLabel, text(node), ...[...(node.labels ?? [])].map(text)].includes(name));
+  if (!result) throw new Error(`no "${name}" to see in "${group}" of ${location}`);
+  return result;
 }"""
-"""Finds an element by what people read on it or next to it, in the part of the page with this heading. An
-open menu or dialog hides the rest."""
+"""A script that finds an element by its text or label, under the heading `group`.
+
+If a menu or dialog is open, only that is searched.
+"""
 _OFF_SCREEN = """(() => {
   const closed = [...document.querySelectorAll("details:not([open])")];
   const hidden = [...document.querySelectorAll("main [hidden]")];
   const show = (is) => {
-    for (const each of closed) each.open = is;
-    for (const each of hidden) each.hidden = !is;
+    for (const node of closed) node.open = is;
+    for (const node of hidden) node.hidden = !is;
   };
   show(true);
   const width = document.documentElement.clientWidth;
-  const scrolls = (each) => each !== document.documentElement
-    && (getComputedStyle(each).overflowX !== "visible" || scrolls(each.parentElement));
-  const found = [...document.querySelectorAll("body *")].filter((each) => {
-    const { left, right, width: own } = each.getBoundingClientRect();
+  const scrolls = (node) => node !== document.documentElement
+    && (getComputedStyle(node).overflowX !== "visible" || scrolls(node.parentElement));
+  const result = [...document.querySelectorAll("body *")].filter((node) => {
+    const { left, right, width: own } = node.getBoundingClientRect();
     const off = own > 1 && (right > width + 1 || left < -1);
-    return off && each.checkVisibility() && !each.matches(".skip") && !scrolls(each.parentElement);
-  }).map((each) => `${each.outerHTML.slice(0, 150)} … ${Math.round(each.getBoundingClientRect().right)}`);
+    return off && node.checkVisibility() && !node.matches(".skip") && !scrolls(node.parentElement);
+  }).map((node) => `${node.outerHTML.slice(0, 150)} … ${Math.round(node.getBoundingClientRect().right)}`);
   show(false);
-  return found;
+  return result;
 })()"""
-"""Opens everything, and finds what is wider than the window. What scrolls inside the page may be."""
+"""A script that expands hidden content and lists elements that overflow the window, except in scrolling
+containers.
+"""
 _DAMAGED_TEXT = """document.fonts.ready.then(() => {
   const root = document.querySelector("dialog[open]") ?? document.body;
   const walker = document.createTreeWalker(root, NodeFilter.SHOW_TEXT);
@@ -136,7 +139,7 @@ class Running:
     _buffer: bytes = b""
 
     def send(self, message: dict[str, Any]) -> int:
-        """Send a message; its number."""
+        """Send a message and return its id."""
         self._number += 1
         os.write(self.to, json.dumps(message | {"id": self._number}).encode() + b"\0")
         return self._number
@@ -149,9 +152,9 @@ class Running:
     def receive(self) -> dict[str, Any]:
         """Wait for the next message."""
         while b"\0" not in self._buffer:
-            got = os.read(self.back, _READ)
-            assert got, "the browser has ended"
-            self._buffer += got
+            chunk = os.read(self.back, _READ)
+            assert chunk, "the browser has ended"
+            self._buffer += chunk
         text, _, self._buffer = self._buffer.partition(b"\0")
         message: dict[str, Any] = json.loads(text)
         return message
@@ -180,8 +183,7 @@ class Browser:
         self._ask("Page.setLifecycleEventsEnabled", {"enabled": True})
 
     async def look(self, *, width: int, dark: bool, language: str = "", height: int = 900) -> None:
-        """Give the window this width, the system this colour scheme, and the reader this language instead of
-        the system's."""
+        """Emulate a window size, a colour scheme and, optionally, a preferred language."""
         size = {"width": width, "height": height, "deviceScaleFactor": 1, "mobile": width < 600}
         scheme = {"name": "prefers-color-scheme", "value": "dark" if dark else "light"}
         await asyncio.to_thread(self._ask, "Emulation.setDeviceMetricsOverride", size)
@@ -190,11 +192,10 @@ class Browser:
         await asyncio.to_thread(self._ask, "Network.setExtraHTTPHeaders", {"headers": headers})
 
     async def live_in(self, time_zone: str) -> None:
-        """Give the reader's clock this time zone."""
         await asyncio.to_thread(self._ask, "Emulation.setTimezoneOverride", {"timezoneId": time_zone})
 
     async def shift_clock(self, by_ms: int) -> None:
-        """Make `Date.now` wrong by so much more, on this page and the following ones."""
+        """Add `by_ms` to `Date.now`, on this page and the following ones."""
         source = f"Date.now = ((now) => () => now() + {by_ms})(Date.now); 0"
         await self.run_on_new_pages(source)
         await self.run(source)
@@ -206,27 +207,33 @@ class Browser:
     async def plug_in_authenticator(self) -> None:
         """Give this tab an authenticator for passkeys, whose owner confirms everything."""
         kind = {"protocol": "ctap2", "transport": "internal", "hasResidentKey": True}
-        able = {"hasUserVerification": True, "isUserVerified": True, "automaticPresenceSimulation": True}
+        capabilities = {
+            "hasUserVerification": True,
+            "isUserVerified": True,
+            "automaticPresenceSimulation": True,
+        }
         await asyncio.to_thread(self._ask, "WebAuthn.enable", {})
-        await asyncio.to_thread(self._ask, "WebAuthn.addVirtualAuthenticator", {"options": kind | able})
+        await asyncio.to_thread(
+            self._ask, "WebAuthn.addVirtualAuthenticator", {"options": kind | capabilities}
+        )
 
     async def offline(self, away: bool) -> None:
-        """Take the network away from the page and its service workers, or give it back."""
+        """Disconnect or reconnect the network of the page and its service workers."""
         conditions = {"offline": away, "latency": 0, "downloadThroughput": -1, "uploadThroughput": -1}
 
         def run() -> None:
-            own, context = self._session, self._profile["browserContextId"]
+            tab_session, context = self._session, self._profile["browserContextId"]
             self._ask("Network.emulateNetworkConditions", conditions)
             for target in self._ask("Target.getTargets", {}, None)["targetInfos"]:
                 if target["type"] != "service_worker" or target.get("browserContextId") != context:
                     continue
-                found, worker = target["targetId"], {"targetId": target["targetId"], "flatten": True}
-                if found not in self._workers:
-                    self._workers[found] = self._ask("Target.attachToTarget", worker, None)["sessionId"]
-                self._session = self._workers[found]
+                target_id, worker = target["targetId"], {"targetId": target["targetId"], "flatten": True}
+                if target_id not in self._workers:
+                    self._workers[target_id] = self._ask("Target.attachToTarget", worker, None)["sessionId"]
+                self._session = self._workers[target_id]
                 self._ask("Network.enable", {})
                 self._ask("Network.emulateNetworkConditions", conditions)
-                self._session = own
+                self._session = tab_session
 
         await asyncio.to_thread(run)
 
@@ -235,10 +242,10 @@ class Browser:
 
         def run() -> None:
             self._events.clear()
-            # By its number, because the load of the page before may be reported late.
-            answer = self._ask("Page.navigate", {"url": url})
-            assert "errorText" not in answer, (url, answer["errorText"])
-            self._wait("Page.lifecycleEvent", loaderId=answer["loaderId"], name="load")
+            # Match the loader id, because the previous page's load event may arrive late.
+            response = self._ask("Page.navigate", {"url": url})
+            assert "errorText" not in response, (url, response["errorText"])
+            self._wait("Page.lifecycleEvent", loaderId=response["loaderId"], name="load")
 
         await asyncio.to_thread(run)
 
@@ -267,7 +274,7 @@ class Browser:
         await self.run(f'({_NAMED})("input, select, textarea", {json.dumps(label)}, "").focus()')
 
     async def click(self, name: str, group: str = "") -> None:
-        """Click what has this name and stays on the page."""
+        """Click the element with this label, without waiting for a navigation."""
         await self.run(self._click(name, group))
 
     async def follow(self, name: str, group: str = "") -> None:
@@ -303,8 +310,8 @@ class Browser:
 
     @staticmethod
     def _click(name: str, group: str, kinds: str = "a, button, summary, [type=checkbox]") -> str:
-        wanted = f"{json.dumps(kinds)}, {json.dumps(name)}, {json.dumps(group)}"
-        return f"({_NAMED})({wanted}).click()"
+        params = f"{json.dumps(kinds)}, {json.dumps(name)}, {json.dumps(group)}"
+        return f"({_NAMED})({params}).click()"
 
     async def press(self, key: str, *, leaves: bool = False) -> None:
         """Press one of `KEYS`, and wait for the next page if it leads to one."""
@@ -326,7 +333,10 @@ class Browser:
         await asyncio.to_thread(self._ask, "Browser.setPermission", refused | self._profile, None)
 
     def close(self) -> None:
-        """Close it, with all that its pages opened and stored. Chromium does not always confirm that."""
+        """Close the tab and its browser context.
+
+        Chromium does not always confirm this, so the wait is limited.
+        """
         number = self._running.send({"method": "Target.disposeBrowserContext", "params": self._profile})
         while self._running.has_message(_CLOSING_S) and self._running.receive().get("id") != number:
             pass
@@ -336,29 +346,29 @@ class Browser:
         await asyncio.to_thread(self._ask, "Input.insertText", {"text": text})
 
     async def run(self, script: str) -> Any:
-        """The value of a script, or of its promise."""
+        """Evaluate a script and return its value, awaiting it if it is a promise."""
         return await asyncio.to_thread(self._evaluate, script)
 
     async def picture(self, area: dict[str, float], quality: int) -> bytes:
         """An area of the page (`x`, `y`, `width`, `height`, and the `scale` of the result), as WebP."""
-        wanted = {"format": "webp", "quality": quality, "clip": area}
-        answer = await asyncio.to_thread(self._ask, "Page.captureScreenshot", wanted)
-        return base64.b64decode(answer["data"])
+        params = {"format": "webp", "quality": quality, "clip": area}
+        response = await asyncio.to_thread(self._ask, "Page.captureScreenshot", params)
+        return base64.b64decode(response["data"])
 
     async def violations(self) -> list[str]:
-        """What axe finds wrong with the page."""
-        found: list[str] = await self.run(
+        """Return the accessibility violations that axe-core finds on the page."""
+        violations: list[str] = await self.run(
             f"(async () => {{ if (!('axe' in window)) {{ {axe()} }}\n"
             "const { violations } = await axe.run(document, { resultTypes: ['violations'] });"
-            "return violations.flatMap((each) =>"
-            " each.nodes.map((node) => `${each.id}: ${node.html.slice(0, 200)}`)); })()"
+            "return violations.flatMap((rule) =>"
+            " rule.nodes.map((node) => `${rule.id}: ${node.html.slice(0, 200)}`)); })()"
         )
-        return found
+        return violations
 
     async def off_screen(self) -> list[str]:
-        """What of the page lies beyond the edges of the window, also in parts that open or appear later."""
-        found: list[str] = await self.run(_OFF_SCREEN)
-        return found
+        """Return the elements that overflow the window, including collapsed and hidden ones."""
+        elements: list[str] = await self.run(_OFF_SCREEN)
+        return elements
 
     async def damaged_text(self) -> list[str]:
         """The visible texts that overlap another text, or leave their frame or the window."""
@@ -366,17 +376,17 @@ class Browser:
         return faults
 
     def _evaluate(self, script: str) -> Any:
-        wanted = {"expression": script, "awaitPromise": True, "returnByValue": True, "userGesture": True}
+        params = {"expression": script, "awaitPromise": True, "returnByValue": True, "userGesture": True}
         for _ in range(_INTERRUPTIONS_MAX):
             try:
-                answer = self._ask("Runtime.evaluate", wanted)
+                response = self._ask("Runtime.evaluate", params)
                 break
             except Interrupted:
                 continue
         else:
             raise AssertionError("the page is loaded again and again")
-        assert "exceptionDetails" not in answer, answer["exceptionDetails"]
-        return answer["result"].get("value")
+        assert "exceptionDetails" not in response, response["exceptionDetails"]
+        return response["result"].get("value")
 
     def _ask(self, method: str, params: dict[str, Any], session: str | None = "") -> dict[str, Any]:
         message = {"method": method, "params": params}
@@ -384,19 +394,20 @@ class Browser:
             message["sessionId"] = self._session
         number = self._running.send(message)
         while True:
-            answer = self._next()
-            if answer.get("id") == number:
-                if "navigated" in answer.get("error", {}).get("message", ""):
+            response = self._next()
+            if response.get("id") == number:
+                if "navigated" in response.get("error", {}).get("message", ""):
                     raise Interrupted
-                assert "error" not in answer, (method, answer["error"])
-                result: dict[str, Any] = answer["result"]
+                assert "error" not in response, (method, response["error"])
+                result: dict[str, Any] = response["result"]
                 return result
-            self._events.append(answer)
+            self._events.append(response)
 
     def _wait(self, event: str, **params: str) -> None:
         """Wait for an event with these parameters."""
         while not any(
-            each.get("method") == event and params.items() <= each["params"].items() for each in self._events
+            message.get("method") == event and params.items() <= message["params"].items()
+            for message in self._events
         ):
             self._events.append(self._next())
 
@@ -404,14 +415,14 @@ class Browser:
         message = self._running.receive()
         while message.get("sessionId", self._session) != self._session:  # it is about another tab
             message = self._running.receive()
-        told = message.get("params", {})
+        params = message.get("params", {})
         match message.get("method"):
             case "Runtime.exceptionThrown":
-                self.errors.append(str(told["exceptionDetails"]))
-            case "Runtime.consoleAPICalled" if told["type"] == "error":
-                self.errors.append(str(told["args"]))
-            case "Log.entryAdded" if told["entry"]["level"] == "error":
-                self.errors.append(f"{told['entry']['text']} {told['entry'].get('url', '')}")
+                self.errors.append(str(params["exceptionDetails"]))
+            case "Runtime.consoleAPICalled" if params["type"] == "error":
+                self.errors.append(str(params["args"]))
+            case "Log.entryAdded" if params["entry"]["level"] == "error":
+                self.errors.append(f"{params['entry']['text']} {params['entry'].get('url', '')}")
         return message
 
 
@@ -424,9 +435,9 @@ def chromium() -> str:
 @contextmanager
 def _started(directory: Path, *options: str) -> Iterator[Running]:
     program = chromium()
-    theirs, send = os.pipe()
-    receive, ours = os.pipe()
-    start = [sys.executable, "-c", _START, str(theirs), str(ours), program, *OPTIONS]
+    child_read, send = os.pipe()
+    receive, child_write = os.pipe()
+    start = [sys.executable, "-c", _START, str(child_read), str(child_write), program, *OPTIONS]
     command = [
         *start,
         *options,
@@ -434,13 +445,17 @@ def _started(directory: Path, *options: str) -> Iterator[Running]:
         f"--user-data-dir={directory / 'browser'}",
         "about:blank",
     ]
-    leash = ["setpriv", "--pdeathsig", "KILL"] if shutil.which("setpriv") else []
+    die_with_parent = ["setpriv", "--pdeathsig", "KILL"] if shutil.which("setpriv") else []
     with (directory / "log").open("wb") as log:
         process = subprocess.Popen(
-            [*leash, *command], pass_fds=(theirs, ours), stdin=subprocess.DEVNULL, stdout=log, stderr=log
+            [*die_with_parent, *command],
+            pass_fds=(child_read, child_write),
+            stdin=subprocess.DEVNULL,
+            stdout=log,
+            stderr=log,
         )
-    os.close(theirs)
-    os.close(ours)
+    os.close(child_read)
+    os.close(child_write)
     try:
         yield Running(process, send, receive)
     finally:
@@ -458,7 +473,7 @@ class _Shared:
         self._running: Running | None = None
 
     def running(self) -> Running:
-        """It, started if it does not run."""
+        """Return the browser process, starting it if necessary."""
         if self._running is None or self._running.process.poll() is not None:
             self.close()
             directory = self._stack.enter_context(directory_for("browser"))
@@ -466,7 +481,6 @@ class _Shared:
         return self._running
 
     def close(self) -> None:
-        """End it, if it was started."""
         self._running = None
         self._stack.close()
 
@@ -481,7 +495,7 @@ def pytest_unconfigure() -> None:
 
 @contextmanager
 def browser(directory: Path, *options: str) -> Iterator[Browser]:
-    """A new tab of the shared browser; or of one that is started with these options, in this directory."""
+    """Open a tab in the shared browser or, if `options` are given, in a new browser in `directory`."""
     with _started(directory, *options) if options else nullcontext(_SHARED.running()) as running:
         tab = Browser(running)
         yield tab
@@ -493,7 +507,7 @@ def axe() -> str:
     """The source of axe-core, which `make clients` gets."""
     script = ["sh", str(CHECKOUT / "scripts/clients.sh"), "--where"]
     tools = Path(subprocess.run(script, check=True, capture_output=True, text=True).stdout.strip())
-    found = tools / "node_modules/axe-core/axe.min.js"
-    if not found.exists():
+    path = tools / "node_modules/axe-core/axe.min.js"
+    if not path.exists():
         unavailable("axe-core is missing (make clients gets it)")
-    return found.read_text(encoding="utf-8")
+    return path.read_text(encoding="utf-8")

@@ -1,5 +1,7 @@
-"""A relay of drand on 127.0.0.1. Its BLS signatures are real, but its key is not quicknet's, so no proof that
-it decides passes as one of drand's."""
+"""A local test double of a relay of drand, the public randomness beacon that draws use.
+
+It creates real BLS signatures with a test key, so its proofs never verify against drand's quicknet chain.
+"""
 
 from __future__ import annotations
 
@@ -48,8 +50,10 @@ class Fault(Enum):
 
 
 class DrandDouble:
-    """Rounds appear `late_ms` after quicknet's times, by `now_ms`. `fault` applies to every request.
-    `recorded` signatures are served in place of its own."""
+    """The relay's state. Rounds appear `late_ms` after their quicknet time, as measured by `now_ms`.
+
+    `fault` applies to every request. `recorded` signatures replace the generated ones.
+    """
 
     def __init__(self, url: str, now_ms: Callable[[], int]) -> None:
         self.url = url
@@ -109,7 +113,7 @@ class _Handler(BaseHTTPRequestHandler):
 
 @contextmanager
 def drand_double(now_ms: Callable[[], int] = lambda: time.time_ns() // 1_000_000) -> Iterator[DrandDouble]:
-    """It runs in a thread, so it also serves other processes while the caller's event loop is busy."""
+    """Run the double in a thread, so that it responds even while the caller's event loop is busy."""
     with ThreadingHTTPServer(("127.0.0.1", 0), _Handler) as server:
         double = server.double = DrandDouble(f"http://127.0.0.1:{server.server_port}", now_ms)
         thread = threading.Thread(target=server.serve_forever, args=(0.02,), name="drand double")

@@ -55,7 +55,7 @@ def _case(failure: str = "", weakness: str = "", lines: list[str] = LINES, **cha
 
 
 def _fitted(lines: list[str]) -> dict:
-    """A list that the proof does name, as a dishonest operator would publish it."""
+    """Return proof fields that match a tampered entry list, as a dishonest operator would publish."""
     return {"lines": lines, "entries": len(lines), "list_hash": sha256(file_of(lines).encode()).hexdigest()}
 
 
@@ -97,7 +97,7 @@ def _case_2(failure: str = "", weakness: str = "", lines=LINES_2, results=RESULT
 
 
 def _results(old: str, new: str, original: str = RESULTS) -> dict:
-    """Other results that the proof does name."""
+    """Return tampered results with a matching hash."""
     results = original.replace(old, new, 1)
     return {"results": results, "results_hash": sha256(results.encode()).hexdigest()}
 

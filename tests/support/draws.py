@@ -1,4 +1,6 @@
-"""Events with a draw, and their entries: through the API of a house, or in a partition of the domain."""
+"""Helpers that run a draw (a ticket lottery), through the platform's API or directly in a domain
+partition.
+"""
 
 from __future__ import annotations
 
@@ -26,18 +28,18 @@ SIGNATURE = "51" * 48
 
 @dataclass
 class HouseDraw:
-    """An open event with a draw. Its methods set the house's clock forward, and the worker does the rest.
+    """An open event with a draw. The methods advance the clock and wait for the draw worker.
 
-    Entries are the JSON of the response to registering, with `link` and `registration`.
+    An entry is the JSON response to registering, with `link` and `registration`.
     """
 
     house: House
     event: str
     closes_ms: int
 
-    async def request(self, name: str = "Ada", **more: Any) -> dict[str, Any]:
+    async def request(self, name: str = "Ada", **overrides: Any) -> dict[str, Any]:
         """Send the form. Before closing, the entry is unverified."""
-        response = await self.house.register(self.event, person(name, **more))
+        response = await self.house.register(self.event, person(name, **overrides))
         assert response.status_code == 201, response.text
         return response.json()
 
@@ -49,9 +51,9 @@ class HouseDraw:
         path = f"/v1/registrations/{entry['link']}/confirm"
         return await self.house.public.post(path, json={"mail_code": await self.mail_code(entry)})
 
-    async def enter(self, name: str = "Ada", **more: Any) -> dict[str, Any]:
+    async def enter(self, name: str = "Ada", **overrides: Any) -> dict[str, Any]:
         """Send the form, and confirm the address."""
-        entry = await self.request(name, **more)
+        entry = await self.request(name, **overrides)
         verified = await self.verify(entry)
         assert verified.status_code == 200, verified.text
         return entry | {"registration": verified.json()["registration"]}
@@ -79,7 +81,7 @@ class HouseDraw:
         return event
 
     async def finish(self) -> Event:
-        """Close if that is still to do, and wait until all entries are decided."""
+        """Close the draw if necessary, and wait until all entries are decided."""
         event = await self.close()
         if event.draw.awaited_round is not None:
             self.advance_clock(draw_protocol.round_time_ms(event.draw.awaited_round))
@@ -90,7 +92,7 @@ class HouseDraw:
         self.house.service.features.draw_worker.rescan()
 
     async def _until(self, condition: Any) -> Event:
-        """Also waits for the service's cache, which pages read."""
+        """Wait until the event meets `condition` in the service's cache, which pages read."""
         cache = self.house.service.base.event_cache
         async with asyncio.timeout(30):
             while not condition((await cache.find(self.event)).event):  # noqa: ASYNC110 - it has no signal
@@ -104,7 +106,7 @@ def draw_body(house: House, **terms: Any) -> dict[str, Any]:
 
 
 async def open_draw(house: House, *, beacon: bool = True, payment_days: int = 3, **changes: Any) -> HouseDraw:
-    """`changes` are fields of the event. By default it has three seats."""
+    """Open an event with a draw and, by default, three seats. `changes` overrides event fields."""
     await house.adopted()
     event = await house.open_event(draw=draw_body(house, beacon=beacon, payment_days=payment_days), **changes)
     return HouseDraw(house, event, (await house.ledger.event(event)).event.spec.draw.closes_ms)
@@ -128,15 +130,15 @@ class PartitionDraw:
         holder = 1 if actor is Actor.REGISTRANT else None
         return self.partition.ask(body, self.event, actor=actor, holder=holder)
 
-    def request(self, *categories: str, **rest: Any) -> str:
-        return self.partition.registered(self.event, *categories, **rest)
+    def request(self, *categories: str, **options: Any) -> str:
+        return self.partition.registered(self.event, *categories, **options)
 
     def verify(self, entry: str, mailbox: str = "") -> Judgement:
         contact = self.partition.registration(entry).person
         return self.ask(commands.VerifyEntry(entry, contact, mailbox or contact), Actor.REGISTRANT)
 
-    def enter(self, *categories: str, **rest: Any) -> str:
-        entry = self.request(*categories, **rest)
+    def enter(self, *categories: str, **options: Any) -> str:
+        entry = self.request(*categories, **options)
         decision = self.verify(entry).decision
         assert decision.refusal is None, decision.detail
         return entry
@@ -156,7 +158,7 @@ class PartitionDraw:
         return self.ask(commands.RevealDraw(SECRET, None if awaited is None else SIGNATURE))
 
     def finish(self) -> list[Fact]:
-        """Do whatever is left, and return the facts after the reveal."""
+        """Close, reveal and complete the draw. Return the facts that follow the reveal."""
         self.close()
         judgement, facts = self.reveal(), []
         while judgement.more:

@@ -1,4 +1,4 @@
-"""What tests need to run real engines. Those that all tests share are in shared_engines.py.
+"""Helpers for running engines (PostgreSQL, Kafka, etcd). Shared instances are in shared_engines.py.
 
 If an engine, a browser or another tool is missing, the tests that need it are skipped, and a line at the end
 names it. With VELTRIX_REQUIRE_ENGINES=1, as in CI, they fail instead. `make engines` installs the engines.
@@ -27,14 +27,14 @@ import pytest
 
 from veltrix.lab.cluster.tools import Account, EngineMissing, Tools
 
-# Under another name: Veltrix itself refuses variables of its prefix that it does not know. It stays in the
-# environment, because the workers of pytest-xdist inherit that and nothing else.
+# Rename the variable, because Veltrix rejects unknown VELTRIX_ variables. It stays in the environment so that
+# pytest-xdist workers inherit it.
 if "VELTRIX_REQUIRE_ENGINES" in os.environ:
     os.environ["TESTS_REQUIRE_ENGINES"] = os.environ.pop("VELTRIX_REQUIRE_ENGINES")
 REQUIRED = os.environ.get("TESTS_REQUIRE_ENGINES", "") not in ("", "0")
 START_S = 90.0
 PORTS = range(10_000, 15_000)
-"""Below the ports of local clusters, and those that the system gives to outgoing connections."""
+"""Ports for test servers, below those of local clusters and the ephemeral range."""
 SCRATCH_BYTES = 4 << 30
 
 _NOT_TESTED = "NOT TESTED: "
@@ -43,7 +43,7 @@ _reserved_ports: list[socket.socket] = []
 
 
 class PostgresServer(NamedTuple):
-    """Where the server is; its superuser needs no password."""
+    """The address of a PostgreSQL server, and its passwordless superuser."""
 
     host: str
     port: int
@@ -52,13 +52,13 @@ class PostgresServer(NamedTuple):
 
 @dataclass
 class Running:
-    """A process that a test started, with what it said."""
+    """A process that a test started, and its log file."""
 
     process: subprocess.Popen[bytes]
     log: Path
 
     def start_failure(self, ready: Callable[[], bool]) -> str | None:
-        """Wait until the process is ready. If it ends or takes too long, say so with the end of its log."""
+        """Wait until the process is ready. If it exits or times out, return a message with its log's tail."""
         deadline_s = time.monotonic() + START_S
         while not ready():
             exit_code = self.process.poll()
@@ -108,12 +108,12 @@ def running(
     command: Sequence[str], log: Path, end: signal.Signals = signal.SIGKILL, account: Account | None = None
 ) -> Iterator[Running]:
     """A process that ends with the block, and also with the thread that started it."""
-    leash = ["setpriv", "--pdeathsig", "KILL"] if shutil.which("setpriv") else []
+    wrapper = ["setpriv", "--pdeathsig", "KILL"] if shutil.which("setpriv") else []
     if account is not None:
-        leash = account.run(leash)  # a leash ends where the user changes
+        wrapper = account.run(wrapper)  # switching users clears the parent-death signal
     with log.open("wb") as output:
         process = subprocess.Popen(
-            [*leash, *command], stdin=subprocess.DEVNULL, stdout=output, stderr=subprocess.STDOUT
+            [*wrapper, *command], stdin=subprocess.DEVNULL, stdout=output, stderr=subprocess.STDOUT
         )
     try:
         yield Running(process, log)
@@ -137,19 +137,19 @@ def scratch() -> Path:
 @contextmanager
 def directory_for(engine: str) -> Iterator[Path]:
     """A directory that other users can enter, unlike pytest's own."""
-    made = Path(tempfile.mkdtemp(prefix=f"veltrix-test-{engine}-", dir=scratch()))
-    made.chmod(0o755)
+    directory = Path(tempfile.mkdtemp(prefix=f"veltrix-test-{engine}-", dir=scratch()))
+    directory.chmod(0o755)
     try:
-        yield made
+        yield directory
     finally:
-        shutil.rmtree(made, ignore_errors=True)
+        shutil.rmtree(directory, ignore_errors=True)
 
 
 def answers_http(url: str) -> bool:
-    """Whether something answers well there."""
+    """Return whether a GET request to `url` gets status 200."""
     try:
-        with urllib.request.urlopen(url, timeout=1) as answer:
-            return bool(answer.status == 200)
+        with urllib.request.urlopen(url, timeout=1) as response:
+            return bool(response.status == 200)
     except (urllib.error.URLError, OSError):
         return False
 
@@ -162,12 +162,12 @@ def unavailable(missing: EngineMissing | str) -> NoReturn:
 
 
 def pytest_configure() -> None:
-    """Has pytest make its directories in memory too."""
+    """Put pytest's temporary directories in `scratch()` too."""
     os.environ.setdefault("PYTEST_DEBUG_TEMPROOT", str(scratch()))
 
 
 def pytest_runtest_logreport(report: pytest.TestReport) -> None:
-    """Learns which engines were missing, whichever process ran the test."""
+    """Collect the missing engines from the skip reports of all workers."""
     if report.skipped and isinstance(report.longrepr, tuple):
         _missing.add(report.longrepr[2].partition(_NOT_TESTED)[2])
 

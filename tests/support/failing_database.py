@@ -12,7 +12,7 @@ from veltrix.ports.errors import Unavailable
 
 FAULTS = ("refuses", "hangs", "slow")
 TIMEOUT_S = 6
-"""After which the PostgreSQL adapter gives up."""
+"""The time after which the PostgreSQL adapter gives up."""
 _STORES = (
     memory.MemoryAccess,
     memory.MemoryDocuments,
@@ -26,7 +26,7 @@ _STORES = (
 
 
 class FailingDatabase:
-    """Create it before the house, and set `fault` to one of `FAULTS`."""
+    """A simulated database outage. Create it before the platform, and set `fault` to one of `FAULTS`."""
 
     def __init__(self, monkeypatch) -> None:
         self.fault = ""

@@ -8,7 +8,7 @@ from veltrix.messaging import message_sending
 
 @pytest.fixture
 def nothing_is_cached(monkeypatch):
-    """Pages may show what was true a second ago, and these tests do not wait for that."""
+    """Disable the short-lived caches of branding and series pages, so that changes show at once."""
     monkeypatch.setattr(limits, "BRANDING_FRESH_S", 0.0)
     monkeypatch.setattr(limits, "SERIES_PAGE_FRESH_S", 0.0)
 

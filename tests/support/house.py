@@ -1,4 +1,4 @@
-"""A whole house for the tests: registration over memory adapters, and processing that can be stopped."""
+"""An in-memory platform for tests: the registration service (HTTP) and a pausable processing service."""
 
 from __future__ import annotations
 
@@ -72,9 +72,9 @@ QUICK = Settings(
 )
 
 TURNS = 1_000
-"""Of other tasks, until somebody who waits leaves the core to others."""
+"""How often `until` yields to other tasks before it starts to sleep between checks."""
 POLL_S = 0.004
-"""Between requests that ask whether work is done. Without a pause, each step of the work costs a request."""
+"""The pause between polling requests. Without it, each step of background work would cost a request."""
 
 _numbers = itertools.count(1)
 
@@ -85,30 +85,29 @@ def local_today() -> date:
 
 
 def strong_key() -> str:
-    """An Idempotency-Key that the public may use; another on each call."""
+    """Return a new Idempotency-Key that is long enough for unauthenticated requests."""
     return f"key-{next(_numbers):032d}"
 
 
-def person(name: str = "Ada", seats: int = 1, category: str = "std", **more: Any) -> dict[str, Any]:
+def person(name: str = "Ada", seats: int = 1, category: str = "std", **overrides: Any) -> dict[str, Any]:
     """The body of a registration."""
     return {
         "contact": {"name": name, "email": f"{name.lower()}@example.org"},
         "seats": [{"category": category}] * seats,
-        **more,
+        **overrides,
     }
 
 
 class QuickLog(MemoryLog):
-    """A log whose readers look up often, so that processing stops at once.
+    """A log with short read waits, so that processing stops quickly.
 
-    `fault` is raised by every append; with `keeps`, after the record was appended all the same.
+    If `fault` is set, every append raises it. If `keeps` is also set, the record is stored first.
     """
 
     fault: Exception | None = None
     keeps = False
 
     async def append(self, partition: int, record: Record) -> Appended:
-        """As the log appends, unless it has a fault."""
         if self.fault is None:
             return await super().append(partition, record)
         if self.keeps:
@@ -116,15 +115,13 @@ class QuickLog(MemoryLog):
         raise self.fault
 
     async def read(self, partition: int, offset: int, max_records: int, wait_s: float) -> list[LogRecord]:
-        """As the log reads, but never waits long."""
         return await super().read(partition, offset, max_records, min(wait_s, 0.01))
 
 
 class Inside:
-    """Takes every URL for a good one but those that name this machine."""
+    """A webhook URL validator that rejects only 127.0.0.1."""
 
     async def judge(self, url: str) -> Finding | None:
-        """What is wrong with a URL."""
         return Finding(Unfit.NOT_PUBLIC, "127.0.0.1 (loopback)") if "127.0.0.1" in url else None
 
 
@@ -209,7 +206,7 @@ class House:
         self.key = ""
 
     def client(self, key: str = "", **headers: str) -> httpx.AsyncClient:
-        """A client, of an organizer where there is a key."""
+        """Return an HTTP client, authenticated if `key` is given."""
         if key:
             headers["authorization"] = f"Bearer {key}"
         transport = httpx.ASGITransport(self.service.app, raise_app_exceptions=True)
@@ -234,7 +231,7 @@ class House:
         return text
 
     async def decide(self) -> None:
-        """Begin to decide commands."""
+        """Start the processing service, which decides commands."""
         assert self._processing is None
         self._processing = ProcessingService(
             log=self.log,
@@ -282,22 +279,22 @@ class House:
             await processing.stop()
 
     async def open_event(self, **changes: Any) -> str:
-        """A new open event; its id."""
+        """Create and open an event, and return its id."""
         body = EVENT | {"slug": f"party-{next(_numbers)}"} | changes
-        made = await self.organizer.post("/v1/events", json=body)
-        assert made.status_code == 201, made.text
-        event: str = made.json()["id"]
+        created = await self.organizer.post("/v1/events", json=body)
+        assert created.status_code == 201, created.text
+        event: str = created.json()["id"]
         opened = await self.organizer.post(f"/v1/events/{event}/open")
         assert opened.status_code == 200, opened.text
         return event
 
     async def register(self, event: str, body: Any = None, **headers: str) -> httpx.Response:
-        """A registration of the public."""
-        sent = {"idempotency-key": strong_key()} | {
+        """Post an unauthenticated registration request."""
+        all_headers = {"idempotency-key": strong_key()} | {
             name.replace("_", "-"): value for name, value in headers.items()
         }
         return await self.public.post(
-            f"/v1/events/{event}/registrations", json=body or person(), headers=sent
+            f"/v1/events/{event}/registrations", json=body or person(), headers=all_headers
         )
 
 
@@ -305,7 +302,7 @@ class House:
 async def a_house(
     settings: Settings = QUICK, *, deciding: bool = True, **changes: Any
 ) -> AsyncIterator[House]:
-    """A house that is started, with an organizer who may do everything."""
+    """Run a platform whose `organizer` client has an admin API key."""
     house = House(settings, **changes)
     if deciding:
         await house.decide()
@@ -320,15 +317,15 @@ async def a_house(
 
 
 def quick(**changes: Any) -> Settings:
-    """The tests' settings with some changed."""
+    """Return the default test settings with the given overrides."""
     return replace(QUICK, **changes)
 
 
 async def until(condition: Any, timeout_s: float = 30.0) -> None:
-    """Give way to other tasks until the condition holds, and to other processes if that takes long."""
+    """Wait until the condition holds, first by yielding to other tasks and then by sleeping."""
     async with asyncio.timeout(timeout_s):
         for turn in itertools.count():
-            if condition():  # what is waited for has no event of its own
+            if condition():  # there is no event to wait for
                 return
             await asyncio.sleep(0 if turn < TURNS else POLL_S)
 
@@ -336,13 +333,13 @@ async def until(condition: Any, timeout_s: float = 30.0) -> None:
 async def notices_of(house: House) -> Counter[NoticeKind]:
     """How many mails of each kind follow from the facts so far."""
     facts = [
-        each
+        numbered
         for number in range(house.log.identity.partitions)
-        for each in await house.ledger.facts(number, 0, 1_000)
+        for numbered in await house.ledger.facts(number, 0, 1_000)
     ]
-    return Counter(told.kind for each in facts for told in addressees(each.fact))
+    return Counter(addressee.kind for numbered in facts for addressee in addressees(numbered.fact))
 
 
 def lines(text: str) -> list[Any]:
-    """NDJSON as values."""
+    """Parse newline-delimited JSON."""
     return [json.loads(line) for line in text.splitlines() if line]

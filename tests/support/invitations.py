@@ -26,7 +26,7 @@ class Host(Office):
 
     async def until(self, condition: Any) -> None:
         async with asyncio.timeout(600):
-            while not await condition():  # noqa: ASYNC110 - what is waited for has no event of its own
+            while not await condition():  # noqa: ASYNC110 - there is no event to wait for
                 await asyncio.sleep(0.5)
 
     async def preview(self, addresses: str = "", **body: Any) -> dict[str, Any]:
@@ -45,7 +45,7 @@ class Host(Office):
         return response.json()["id"]
 
     async def invite(self, addresses: str = ADA, **body: Any) -> str:
-        """Wait until the mails are delivered, and return the link of the last invitation."""
+        """Invite people, wait for the mails, and return the link of the last invitation."""
         await self.finished(await self.begin(addresses, **body))
         return (await self.listed())["items"][0]["url"].rpartition("/")[2]
 
@@ -79,11 +79,11 @@ class Host(Office):
         return (await self.house.organizer.get(f"{self.base}/invitations", params=query)).json()
 
     async def answers(self) -> dict[str, str]:
-        """By the name in the address."""
+        """Return each invitee's answer, keyed by the local part of their address."""
         return {item["email"].partition("@")[0]: item["answer"] for item in (await self.listed())["items"]}
 
-    async def accept(self, link: str, name: str = "Ada", **more: Any) -> Any:
-        return await self.house.register(self.event, person(name, invitation=link, **more))
+    async def accept(self, link: str, name: str = "Ada", **overrides: Any) -> Any:
+        return await self.house.register(self.event, person(name, invitation=link, **overrides))
 
     async def decline(self, link: str) -> Any:
         return await self.house.public.post(f"/v1/invitations/{link}/decline")
@@ -95,7 +95,7 @@ class Host(Office):
 
 @asynccontextmanager
 async def a_host(settings: Any = None, *, sending: bool = True, **changes: Any):
-    """A free event with seats for three, and notification, in simulated time."""
+    """Yield a `Host` with a free three-seat event and a notification service, in simulated time."""
     async with a_simulated_house(settings=settings or quick()) as house:
         host = Host(house, await house.open_event(**{"categories": [FREE]} | changes))
         if sending:

@@ -1,4 +1,4 @@
-"""A ledger that is only a list of facts, and the journal and its audit on top of it."""
+"""Helpers that build and audit the accounting journal on a fake ledger, which is a plain list of facts."""
 
 from __future__ import annotations
 
@@ -44,7 +44,7 @@ class FactList:
 
 
 class Observer:
-    """Remembers the orders that it was told of, or raises `error`."""
+    """A journal observer that records changed orders, or raises `error` if it is set."""
 
     def __init__(self):
         self.orders, self.error = [], None
@@ -81,7 +81,7 @@ async def audit_problems(queries, store=None, partitions=1):
 
 
 async def house_problems(house):
-    """What the audit says about the journal of a house."""
+    """Return the problems that the audit finds in a platform's journal."""
     rebookings = LegacyRebookings(house.documents, house.signer, house.entropy)
     partitions = house.log.identity.partitions
     audit = JournalAudit(house.ledger, partitions, house.journal_store, house.documents, rebookings)
@@ -123,7 +123,7 @@ class Sale:
         self.partition.ask(AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
 
     async def rows(self):
-        """The charges and entries so far, which the audit accepts."""
+        """Assert that the audit passes, and return the charges and entries so far."""
         store = MemoryJournal()
         rows = await all_rows(a_journal(self.ledger, store))
         assert await audit_problems(self.ledger, store) == []

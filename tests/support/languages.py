@@ -1,4 +1,4 @@
-"""Catalogues as translators and their tools leave them, and an installation that has its own."""
+"""Writes PO catalogues as translation tools do, and runs a copy of Veltrix that uses them."""
 
 import re
 import shutil
@@ -28,7 +28,7 @@ def translate(folder, language, translation_of):
 
 
 def pseudo_arabic(_key, english, count):
-    """Arabic letters, and each word half as long again."""
+    """Pseudo-translate a text into Arabic letters, making each word 50% longer."""
 
     def replace(match):
         word = match[0]
@@ -48,7 +48,7 @@ def round_trip(path):
 
 
 def copy_of_veltrix(directory):
-    """With the standard languages only. Returns the copy's folder of catalogues."""
+    """Copy the package with only the standard languages, and return the copy's catalogue folder."""
     others = shutil.ignore_patterns(*(f"{tag}.po" for tag in LANGUAGES if tag not in STANDARD_LANGUAGES))
     return shutil.copytree(FOLDER.parent, directory / "veltrix", ignore=others) / FOLDER.name
 

@@ -1,4 +1,4 @@
-"""Follows the list of changes, and writes to all of its sources at once."""
+"""Helpers for testing `GET /v1/changes`: a paging client, and concurrent writers of changes."""
 
 import asyncio
 from dataclasses import dataclass, field
@@ -41,7 +41,7 @@ async def dispute(house, event, payment):
 
 
 async def sell_while_reading(house, reader, events, numbers):
-    """Each number is a buyer, and a dispute that two workers report. All of them run concurrently."""
+    """Register a buyer and report a dispute twice for each number, concurrently, while `reader` pages."""
 
     async def buy(number):
         event = events[number % len(events)]
@@ -56,7 +56,7 @@ async def sell_while_reading(house, reader, events, numbers):
 
 
 async def assert_complete(house, reader, disputes):
-    """The reader has every fact of the ledger once and in order, and each of so many disputes once."""
+    """Assert that the reader received every public fact once and in order, and each dispute once."""
     changes = await reader.catch_up(house.organizer)
     for partition in range(house.log.identity.partitions):
         facts = await house.ledger.facts(partition, 0, 10_000)

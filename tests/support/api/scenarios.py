@@ -70,12 +70,12 @@ async def event_parts(walk):
 async def answer_files(walk):
     event = await walk.house.open_event(**CAMP)
     answer = (await walk("uploadAnswerFile", PDF, event=event))["answer"]
-    made = (await walk.house.register(event, family(child(consent=answer), child("Ben")))).json()[
+    created = (await walk.house.register(event, family(child(consent=answer), child("Ben")))).json()[
         "registration"
     ]
     await walk.read("getAnswerFileSummary", "downloadAnswerFiles")
-    query = {"question": "consent", "seat": made["seats"][0]["number"]}
-    await walk.read("downloadAnswerFile", query=query, ref=made["id"])
+    query = {"question": "consent", "seat": created["seats"][0]["number"]}
+    await walk.read("downloadAnswerFile", query=query, ref=created["id"])
 
 
 async def days(walk):
@@ -390,7 +390,7 @@ SCENARIOS = (
     bank_statements, bank_refunds, mail_account, legal_texts, online_payments,
     event_parts, answer_files, invitations, draws, reserved_seats,
 )  # fmt: skip
-"""Those that make changes."""
+"""The scenarios that cover the mutating operations."""
 
 
 async def queues_and_codes(walk):

@@ -1,4 +1,4 @@
-"""A house behind a real HTTP server, for clients that know nothing but its description."""
+"""Runs the in-memory platform behind a real HTTP server, for clients built from the OpenAPI description."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ START_TIMEOUT_S = 60.0
 
 @dataclass
 class Server:
-    """Where it listens, and what is there to be asked for."""
+    """The server's URL and API key, and the ids of its sample data."""
 
     url: str
     key: str
@@ -36,7 +36,7 @@ class Server:
 
 
 async def _furnish(house: House, url: str) -> Server:
-    """An open event with people in every state, in a house that is started."""
+    """Create an open event with registrations in several states, a webhook endpoint and a notice."""
     house.key = await house.new_key(*Scope)
     house.organizer = house.client(house.key)
     questions = [
@@ -51,25 +51,25 @@ async def _furnish(house: House, url: str) -> Server:
         form={"version": 1, "questions": questions},
         seats_per_registration=50,
     )
-    answers = [await house.register(event, person(f"P{number}", 2)) for number in range(8)]
-    people = [answer.json() for answer in answers]
-    for each in people[:2]:
-        await house.public.post(f"/v1/registrations/{each['link']}/confirm")
+    responses = [await house.register(event, person(f"P{number}", 2)) for number in range(8)]
+    people = [response.json() for response in responses]
+    for body in people[:2]:
+        await house.public.post(f"/v1/registrations/{body['link']}/confirm")
     late = await house.register(event, person("Late"), prefer="respond-async")
-    made = await house.organizer.post("/v1/endpoints", json={"url": "https://crm.example.org/hooks"})
-    endpoint = made.json()["endpoint"]
-    to = endpoint["id"]
-    name, now_ms = notice_id(0, 1, to, WEBHOOK), house.clock.now_ms()
-    notice = Notice(name, "acme", event, 0, 1, "event.opened", "", to, WEBHOOK, "", now_ms)
+    created = await house.organizer.post("/v1/endpoints", json={"url": "https://crm.example.org/hooks"})
+    endpoint = created.json()["endpoint"]
+    endpoint_id = endpoint["id"]
+    name, now_ms = notice_id(0, 1, endpoint_id, WEBHOOK), house.clock.now_ms()
+    notice = Notice(name, "acme", event, 0, 1, "event.opened", "", endpoint_id, WEBHOOK, "", now_ms)
     await house.notices.record(0, 0, 1, Planned([notice]))
     refused = await house.register(event, person("Many", 50) | {"form_version": 9}, prefer="respond-async")
     return Server(
         url,
         house.key,
         event,
-        [each["link"] for each in people],
-        [each["registration"]["id"] for each in people],
-        [answer.headers["location"].rpartition("/")[2] for answer in (late, refused)],
+        [body["link"] for body in people],
+        [body["registration"]["id"] for body in people],
+        [response.headers["location"].rpartition("/")[2] for response in (late, refused)],
         endpoint["id"],
         endpoint["secrets"][0]["id"],
         notice.id,
@@ -77,7 +77,7 @@ async def _furnish(house: House, url: str) -> Server:
 
 
 class _Running(threading.Thread):
-    """Serves in a loop of its own, until told to stop."""
+    """A thread that runs the server in its own event loop."""
 
     def __init__(self) -> None:
         super().__init__(name="house", daemon=True)
@@ -86,7 +86,6 @@ class _Running(threading.Thread):
         self._uvicorn: uvicorn.Server | None = None
 
     def run(self) -> None:
-        """Serve."""
         asyncio.run(self._serve())
 
     async def _serve(self) -> None:
@@ -118,12 +117,12 @@ class _Running(threading.Thread):
 
 @contextmanager
 def serving() -> Iterator[Server]:
-    """Serve a furnished house in a thread until the block ends."""
-    running = _Running()
-    running.start()
-    assert running.ready.wait(START_TIMEOUT_S), "the house did not open in time"
-    assert running.server is not None
+    """Serve a platform with sample data in a thread until the block ends."""
+    thread = _Running()
+    thread.start()
+    assert thread.ready.wait(START_TIMEOUT_S), "the server did not start in time"
+    assert thread.server is not None
     try:
-        yield running.server
+        yield thread.server
     finally:
-        running.stop()
+        thread.stop()

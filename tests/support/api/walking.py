@@ -1,4 +1,8 @@
-"""Walks through API operations in states in which they succeed. Tests decide what happens at each step."""
+"""Runs the API scenarios of `scenarios.py`.
+
+A `Walk` calls each operation in a state in which it succeeds. Tests override `Walk.visit` to add checks to
+every request.
+"""
 
 from __future__ import annotations
 
@@ -48,7 +52,7 @@ class Step:
         return self.operation.path.format_map(self.params)
 
     async def send(self, query: dict[str, Any] | None = None, **headers: str) -> httpx.Response:
-        """Send it, with further query parameters and headers."""
+        """Send the request, with additional query parameters and headers."""
         headers = {name.replace("_", "-"): value for name, value in headers.items()}
         if self.operation.keyed:
             headers["idempotency-key"] = strong_key()
@@ -88,8 +92,8 @@ class Walk:
         for name in names:
             await self._take_step(name, body, self.params | params, query or {}, public=False)
 
-    async def register(self, name, **more):
-        response = await self.house.register(self.params["event"], person(name, **more))
+    async def register(self, name, **overrides):
+        response = await self.house.register(self.params["event"], person(name, **overrides))
         self.params["ref"] = response.json()["registration"]["id"]
         return response.json()
 
@@ -115,7 +119,7 @@ def with_stripe(scenario):
 
 
 def play(scenario, create_walk=Walk) -> Walk:
-    """Run a scenario in a house of its own."""
+    """Run a scenario on a new platform."""
     walks, options = [], {"settings": _UNLIMITED, "console": ConsolePorts(MemoryMembers())}
 
     async def walk_through(house, provider):

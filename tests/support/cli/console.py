@@ -1,4 +1,4 @@
-"""Runs `veltrix` as its users do: a process of its own, with nothing of the developer's configuration."""
+"""Runs the `veltrix` command in a subprocess, isolated from the developer's configuration."""
 
 from __future__ import annotations
 
@@ -9,17 +9,17 @@ from pathlib import Path
 
 
 def environment(home: Path, **variables: str) -> dict[str, str]:
-    """What the process sees: a home of its own."""
-    kept = {
+    """Return an environment with its own home directory and no inherited Veltrix or terminal settings."""
+    inherited = {
         name: value
         for name, value in os.environ.items()
         if not name.startswith(("VELTRIX_", "XDG_", "COLUMNS", "NO_COLOR", "FORCE_COLOR"))
     }
-    return kept | {"HOME": str(home)} | variables
+    return inherited | {"HOME": str(home)} | variables
 
 
 def veltrix(home: Path, *arguments: str, **variables: str) -> subprocess.CompletedProcess[str]:
-    """`veltrix ARGUMENTS`, to its end."""
+    """Run `veltrix ARGUMENTS` and wait for it to exit."""
     return subprocess.run(
         [sys.executable, "-m", "veltrix", *arguments],
         env=environment(home, **variables),

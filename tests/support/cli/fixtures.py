@@ -1,4 +1,4 @@
-"""Running commands within the test's own process: fast, where nothing of the process itself is tested."""
+"""A fixture that runs `veltrix` commands in the test's process, which is faster than a subprocess."""
 
 import sys
 from typing import NamedTuple
@@ -10,7 +10,7 @@ from veltrix.cli import app
 
 
 class Ended(NamedTuple):
-    """How a command ended, with the names that `subprocess` has."""
+    """A command's result, with the attribute names of `subprocess.CompletedProcess`."""
 
     returncode: int
     stdout: str
@@ -19,7 +19,7 @@ class Ended(NamedTuple):
 
 @pytest.fixture
 def here(tmp_path, monkeypatch, capsys):
-    """`here(*arguments, **variables)` runs a command in this process, at home in `tmp_path`."""
+    """Return a function that runs a command with `tmp_path` as home and working directory."""
 
     def run(*arguments, **variables):
         with monkeypatch.context() as patch:

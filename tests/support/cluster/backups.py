@@ -42,13 +42,20 @@ def put_back(cluster, directory):
 
 def _postgres(cluster, program, *arguments):
     primary = cluster.leader_of(Kind.POSTGRES)
-    where = ("--host", primary.address, "--port", primary.ports["client"], "--username", SUPERUSER)
+    connection_options = (
+        "--host",
+        primary.address,
+        "--port",
+        primary.ports["client"],
+        "--username",
+        SUPERUSER,
+    )
     credentials = cluster.launcher.credentials
     login = {"PGPASSWORD": credentials.password(SUPERUSER)} if credentials else {}
-    command = [str(part) for part in (cluster.tools.postgres(program), *where, *arguments)]
+    command = [str(part) for part in (cluster.tools.postgres(program), *connection_options, *arguments)]
     subprocess.run(command, check=True, env=os.environ | login)
 
 
 def _copy(source, target):
-    """Kafka's index files are large and nearly empty, so they must stay sparse."""
+    """Copy a directory, keeping Kafka's large and nearly empty index files sparse."""
     subprocess.run(["cp", "--archive", "--sparse=always", source, target], check=True)

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
 
-COMMAND_S = 300.0  # a cluster is up within seconds, or minutes where much else goes on
+COMMAND_S = 300.0  # starting a cluster can take minutes on a busy machine
 
 
 @dataclass(frozen=True)
@@ -19,16 +19,15 @@ class Console:
     directory: Path
 
     def run(self, *arguments: str, timeout_s: float = COMMAND_S) -> subprocess.CompletedProcess[str]:
-        """Run a command."""
         command = [sys.executable, "-m", "veltrix", "cluster", *arguments, "--directory", str(self.directory)]
         return subprocess.run(command, capture_output=True, text=True, check=False, timeout=timeout_s)
 
     def ask(self, *arguments: str, code: int = 0, timeout_s: float = COMMAND_S) -> Any:
-        """What a command prints for programs; it must end with the code."""
-        ended = self.run(*arguments, "--json", timeout_s=timeout_s)
-        assert ended.returncode == code, ended.stderr
-        return json.loads(ended.stdout)
+        """Run a command with `--json`, assert its exit code and return the parsed output."""
+        result = self.run(*arguments, "--json", timeout_s=timeout_s)
+        assert result.returncode == code, result.stderr
+        return json.loads(result.stdout)
 
     def states(self, code: int) -> dict[str, str]:
         """The state of each process."""
-        return {one["name"]: one["state"] for one in self.ask("status", code=code)["processes"]}
+        return {process["name"]: process["state"] for process in self.ask("status", code=code)["processes"]}

@@ -1,4 +1,4 @@
-"""An operator who follows docs/operators/cluster.md, and the providers of mail, storage and payments."""
+"""Runs the commands of docs/operators/cluster.md on containers, with local mail, S3 and payment servers."""
 
 import asyncio
 import json
@@ -119,7 +119,7 @@ class Site:
 
 @asynccontextmanager
 async def a_site(directory, image):
-    """Everything that the guide asks for, with the machines still off."""
+    """Provide the guide's prerequisites. The machines are not booted yet."""
     public_authority = Credentials(directory / "authority")
     public_authority.create()
     write_private(directory, public_authority.issue("providers", [PUBLIC_NAME, *PROVIDERS]))

@@ -1,6 +1,7 @@
-"""Runs a cluster's processes, kills them while they work, and replaces them.
+"""Runs a cluster's processes, kills them while they work, and restarts them.
 
-Moments are counted rather than timed, so a fast machine kills as many processes as a slow one.
+A `Moment` is an opportunity for a kill. Moments are counted rather than timed, so a fast machine kills as
+many processes as a slow one.
 """
 
 from __future__ import annotations
@@ -20,7 +21,7 @@ from tests.support.cluster.running import Cluster, Process
 KINDS = ("registration", "registration", "processing", "notification", "ticker")
 VICTIMS = ("registration", "processing", "notification")
 REQUEST_S = 0.04
-"""About as long as a change takes."""
+"""The approximate duration of a mutating request."""
 
 
 class Moment(StrEnum):
@@ -30,10 +31,10 @@ class Moment(StrEnum):
 
 
 class Killer:
-    """`gaps` has the least and the most moments from one kill to the next. `kills_max` limits the kills at
-    moments that leave a lease behind, which costs half a minute each.
+    """A supervisor that kills processes at random moments.
 
-    `errors` collects the errors that processes log, and their ends that were no kill.
+    `gaps` is the minimum and maximum number of moments between kills. `kills_max` limits kills that leave a
+    lease behind, which cost half a minute each. `errors` collects logged errors and unexpected exits.
     """
 
     def __init__(
@@ -91,7 +92,7 @@ class Killer:
         self._gaps = {}
 
     def request_begins(self, server: Process) -> None:
-        """The kinds of victims take turns, in random order."""
+        """Schedule a kill during this request if one is due. Services take turns, in random order."""
         if not self._is_due(Moment.REQUEST):
             return
         self._next_kinds = self._next_kinds or self._random.sample(VICTIMS, len(VICTIMS))
@@ -106,7 +107,7 @@ class Killer:
             self._kill(server, Moment.JOB)
 
     async def provider_has_acted(self, client_port: int) -> None:
-        """The victim is the process that waits for the response at this port."""
+        """If a kill is due, kill the process that awaits the provider's response on `client_port`."""
         if self._is_due(Moment.PROVIDER):
             for process in self.running("registration"):
                 with suppress(psutil.Error):

@@ -18,20 +18,20 @@ RELEASES = {
     "0.3.0": "8dbccd07",
     "0.1.0": "c2122e2",
 }
-"""The newest first."""
+"""The commit of each release, newest first."""
 
 
 def check_out(commit, directory, *folders):
     """Write a release's source and these other folders into `directory`, and return that."""
-    done = subprocess.run(
+    result = subprocess.run(
         ["git", "archive", "--format=zip", commit, "src", *folders],
         cwd=ROOT,
         capture_output=True,
         check=False,
     )
-    if done.returncode:
+    if result.returncode:
         unavailable(f"the upgrade from {commit} needs a checkout with history: git fetch --unshallow")
-    with zipfile.ZipFile(io.BytesIO(done.stdout)) as archive:
+    with zipfile.ZipFile(io.BytesIO(result.stdout)) as archive:
         archive.extractall(directory)
     return directory
 

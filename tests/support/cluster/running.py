@@ -1,4 +1,4 @@
-"""Processes of `veltrix run` over one broker, one PostgreSQL server and one etcd member."""
+"""Starts `veltrix run` processes against one Kafka broker, one PostgreSQL server and one etcd member."""
 
 from __future__ import annotations
 
@@ -24,13 +24,13 @@ PARTITIONS = 4
 
 
 def environment(directory: Path, **changes: str) -> dict[str, str]:
-    """What a process sees: nothing of the developer's own configuration."""
-    kept = {key: value for key, value in os.environ.items() if not key.startswith("VELTRIX_")}
-    return kept | {"XDG_CONFIG_HOME": str(directory / "no-config"), "HOME": str(directory)} | changes
+    """Return an environment without the developer's Veltrix configuration."""
+    inherited = {key: value for key, value in os.environ.items() if not key.startswith("VELTRIX_")}
+    return inherited | {"XDG_CONFIG_HOME": str(directory / "no-config"), "HOME": str(directory)} | changes
 
 
 class Process:
-    """One process, as its log and its probes show it. The errors that it logs are added to `errors`."""
+    """A service process. The errors that it logs are appended to `errors`."""
 
     def __init__(
         self,
@@ -49,7 +49,7 @@ class Process:
         self._reading: asyncio.Task[None] | None = None
 
     async def begin(self) -> None:
-        """Start it; returns at once."""
+        """Start the process without waiting for it to be ready."""
         env = environment(self.cluster.directory, VELTRIX_LOGGING_FORMAT="json", **self.changes)
         command = ("run", self.kind, "--config", str(self.cluster.file))
         self.process = await veltrix(*command, env=env, one_output=True)
@@ -94,14 +94,14 @@ class Process:
         return code
 
     async def ready(self) -> dict[str, Any]:
-        """What /readyz says."""
+        """Return the status code and the checks of `/readyz`."""
         async with httpx.AsyncClient(trust_env=False, timeout=20) as client:
-            answer = await client.get(f"{self.watch}/readyz")
-            return {"code": answer.status_code, **answer.json()["checks"]}
+            response = await client.get(f"{self.watch}/readyz")
+            return {"code": response.status_code, **response.json()["checks"]}
 
 
 class Cluster:
-    """A configuration of topics, databases and keys of its own on the engines of the test run."""
+    """A cluster with its own topics, databases and etcd prefix on the test run's shared servers."""
 
     def __init__(self, directory: Path, kafka: str, postgres: PostgresServer, etcd: str, name: str) -> None:
         self.directory = directory
@@ -143,7 +143,7 @@ class Cluster:
         return asyncpg.create_pool(self._database, min_size=1, max_size=3)
 
     async def run(self, *arguments: str, **changes: str) -> tuple[int, str, str]:
-        """Run `veltrix ARGUMENTS`; (exit code, standard output, standard error)."""
+        """Run `veltrix ARGUMENTS` and return its exit code, stdout and stderr."""
         env = environment(self.directory, **changes)
         process = await veltrix(*arguments, "--config", str(self.file), env=env)
         out, err = await process.communicate()
@@ -151,11 +151,11 @@ class Cluster:
         return process.returncode, out.decode(), err.decode()
 
     async def prepare(self) -> dict[str, Any]:
-        """`veltrix cluster prepare`."""
+        """Run `veltrix cluster prepare` and return its report."""
         code, out, err = await self.run("cluster", "prepare", "--json", VELTRIX_POSTGRES_USER=self.superuser)
         assert code == 0, err
-        done: dict[str, Any] = json.loads(out)
-        return done
+        report: dict[str, Any] = json.loads(out)
+        return report
 
     async def start(self, *kinds: str, **changes: str) -> list[Process]:
         """Start processes of these kinds, all at once, with these changes of their environment."""
@@ -185,16 +185,16 @@ async def open_event(url: str, key: str, slug: str = "autumn", **changes: Any) -
     """Publish and open an event; returns its id."""
     async with httpx.AsyncClient(base_url=url, trust_env=False, timeout=30) as client:
         client.headers["authorization"] = f"Bearer {key}"
-        made = await client.post("/v1/events", json=EVENT | {"slug": slug} | changes)
-        assert made.status_code == 201, made.text
-        event = str(made.json()["id"])
+        created = await client.post("/v1/events", json=EVENT | {"slug": slug} | changes)
+        assert created.status_code == 201, created.text
+        event = str(created.json()["id"])
         opened = await client.post(f"/v1/events/{event}/open")
         assert opened.status_code == 200, opened.text
         return event
 
 
 async def register(url: str, event: str, numbers: Sequence[int], wait_s: int = 20) -> list[httpx.Response]:
-    """Register people, all at once; answers in their order."""
+    """Register people concurrently and return the responses in the same order."""
     async with httpx.AsyncClient(base_url=url, trust_env=False, timeout=40) as client:
         client.headers["prefer"] = f"wait={wait_s}"
         return await asyncio.gather(*(_register(client, event, number) for number in numbers))
@@ -210,7 +210,7 @@ async def _register(client: httpx.AsyncClient, event: str, number: int) -> httpx
 
 
 async def sound(cluster: Cluster, commands: int) -> None:
-    """The audit passes, and has seen at least so many commands."""
+    """Assert that the audit passes and covers at least `commands` commands."""
     code, out, err = await cluster.run("audit", "--json")
     assert code == 0, out + err
     report = json.loads(out)

@@ -38,8 +38,8 @@ class Selling:
 
     async def invoices(self, link):
         """The numbers of an order's invoices and credit notes."""
-        listed = await self.shop.call("GET", f"/v1/registrations/{link}/invoices", public=True)
-        return [invoice["number"] for invoice in listed["items"]]
+        page = await self.shop.call("GET", f"/v1/registrations/{link}/invoices", public=True)
+        return [invoice["number"] for invoice in page["items"]]
 
     async def until(self, condition, failure):
         """Wait for a function's result to be true."""
@@ -66,16 +66,16 @@ class Selling:
 
 
 def run_veltrix(cluster, *arguments):
-    where = ("--config", cluster.directory / "veltrix.toml")
+    options = ("--config", cluster.directory / "veltrix.toml")
     if arguments[0] == "top":
-        where = ("--directory", cluster.directory)
-    ended = subprocess.run(
-        [sys.executable, "-m", "veltrix", *arguments, "--json", *map(str, where)],
+        options = ("--directory", cluster.directory)
+    result = subprocess.run(
+        [sys.executable, "-m", "veltrix", *arguments, "--json", *map(str, options)],
         capture_output=True,
         text=True,
         check=False,
         timeout=COMMAND_S,
         env=cluster.launcher.launch(cluster.plan.of(Kind.REGISTRATION)[0]).environment,
     )
-    assert ended.stdout, ended.stderr
-    return ended.returncode, json.loads(ended.stdout)
+    assert result.stdout, result.stderr
+    return result.returncode, json.loads(result.stdout)

@@ -87,7 +87,7 @@ from veltrix.ports.vault import Vault
 
 
 class Closable(Protocol):
-    """Whatever an adapter is besides."""
+    """An adapter that can be closed."""
 
     async def close(self) -> None:
         """Close."""
@@ -98,15 +98,15 @@ class ClosableFeed(Feed, Closable, Protocol):
 
 
 class ClosableReplies(Replies, Closable, Protocol):
-    """A way back that may hold connections."""
+    """A reply channel that may hold connections."""
 
 
 class WholeLedger(Ledger, Queries, LedgerRows, Protocol):
-    """The three views of one ledger, as each adapter has them."""
+    """The three ports that every ledger adapter implements."""
 
 
 class WholeNotices(Notices, Deliveries, ActionExecutor, Protocol):
-    """The three views of notification's store, as each adapter has them."""
+    """The three ports that every adapter of the notification store implements."""
 
 
 Port = TypeVar("Port", bound=Closable)
@@ -114,12 +114,13 @@ Port = TypeVar("Port", bound=Closable)
 
 @dataclass(frozen=True)
 class Entry(Generic[Port]):
-    """How to open an adapter in a directory, and whether its state outlives a close.
+    """A description of how to open an adapter in a directory.
 
-    `engine` names a fixture of `shared_engines`, asked for only when a test needs the adapter; `open` then
-    gets its value as the option `engine`. All tests of a run share an engine: what the adapter makes there
-    has a name of its own, derived from the directory, which is the same at each reopening.
-    `own_clock`: append times are its engine's, not those of the test's clock.
+    `lasting` means that its state survives closing. `own_clock` means that append times come from its server,
+    not from the test's clock.
+
+    `engine` names a fixture of `shared_engines`, which is requested lazily and passed to `open`. All tests
+    share that server, so the adapter derives the names of its resources from the directory.
     """
 
     open: Callable[..., Awaitable[Port]]
@@ -128,7 +129,7 @@ class Entry(Generic[Port]):
     own_clock: bool = False
 
     def options(self, request: pytest.FixtureRequest) -> dict[str, Any]:
-        """What `open` needs besides a test's own options; skips the test where the engine cannot be had."""
+        """Return the extra options for `open`, or skip the test if the engine is unavailable."""
         return {"engine": request.getfixturevalue(self.engine)} if self.engine else {}
 
 
@@ -148,7 +149,7 @@ class Subject(Generic[Port]):
         return cls(entry, directory, options, await entry.open(directory, **options))
 
     async def reopen(self, **options: Any) -> Port:
-        """Close it and open it again on what it left."""
+        """Close the adapter and open it again on the same stored state."""
         await self.it.close()
         self.it = await self.entry.open(self.directory, **(self.options | options))
         return self.it
@@ -160,32 +161,31 @@ class Subject(Generic[Port]):
         return opened
 
     async def close(self) -> None:
-        """Close all."""
         for opened in (self.it, *self._opened):
             await opened.close()
 
 
 async def opened(request: pytest.FixtureRequest, directory: Path, **options: Any) -> Subject[Any]:
-    """The adapter that a parametrized fixture asks for."""
+    """Open the adapter that a parametrized fixture requests."""
     entry: Entry[Any] = request.param
     return await Subject.open(entry, directory, **entry.options(request), **options)
 
 
 def params(registry: dict[str, Entry[Any]], *, lasting: bool = False) -> list[Any]:
-    """The entries as parameters of a fixture; on request only those whose state outlives a close."""
+    """Return the entries as fixture parameters. `lasting` selects only persistent adapters."""
     return [pytest.param(entry, id=name) for name, entry in registry.items() if entry.lasting or not lasting]
 
 
 def _in_memory(make: Callable[..., Port]) -> Entry[Port]:
-    async def open_it(_: Path, **options: Any) -> Port:
+    async def open_adapter(_: Path, **options: Any) -> Port:
         return make(**options)
 
-    return Entry(open_it)
+    return Entry(open_adapter)
 
 
-def _in_file(open_it: Callable[..., Awaitable[Port]], name: str) -> Entry[Port]:
+def _in_file(open_adapter: Callable[..., Awaitable[Port]], name: str) -> Entry[Port]:
     async def open_file(directory: Path, **options: Any) -> Port:
-        return await open_it(directory / name, **options)
+        return await open_adapter(directory / name, **options)
 
     return Entry(open_file, lasting=True)
 

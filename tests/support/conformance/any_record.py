@@ -1,4 +1,4 @@
-"""Hypothesis strategies for texts in records."""
+"""Generates long texts for tests of size limits in the ledger."""
 
 from __future__ import annotations
 
@@ -7,5 +7,5 @@ from random import Random
 
 
 def letters(count: int) -> str:
-    """Letters that cannot be compressed, as an index of PostgreSQL would do with others."""
+    """Return pseudo-random letters, which a PostgreSQL index cannot compress."""
     return "".join(Random(count).choices(string.ascii_letters, k=count))

@@ -1,4 +1,7 @@
-"""Payment providers and the people who pay there: doubles of Stripe and Mollie, practice, the simulator's."""
+"""Test harnesses for the payment providers: Stripe, Mollie, test mode and the simulator.
+
+Each pairs an adapter with controls for the provider's side, such as paying or injecting a fault.
+"""
 
 from __future__ import annotations
 
@@ -15,26 +18,28 @@ from veltrix.ports.payment_provider import PaymentProvider, ProviderAccount, Pro
 
 
 class AtProvider:
-    """A provider, an account there, and what happens there without us. `fails`: it has faults.
-    `closable_methods` are methods whose payments it can close."""
+    """A provider's adapter, an account, and controls for the provider's side.
+
+    `fails` says whether faults can be injected. `closable_methods` are methods whose payments can be closed.
+    """
 
     fails = True
     closable_methods: tuple[str, ...] = ()
 
-    def __init__(self, it: PaymentProvider, secret: str = "") -> None:
-        self.it = it
+    def __init__(self, adapter: PaymentProvider, secret: str = "") -> None:
+        self.it = adapter
         self.account = ProviderAccount(secret)
 
     async def pay(self, payment: str) -> None:
-        """Somebody pays on the page."""
+        """Pay on the provider's checkout page."""
         raise NotImplementedError
 
     def disturb(self, fault: Fault) -> None:
-        """Let the next request that changes something fail like this."""
+        """Make the next mutating request fail with `fault`."""
         raise NotImplementedError
 
     def fail_refund(self, refund: str) -> None:
-        """Days later, the money of a refund comes back."""
+        """Make a refund fail after the provider has accepted it."""
         raise NotImplementedError
 
     async def close(self) -> None:
@@ -45,34 +50,29 @@ class AtProvider:
 class AtDouble(AtProvider):
     """An adapter with a double of its provider."""
 
-    def __init__(self, it: PaymentProvider, secret: str, double: Double) -> None:
-        super().__init__(it, secret)
+    def __init__(self, adapter: PaymentProvider, secret: str, double: Double) -> None:
+        super().__init__(adapter, secret)
         self.double = double
 
     @classmethod
     async def stripe(cls, _: Path) -> AtDouble:
-        """Stripe."""
         double = stripe.StripeDouble()
         return cls(Stripe(double.url), stripe.KEY, double)
 
     @classmethod
     async def mollie(cls, _: Path) -> AtDouble:
-        """Mollie."""
         double = mollie.MollieDouble()
-        at = cls(Mollie(double.url), mollie.KEY, double)
-        at.closable_methods = ("banktransfer",)
-        return at
+        harness = cls(Mollie(double.url), mollie.KEY, double)
+        harness.closable_methods = ("banktransfer",)
+        return harness
 
     async def pay(self, payment: str) -> None:
-        """Pay."""
         self.double.pay(payment)
 
     def disturb(self, fault: Fault) -> None:
-        """Fail."""
         self.double.faults.append(fault)
 
     def fail_refund(self, refund: str) -> None:
-        """Fail."""
         self.double.settle_refund(refund, "failed")
 
     async def close(self) -> None:
@@ -82,18 +82,16 @@ class AtDouble(AtProvider):
 
 
 class AtPractice(AtProvider):
-    """The provider for practice, which never fails."""
+    """The harness for the test mode provider, which never fails."""
 
     it: PracticeProvider
     fails = False
 
     @classmethod
     async def open(cls, _: Path) -> AtPractice:
-        """Open it in a house of its own."""
         return cls(House().service.base.stores.practice)
 
     async def pay(self, payment: str) -> None:
-        """Pay."""
         await self.it.end(payment, ProviderPaymentState.PAID)
 
 
@@ -104,20 +102,17 @@ class AtSimulated(AtProvider):
 
     @classmethod
     async def open(cls, _: Path) -> AtSimulated:
-        """Open it."""
         return cls(SimulatedProvider(), "key")
 
     async def pay(self, payment: str) -> None:
-        """Pay."""
         self.it.pay(self.it.pages[payment].opening.id)
 
     def disturb(self, fault: Fault) -> None:
-        """Fail before the work, or after it."""
+        """Reject the next request as busy, or execute it and lose its response."""
         if fault is Fault.BUSY:
             self.it.busy += 1
         else:
             self.it.lost += 1
 
     def fail_refund(self, refund: str) -> None:
-        """Fail."""
         self.it.fail_refund(refund)

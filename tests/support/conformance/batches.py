@@ -1,4 +1,4 @@
-"""Builds ledger changes for tests, with the code of processing or by hand."""
+"""Builds batches of ledger changes for tests, using the processing service's code or directly."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ TERM = Term(1, 1)
 
 @dataclass
 class CommandGateway:
-    """One owner of one partition: decides what it is given and commits it."""
+    """A minimal partition owner that decides commands and commits the results to a ledger."""
 
     ledger: WholeLedger
     partition: int = 0
@@ -38,7 +38,7 @@ class CommandGateway:
     asked: int = 0
 
     async def take_over(self) -> Head:
-        """Own the partition, and start where the ledger stands."""
+        """Take ownership of the partition and resume from the ledger's head."""
         head = await self.ledger.take_over(self.partition, self.term, self.owner, LOG)
         self.state = PartitionState(
             self.partition, 0, head.next_offset, head.log_time_ms, head.rules_version, head.next_seq
@@ -53,30 +53,32 @@ class CommandGateway:
         return changes
 
     async def prepare(self, *values: Envelope | bytes) -> Changes:
-        """Decide records in one batch."""
+        """Decide records in one batch without committing it."""
         records = [
             LogRecord(offset, self.now_ms, value if isinstance(value, bytes) else encode_command(value))
             for offset, value in enumerate(values, self.state.next_offset)
         ]
         entries = read_entries(records)
-        assert len(entries) == len(records), "a change of an event stands first in its batch"
+        assert len(entries) == len(records), "a command that changes an event must be first in its batch"
         await load_state(self.state, entries, self.ledger)
         return decide_batch(self.state, entries, self.term, {}).changes
 
-    def ask(self, body: Command, event: str = "", actor: Actor = Actor.ORGANIZER, **rest: Any) -> Envelope:
-        """A command under a key of its own."""
+    def ask(
+        self, body: Command, event: str = "", actor: Actor = Actor.ORGANIZER, **overrides: Any
+    ) -> Envelope:
+        """Wrap a command in an envelope with a new command id."""
         self.asked += 1
         identity = command_id([str(self.partition), self.owner, str(self.asked)])
-        return Envelope(identity, ORGANIZER, event, body, actor, self.now_ms, "f", **rest)
+        return Envelope(identity, ORGANIZER, event, body, actor, self.now_ms, "f", **overrides)
 
     def register(self, event: str, person: str | None = None, *categories: str) -> Envelope:
-        """Somebody asks for seats, as a new person unless one is named."""
+        """Return a `Register` command, for a new person unless one is named."""
         envelope = self.ask(OpenEvent(), event)
         body = Register(person or f"person-{self.asked}", sealed(envelope.id), categories or ("std",), 1)
         return replace(envelope, body=body)
 
     async def create(self, spec: EventSpec | None = None) -> str:
-        """An open event."""
+        """Create and open an event, and return its id."""
         changes = await self.decide(self.ask(CreateEvent(spec or event_spec(), "key_hash")))
         assert changes.decisions[0].refusal is None, changes.decisions[0].detail
         event = changes.decisions[0].event
@@ -84,17 +86,17 @@ class CommandGateway:
         return event
 
     async def registered(self, event: str, person: str | None = None, *categories: str) -> Registration:
-        """A registration as decided."""
+        """Decide and commit a `Register` command, and return the registration."""
         changes = await self.decide(self.register(event, person, *categories))
         (registration,) = changes.registrations
         return registration
 
 
-async def gateway(ledger: WholeLedger, partition: int = 0, **rest: Any) -> CommandGateway:
-    """A desk that owns its partition."""
-    made = CommandGateway(ledger, partition, **rest)
-    await made.take_over()
-    return made
+async def gateway(ledger: WholeLedger, partition: int = 0, **overrides: Any) -> CommandGateway:
+    """Return a `CommandGateway` that has taken over its partition."""
+    owner = CommandGateway(ledger, partition, **overrides)
+    await owner.take_over()
+    return owner
 
 
 async def rows(ledger: WholeLedger, *tables: str) -> list[tuple[str, tuple[object, ...]]]:
@@ -102,8 +104,8 @@ async def rows(ledger: WholeLedger, *tables: str) -> list[tuple[str, tuple[objec
     return [row async for row in ledger.rows() if not tables or row[0] in tables]
 
 
-def by_hand(gateway: CommandGateway, *decisions: Decision, **rest: Any) -> Changes:
-    """Changes that no decider made: what a defect might ask of the ledger."""
+def by_hand(gateway: CommandGateway, *decisions: Decision, **overrides: Any) -> Changes:
+    """Build changes without applying the rules, to simulate a bug in processing."""
     state = gateway.state
     return Changes(
         partition=gateway.partition,
@@ -112,23 +114,23 @@ def by_hand(gateway: CommandGateway, *decisions: Decision, **rest: Any) -> Chang
         new_offset=state.next_offset + len(decisions),
         log_time_ms=state.log_time_ms,
         rules_version=state.rules_version,
-        next_seq=state.next_seq + len(rest.get("facts", ())),
+        next_seq=state.next_seq + len(overrides.get("facts", ())),
         last_hash="by hand",
         decisions=list(decisions),
-        **rest,
+        **overrides,
     )
 
 
 def in_batches(log: Iterable[tuple[Envelope, int]], sizes: Iterable[int]) -> list[list[LogRecord]]:
-    """A partition's log cut into batches of these sizes, over and over."""
+    """Split a partition's log into batches, cycling through `sizes`."""
     records = [
         LogRecord(offset, append_ms, encode_command(envelope))
         for offset, (envelope, append_ms) in enumerate(log)
     ]
-    cut: list[list[LogRecord]] = []
-    wanted = list(sizes)
+    batches: list[list[LogRecord]] = []
+    batch_sizes = list(sizes)
     while records:
-        size = wanted[len(cut) % len(wanted)]
-        cut.append(records[:size])
+        size = batch_sizes[len(batches) % len(batch_sizes)]
+        batches.append(records[:size])
         records = records[size:]
-    return cut
+    return batches

@@ -27,7 +27,7 @@ _SIGNS = x509.KeyUsage(
 
 
 class Authority:
-    """Signs certificates; writes all that it makes into a directory."""
+    """A certificate authority that writes its certificates and keys into a directory."""
 
     def __init__(self, directory: Path, name: str = "authority") -> None:
         self._directory = directory
@@ -43,7 +43,10 @@ class Authority:
         self._write(self.file_without_key_usage, plain.sign(self._key, hashes.SHA256()))
 
     def issue(self, name: str, *hosts: str) -> tuple[Path, Path]:
-        """A certificate for 127.0.0.1 and `hosts`, for servers and clients; its file and its key's."""
+        """Issue a server and client certificate for 127.0.0.1 and `hosts`.
+
+        Return the certificate and key files.
+        """
         key = ec.generate_private_key(ec.SECP256R1())
         subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, name)])
         address = x509.SubjectAlternativeName(

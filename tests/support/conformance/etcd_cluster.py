@@ -1,4 +1,4 @@
-"""Three real members of etcd, for tests that stop, pause and cut them."""
+"""Runs a real etcd cluster, for tests that kill, pause or disconnect its members."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from veltrix.ops.cluster_files.etcd import EtcdMember
 
 @dataclass
 class EtcdCluster:
-    """Members by index; what is paused or dead at the end is ended all the same."""
+    """The processes of an etcd cluster, addressed by index. `stack` stops them at the end, even if paused."""
 
     tools: Tools
     members: list[EtcdMember]
@@ -34,11 +34,11 @@ class EtcdCluster:
 
     @property
     def endpoints(self) -> tuple[str, ...]:
-        """Where the clients' doors are."""
+        """The members' client addresses."""
         return tuple(member.address for member in self.members)
 
     def start(self, *indexes: int) -> None:
-        """Start members, on the data that they have."""
+        """Start the given members, or all members, on their existing data."""
         for index in indexes or range(len(self.members)):
             command = start_command(self.tools, self.members[index], self.members, "veltrix-tests")
             command = [self._secured(argument) for argument in command]
@@ -51,24 +51,23 @@ class EtcdCluster:
         return argument.replace("http://", "https://") if secured else argument
 
     def ctl(self, *arguments: str, endpoint: int | None = None, check: bool = True) -> str:
-        """What etcdctl answers; as root where there are users."""
-        chosen = self.endpoints if endpoint is None else (self.endpoints[endpoint],)
-        done = subprocess.run(
-            [str(self.tools.etcdctl()), f"--endpoints={','.join(chosen)}", *self.ctl_extra, *arguments],
+        """Run etcdctl and return its output."""
+        endpoints = self.endpoints if endpoint is None else (self.endpoints[endpoint],)
+        result = subprocess.run(
+            [str(self.tools.etcdctl()), f"--endpoints={','.join(endpoints)}", *self.ctl_extra, *arguments],
             env=os.environ | {"ETCDCTL_API": "3"},
             capture_output=True,
             text=True,
             check=check,
         )
-        return done.stdout
+        return result.stdout
 
     def wait(self) -> None:
-        """Until every member answers."""
+        """Wait until every member is healthy."""
         for index, process in self.processes.items():
             process.wait_until(partial(self.answers, index), f"etcd {index}")
 
     def answers(self, index: int) -> bool:
-        """Whether a member knows its leader."""
         return answers_http(f"http://{self.members[index].address}/health")
 
     def leader(self) -> int:
@@ -77,8 +76,8 @@ class EtcdCluster:
         while time.monotonic() < deadline_s:
             for index in self.processes:
                 status = self.ctl("endpoint", "status", "--write-out=json", endpoint=index, check=False)
-                for each in json.loads(status or "[]"):
-                    if each["Status"]["leader"] == each["Status"]["header"]["member_id"]:
+                for report in json.loads(status or "[]"):
+                    if report["Status"]["leader"] == report["Status"]["header"]["member_id"]:
                         return index
         raise AssertionError("there is no leader")
 
@@ -88,7 +87,7 @@ class EtcdCluster:
             self.processes[index].process.send_signal(number)
 
     def kill(self, *indexes: int) -> None:
-        """End members at once."""
+        """Kill the given members, or all members, and wait for them to exit."""
         self.signal(signal.SIGKILL, *indexes)
         for index in indexes or tuple(self.processes):
             self.processes.pop(index).process.wait()
@@ -96,7 +95,7 @@ class EtcdCluster:
 
 @contextmanager
 def etcd_cluster(tools: Tools, size: int = 3, extra: Sequence[str] = ()) -> Iterator[EtcdCluster]:
-    """Members that run and agree."""
+    """Start a cluster. Without `extra` arguments, also wait until it is healthy."""
     with directory_for("etcd-cluster") as directory, ExitStack() as stack:
         members = []
         for index in range(size):

@@ -1,6 +1,6 @@
-"""A process that owns what it can and says so on standard output, a line each; for tests that stop it.
+"""A script that acquires resources through etcd and prints each ownership change as a JSON line.
 
-python tests/support/conformance/etcd_member.py PREFIX GROUP ENDPOINTS RESOURCE…
+Tests pause or kill it. Usage: python etcd_member.py PREFIX GROUP ENDPOINTS RESOURCE…
 """
 
 from __future__ import annotations
@@ -12,14 +12,13 @@ import sys
 from veltrix.adapters.etcd import EtcdClient, EtcdCoordinator, EtcdSettings
 
 
-def say(what: str, resource: str, term: object = "") -> None:
-    """One line for whoever started this."""
-    sys.stdout.write(json.dumps([what, resource, str(term)]) + "\n")
+def say(change: str, resource: str, term: object = "") -> None:
+    sys.stdout.write(json.dumps([change, resource, str(term)]) + "\n")
     sys.stdout.flush()
 
 
 async def own(coordinator: EtcdCoordinator, resource: str) -> None:
-    """Own a resource again and again."""
+    """Acquire a resource, and acquire it again whenever it is lost."""
     while True:
         grant = await coordinator.acquire(resource)
         say("owns", resource, grant.term)
@@ -29,7 +28,6 @@ async def own(coordinator: EtcdCoordinator, resource: str) -> None:
 
 
 async def main(prefix: str, group: str, endpoints: str, resources: list[str]) -> None:
-    """Until killed."""
     client = await EtcdClient.open(EtcdSettings(tuple(endpoints.split(",")), prefix=prefix))
     coordinator = await EtcdCoordinator.open(client, group=group)
     say("joined", coordinator.member)

@@ -12,22 +12,21 @@ from veltrix.ports.feed import Published, Reply
 
 
 def fact(seq: int) -> NumberedFact:
-    """A fact of a sequence number."""
     return NumberedFact(0, seq, seq, f"cmd_{seq}", 0, "", Fact(FactKind.PERSON_ERASED, "evt", "org"))
 
 
 def reply(offset: int) -> Reply:
-    """A reply about an offset."""
+    """Return a reply that accepts the command at `offset`."""
     return Reply(Decision(0, offset, Outcome.ACCEPTED, 0, 1), None)
 
 
 async def take(batches: Any, count: int) -> list[Published]:
-    """The next so many batches."""
+    """Return the next `count` batches of a subscription."""
     return [await anext(batches) for _ in range(count)]
 
 
 class Listener:
-    """Collects replies, and says when so many have come."""
+    """A callback that collects replies."""
 
     def __init__(self) -> None:
         self.got: list[Reply] = []
@@ -38,7 +37,7 @@ class Listener:
         self._more.set()
 
     async def has(self, count: int) -> list[Reply]:
-        """What has come, once it is that much."""
+        """Wait for at least `count` replies, and return all replies received."""
         async with asyncio.timeout(10):
             while len(self.got) < count:
                 self._more.clear()

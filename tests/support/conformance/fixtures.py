@@ -1,4 +1,7 @@
-"""One fixture for each port: its tests run once for every adapter in the registry."""
+"""One fixture per port, parametrized over all adapters in `adapters.py`.
+
+The `lasting_` fixtures include only adapters whose state survives closing.
+"""
 
 from __future__ import annotations
 
@@ -52,12 +55,12 @@ from veltrix.ports.vault import Vault
 
 @pytest.fixture
 def _asyncio_loop_factory(request: pytest.FixtureRequest) -> Callable[[], AbstractEventLoop] | None:
-    """The loop of a test: the simulated one where its adapter is, asyncio's own for all others.
+    """Select the simulated event loop for simulated adapters, and asyncio's default for all others.
 
-    pytest-asyncio's own hook would run every test on every loop; this is the fixture that the hook sets.
+    pytest-asyncio's hook would run every test on every loop, so this overrides the fixture that it sets.
     """
-    given: dict[str, Any] = getattr(getattr(request.node, "callspec", None), "params", {})
-    simulated = any(isinstance(value, Entry) and value.engine == ENGINE for value in given.values())
+    parameters: dict[str, Any] = getattr(getattr(request.node, "callspec", None), "params", {})
+    simulated = any(isinstance(value, Entry) and value.engine == ENGINE for value in parameters.values())
     return simulated_loop if simulated else None
 
 
@@ -83,7 +86,7 @@ async def log(request, tmp_path: Path, clock: ManualClock) -> AsyncIterator[Subj
 
 @pytest.fixture(params=params(LOGS, lasting=True))
 async def lasting_log(request, tmp_path: Path) -> AsyncIterator[Subject[Log]]:
-    """A log of two partitions that outlives a close."""
+    """A persistent log of two partitions."""
     subject = await opened(request, tmp_path, partitions=2)
     yield subject
     await subject.close()
@@ -91,7 +94,6 @@ async def lasting_log(request, tmp_path: Path) -> AsyncIterator[Subject[Log]]:
 
 @pytest.fixture(params=params(LEDGERS))
 async def ledger(request, tmp_path: Path, clock: ManualClock) -> AsyncIterator[Subject[WholeLedger]]:
-    """A ledger."""
     subject = await opened(request, tmp_path, clock=clock)
     yield subject
     await subject.close()
@@ -99,7 +101,6 @@ async def ledger(request, tmp_path: Path, clock: ManualClock) -> AsyncIterator[S
 
 @pytest.fixture(params=params(LEDGERS, lasting=True))
 async def lasting_ledger(request, tmp_path: Path) -> AsyncIterator[Subject[WholeLedger]]:
-    """A ledger that outlives a close."""
     subject = await opened(request, tmp_path)
     yield subject
     await subject.close()
@@ -107,7 +108,6 @@ async def lasting_ledger(request, tmp_path: Path) -> AsyncIterator[Subject[Whole
 
 @pytest.fixture(params=params(VAULTS))
 async def vault(request, tmp_path: Path) -> AsyncIterator[Subject[Vault]]:
-    """A vault."""
     subject = await opened(request, tmp_path)
     yield subject
     await subject.close()
@@ -115,7 +115,6 @@ async def vault(request, tmp_path: Path) -> AsyncIterator[Subject[Vault]]:
 
 @pytest.fixture(params=params(VAULTS, lasting=True))
 async def lasting_vault(request, tmp_path: Path) -> AsyncIterator[Subject[Vault]]:
-    """A vault that outlives a close."""
     subject = await opened(request, tmp_path)
     yield subject
     await subject.close()
@@ -123,7 +122,6 @@ async def lasting_vault(request, tmp_path: Path) -> AsyncIterator[Subject[Vault]
 
 @pytest.fixture(params=params(COORDINATORS))
 async def coordinator(request, tmp_path: Path) -> AsyncIterator[Subject[Coordinator]]:
-    """A coordinator."""
     subject = await opened(request, tmp_path)
     yield subject
     await subject.close()
@@ -131,7 +129,6 @@ async def coordinator(request, tmp_path: Path) -> AsyncIterator[Subject[Coordina
 
 @pytest.fixture(params=params(CLUSTER_SETTINGS))
 async def cluster_settings(request, tmp_path: Path) -> AsyncIterator[Subject[ClusterSettings]]:
-    """The settings of a cluster."""
     subject = await opened(request, tmp_path)
     yield subject
     await subject.close()
@@ -139,7 +136,6 @@ async def cluster_settings(request, tmp_path: Path) -> AsyncIterator[Subject[Clu
 
 @pytest.fixture(params=params(COORDINATORS, lasting=True))
 async def lasting_coordinator(request, tmp_path: Path) -> AsyncIterator[Subject[Coordinator]]:
-    """A coordinator whose terms outlive a close."""
     subject = await opened(request, tmp_path)
     yield subject
     await subject.close()
@@ -147,7 +143,6 @@ async def lasting_coordinator(request, tmp_path: Path) -> AsyncIterator[Subject[
 
 @pytest.fixture(params=params(NOTICES))
 async def notices(request, tmp_path: Path) -> AsyncIterator[Subject[Notices]]:
-    """A store of notices."""
     subject = await opened(request, tmp_path)
     yield subject
     await subject.close()
@@ -155,7 +150,6 @@ async def notices(request, tmp_path: Path) -> AsyncIterator[Subject[Notices]]:
 
 @pytest.fixture(params=params(NOTICES, lasting=True))
 async def lasting_notices(request, tmp_path: Path) -> AsyncIterator[Subject[Notices]]:
-    """A store of notices that outlives a close."""
     subject = await opened(request, tmp_path)
     yield subject
     await subject.close()
@@ -163,7 +157,7 @@ async def lasting_notices(request, tmp_path: Path) -> AsyncIterator[Subject[Noti
 
 @pytest.fixture(params=params(DELIVERIES))
 async def deliveries(request, tmp_path: Path) -> AsyncIterator[Subject[WholeNotices]]:
-    """A store of notices, as operators have it too."""
+    """A notice store that also implements the delivery queries and admin actions."""
     subject = await opened(request, tmp_path)
     yield subject
     await subject.close()
@@ -171,7 +165,6 @@ async def deliveries(request, tmp_path: Path) -> AsyncIterator[Subject[WholeNoti
 
 @pytest.fixture(params=params(DELIVERIES, lasting=True))
 async def lasting_deliveries(request, tmp_path: Path) -> AsyncIterator[Subject[WholeNotices]]:
-    """The same, outliving a close."""
     subject = await opened(request, tmp_path)
     yield subject
     await subject.close()
@@ -179,7 +172,6 @@ async def lasting_deliveries(request, tmp_path: Path) -> AsyncIterator[Subject[W
 
 @pytest.fixture(params=params(OUTREACH))
 async def notification_settings(request, tmp_path: Path) -> AsyncIterator[Subject[NotificationSettingsStore]]:
-    """A store of what organizers chose."""
     subject = await opened(request, tmp_path)
     yield subject
     await subject.close()
@@ -187,7 +179,7 @@ async def notification_settings(request, tmp_path: Path) -> AsyncIterator[Subjec
 
 @pytest.fixture(params=params(OUTREACH, lasting=True))
 async def lasting_outreach(request, tmp_path: Path) -> AsyncIterator[Subject[NotificationSettingsStore]]:
-    """The same, outliving a close."""
+    """A persistent store of notification settings."""
     subject = await opened(request, tmp_path)
     yield subject
     await subject.close()
@@ -203,7 +195,6 @@ async def access(request, tmp_path: Path) -> AsyncIterator[Subject[Access]]:
 
 @pytest.fixture(params=params(ACCESS, lasting=True))
 async def lasting_access(request, tmp_path: Path) -> AsyncIterator[Subject[Access]]:
-    """A store of API keys that outlives a close."""
     subject = await opened(request, tmp_path)
     yield subject
     await subject.close()
@@ -211,7 +202,6 @@ async def lasting_access(request, tmp_path: Path) -> AsyncIterator[Subject[Acces
 
 @pytest.fixture(params=params(DOCUMENTS))
 async def documents(request, tmp_path: Path) -> AsyncIterator[Subject[Documents]]:
-    """A store of documents."""
     subject = await opened(request, tmp_path)
     yield subject
     await subject.close()
@@ -226,7 +216,6 @@ async def journal_store(request, tmp_path: Path) -> AsyncIterator[Subject[Journa
 
 @pytest.fixture(params=params(MEMBERS))
 async def members(request, tmp_path: Path) -> AsyncIterator[Subject[Members]]:
-    """A store of members."""
     subject = await opened(request, tmp_path)
     yield subject
     await subject.close()
@@ -234,7 +223,7 @@ async def members(request, tmp_path: Path) -> AsyncIterator[Subject[Members]]:
 
 @pytest.fixture(params=params(CHANNELS))
 async def channel(request, tmp_path: Path) -> AsyncIterator[Subject[MailTransport]]:
-    """A channel that carries mail, and whose other side accepts it."""
+    """A mail transport whose destination accepts mail."""
     subject = await opened(request, tmp_path)
     yield subject
     await subject.close()
@@ -242,7 +231,6 @@ async def channel(request, tmp_path: Path) -> AsyncIterator[Subject[MailTranspor
 
 @pytest.fixture(params=params(FEEDS))
 async def feed(request, tmp_path: Path) -> AsyncIterator[Feed]:
-    """A feed."""
     subject = await opened(request, tmp_path)
     yield subject.it
     await subject.close()
@@ -250,7 +238,7 @@ async def feed(request, tmp_path: Path) -> AsyncIterator[Feed]:
 
 @pytest.fixture(params=params(REPLIES))
 async def replies(request, tmp_path: Path) -> AsyncIterator[Replies]:
-    """The way back."""
+    """A channel that returns decisions to the process that submitted the commands."""
     subject = await opened(request, tmp_path)
     yield subject.it
     await subject.close()
@@ -258,7 +246,7 @@ async def replies(request, tmp_path: Path) -> AsyncIterator[Replies]:
 
 @pytest.fixture(params=params(PAYMENT_PROVIDERS))
 async def payment_provider(request, tmp_path: Path) -> AsyncIterator[Subject[AtProvider]]:
-    """A payment provider, with people who pay there."""
+    """A payment provider's adapter in its test harness."""
     subject = await opened(request, tmp_path)
     yield subject
     await subject.close()

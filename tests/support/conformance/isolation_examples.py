@@ -1,4 +1,4 @@
-"""Limits and input for isolated tasks."""
+"""Resource limits and input for tests of tasks that run in an isolated subprocess."""
 
 from __future__ import annotations
 
@@ -8,6 +8,6 @@ LIMITS = Limits(memory_bytes=256 * 1024**2, file_bytes=8 * 1024**2, cpu_s=20, to
 
 
 async def content(*chunks):
-    """Chunks as they are sent."""
+    """Yield the chunks as an asynchronous stream."""
     for chunk in chunks:
         yield chunk

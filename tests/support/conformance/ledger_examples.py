@@ -1,4 +1,4 @@
-"""Decisions, for tests of ledgers."""
+"""Builds decisions (the stored outcomes of commands) for ledger tests."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from tests.support.conformance.batches import CommandGateway
 from veltrix.domain.outcomes import Decision, Outcome
 
 
-def decision(at: CommandGateway, ahead: int = 0, **fields: Any) -> Decision:
-    """A decision at the next offset, or one ahead of it."""
-    offset = at.state.next_offset + ahead
-    return Decision(at.partition, offset, Outcome.ACCEPTED, at.state.log_time_ms, 1, **fields)
+def decision(owner: CommandGateway, ahead: int = 0, **fields: Any) -> Decision:
+    """Return an accepted decision at the partition's next offset plus `ahead`."""
+    offset = owner.state.next_offset + ahead
+    return Decision(owner.partition, offset, Outcome.ACCEPTED, owner.state.log_time_ms, 1, **fields)

@@ -1,4 +1,4 @@
-"""Records, for tests of logs."""
+"""Helpers that build and read records, for tests of the command log."""
 
 from __future__ import annotations
 
@@ -12,5 +12,5 @@ def records(count: int, start: int = 0) -> list[Record]:
 
 async def values(log: Log, partition: int = 0, offset: int = 0) -> list[bytes]:
     """All values from an offset on."""
-    found = await log.read(partition, offset, 10_000, 0)
-    return [record.value for record in found]
+    page = await log.read(partition, offset, 10_000, 0)
+    return [record.value for record in page]

@@ -1,4 +1,4 @@
-"""Notices and results, for tests of notice stores."""
+"""Builders of notices (queued mails and webhooks) and results, for tests of notice stores."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ OUTCOMES = {
 
 
 def notice(seq: int, recipient: str = "anna", created_ms: int = 100, event: str = "evt") -> Notice:
-    """The notice of a fact to somebody, about a registration of its own."""
+    """Return a mail notice for fact `seq`. Each notice is about a different registration."""
     return Notice(
         notice_id(0, seq, recipient, "email"),
         "org",
@@ -40,12 +40,12 @@ def notice(seq: int, recipient: str = "anna", created_ms: int = 100, event: str 
 
 
 def result(claimed: Claimed, status: NoticeStatus, next_ms: int | None = None, detail: str = "") -> Result:
-    """How an attempt ended."""
+    """Return the result of a delivery attempt that leaves the notice in `status`."""
     outcome = OUTCOMES.get(status, Sent.REFUSED)
     return Result(claimed.notice.id, claimed.fence, status, detail, 500, next_ms, outcome)
 
 
 async def plan(store: Notices, *notices: Notice) -> None:
-    """Record these as what the next fact leads to."""
-    at = await store.position(0)
-    await store.record(0, at, at + 1, Planned(list(notices)))
+    """Store the notices and advance partition 0 by one fact."""
+    position = await store.position(0)
+    await store.record(0, position, position + 1, Planned(list(notices)))

@@ -9,7 +9,7 @@ from veltrix.adapters.etcd import EtcdClient, EtcdClusterSettings, EtcdCoordinat
 
 
 def settings_in(directory: Path, engine: str) -> EtcdSettings:
-    """The same keys for the same directory, and no others."""
+    """Return etcd settings with a key prefix that is derived from the directory."""
     return EtcdSettings((engine,), prefix=f"/tests/{sha256(str(directory).encode()).hexdigest()[:16]}")
 
 
@@ -17,13 +17,12 @@ class OwnClient(EtcdCoordinator):
     """A coordinator that closes its client too."""
 
     async def close(self) -> None:
-        """Close both."""
         await super().close()
         await self._client.close()
 
 
 async def etcd_coordinator(directory: Path, *, engine: str) -> EtcdCoordinator:
-    """A member of a group."""
+    """Open a coordinator that joins the group "processing"."""
     return await OwnClient.open(await EtcdClient.open(settings_in(directory, engine)), group="processing")
 
 
@@ -31,11 +30,9 @@ class OwnClientSettings(EtcdClusterSettings):
     """Cluster settings that close their client too."""
 
     async def close(self) -> None:
-        """Close both."""
         await super().close()
         await self._client.close()
 
 
 async def etcd_settings(directory: Path, *, engine: str) -> EtcdClusterSettings:
-    """The settings of a cluster."""
     return OwnClientSettings(await EtcdClient.open(settings_in(directory, engine)))

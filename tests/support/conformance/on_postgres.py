@@ -1,6 +1,6 @@
-"""The stores on a PostgreSQL server that all tests of a run share, each under the role of its service.
+"""Opens stores on the test run's shared PostgreSQL server, each with the database role of its service.
 
-The schema is made once; a test's first opening, told by its directory, empties the tables.
+The schema is created once. Tables are emptied when a test, identified by its directory, first opens a store.
 """
 
 from __future__ import annotations
@@ -56,48 +56,44 @@ _emptied: dict[str, Path] = {}
 
 
 class OwnLedger(PostgresLedger):
-    """A ledger that closes its connections with it."""
+    """A ledger that also closes its connection pool."""
 
     async def close(self) -> None:
-        """Both."""
         await super().close()
         await self._postgres.close()
 
 
 class OwnNotices(PostgresNotices):
-    """Notices that close their connections with them."""
+    """A notice store that also closes its connection pool."""
 
     async def close(self) -> None:
-        """Both."""
         await super().close()
         await self._postgres.close()
 
 
 class OwnTables(PostgresTables):
-    """Tables that close their connections with them."""
+    """Tables that also close their connection pool."""
 
     async def close(self) -> None:
-        """Both."""
         await super().close()
         await self._postgres.close()
 
 
 class OwnVault(PostgresVault):
-    """A vault that closes its connections with it."""
+    """A vault that also closes its connection pool."""
 
     async def close(self) -> None:
-        """Both."""
         await super().close()
         await self._postgres.close()
 
 
 def settings_of(server: PostgresServer, user: str, database: str = PLATFORM) -> PostgresSettings:
-    """How a role reaches the server."""
+    """Return the connection settings for a database role."""
     return PostgresSettings((f"{server.host}:{server.port}",), database, user)
 
 
 async def prepare(server: PostgresServer) -> None:
-    """Make roles, databases and schemas, once a run."""
+    """Create roles, databases and schemas, once per test run."""
     if server in _prepared:
         return
     await create_roles(settings_of(server, server.superuser))
@@ -109,7 +105,7 @@ async def prepare(server: PostgresServer) -> None:
 
 
 async def emptied(server: PostgresServer, directory: Path, database: str) -> None:
-    """Empty the tables for a test that is new here."""
+    """Empty the tables, unless that was already done for this test's directory."""
     await prepare(server)
     if _emptied.get(database) == directory:
         return
@@ -118,7 +114,7 @@ async def emptied(server: PostgresServer, directory: Path, database: str) -> Non
 
 
 async def execute(server: PostgresServer, database: str, statements: str) -> None:
-    """Have the superuser do something."""
+    """Execute SQL as the superuser."""
     connection = await asyncpg.connect(
         host=server.host, port=server.port, user=server.superuser, database=database
     )
@@ -137,22 +133,18 @@ async def opened_server(
 
 
 async def postgres_ledger(directory: Path, engine: PostgresServer, **options: Any) -> OwnLedger:
-    """A ledger as processing has it."""
     return OwnLedger(await opened_server(directory, engine, PROCESSING), **options)
 
 
 async def postgres_notices(directory: Path, engine: PostgresServer) -> OwnNotices:
-    """Notification's store."""
     return OwnNotices(await opened_server(directory, engine, NOTIFICATION))
 
 
 async def postgres_access(directory: Path, engine: PostgresServer) -> SqlAccess:
-    """Registration's store."""
     return SqlAccess(OwnTables(await opened_server(directory, engine, REGISTRATION)))
 
 
 async def postgres_documents(directory: Path, engine: PostgresServer) -> SqlDocuments:
-    """Registration's store of documents."""
     return SqlDocuments(OwnTables(await opened_server(directory, engine, REGISTRATION)))
 
 
@@ -161,15 +153,13 @@ async def postgres_journal(directory: Path, engine: PostgresServer) -> SqlJourna
 
 
 async def postgres_members(directory: Path, engine: PostgresServer) -> SqlMembers:
-    """Registration's store of members."""
     return SqlMembers(OwnTables(await opened_server(directory, engine, REGISTRATION)))
 
 
 async def postgres_outreach(directory: Path, engine: PostgresServer) -> SqlNotificationSettings:
-    """What organizers chose, as registration has it."""
     return SqlNotificationSettings(OwnTables(await opened_server(directory, engine, REGISTRATION)))
 
 
 async def postgres_vault(directory: Path, engine: PostgresServer) -> OwnVault:
-    """A vault as its owner has it: each service may do a part only."""
+    """Open the vault as the schema's owner, because no service role has all privileges."""
     return OwnVault(await opened_server(directory, engine, OWNER, VAULT))

@@ -26,12 +26,12 @@ ENGINE = "simulated_engines"
 
 
 def simulated_loop() -> SimulatedLoop:
-    """A loop; the order of the hosts is always the same."""
+    """Return a simulated event loop with a fixed seed."""
     return SimulatedLoop(Random(1))
 
 
 class World:
-    """Engines behind a network that loses nothing."""
+    """A set of simulated servers on a lossless network."""
 
     def __init__(self, partitions: int, clock: Clock | None) -> None:
         loop = asyncio.get_running_loop()
@@ -65,29 +65,25 @@ def _world(worlds: Worlds, directory: Path, partitions: int = 1, clock: Clock | 
 async def simulated_log(
     directory: Path, *, engine: Worlds, partitions: int = 1, clock: Clock | None = None
 ) -> SimLog:
-    """A process's log."""
     world = _world(engine, directory, partitions, clock)
     world.engines.log.grow(partitions)
     return SimLog(world.engines)
 
 
 async def simulated_ledger(directory: Path, *, engine: Worlds, clock: Clock | None = None) -> SimLedger:
-    """A process's ledger."""
     return SimLedger(_world(engine, directory, clock=clock).engines)
 
 
 async def simulated_vault(directory: Path, *, engine: Worlds) -> SimVault:
-    """A process's vault."""
     return SimVault(_world(engine, directory).engines)
 
 
 async def simulated_notices(directory: Path, *, engine: Worlds) -> SimNotices:
-    """A process's notices."""
     return SimNotices(_world(engine, directory).engines)
 
 
 async def simulated_coordinator(directory: Path, *, engine: Worlds) -> SimCoordinator:
-    """A member of the cluster."""
+    """Open a coordinator as a new member of the simulated cluster."""
     world = _world(engine, directory)
     world.members += 1
     return SimCoordinator(world.elections, f"member-{world.members}")
@@ -104,10 +100,8 @@ class _OpenReplies(SimReplies):
 
 
 async def simulated_feed(directory: Path, *, engine: Worlds) -> _OpenFeed:
-    """A process's feed."""
     return _OpenFeed(_world(engine, directory).topic)
 
 
 async def simulated_replies(directory: Path, *, engine: Worlds) -> _OpenReplies:
-    """The way back to a process."""
     return _OpenReplies(_world(engine, directory).topic, "process-1")

@@ -13,7 +13,7 @@ from veltrix.ops.cluster_files.postgres import SUPERUSER, PostgresNode
 
 @contextmanager
 def own_postgres(tools, *, passwords=False, **settings):
-    """With `passwords`, only the superuser logs in without one."""
+    """Run a PostgreSQL server. If `passwords` is true, every role but the superuser needs a password."""
     account = unprivileged()
     with directory_for("postgres") as directory:
         account.own(directory)
@@ -33,7 +33,7 @@ def own_postgres(tools, *, passwords=False, **settings):
 
 @contextmanager
 def pgbouncer(tools, server, settings=""):
-    """Yields the server as it is reached through the pooler."""
+    """Run PgBouncer in front of `server`, and yield the pooler's address."""
     try:
         program = tools.pgbouncer()
     except EngineMissing as missing:

@@ -28,12 +28,12 @@ ORDER = RefundOrder(OPENING.id + "-1", 1, OPENING.id, "", 10_000, "EUR")
 
 
 def opening(**changes):
-    """A payment to open, that lasts an hour."""
+    """Return a request to open a payment that expires in an hour."""
     return replace(OPENING, closes_ms=round(time.time() * 1000) + 3_600_000, **changes)
 
 
-async def paid(at: AtProvider, **changes):
-    """A payment that was made."""
-    found = await at.it.open(at.account, opening(**changes))
-    await at.pay(found.id)
-    return await at.it.look(at.account, found.id)
+async def paid(harness: AtProvider, **changes):
+    """Open a payment, pay it, and return its state at the provider."""
+    payment = await harness.it.open(harness.account, opening(**changes))
+    await harness.pay(payment.id)
+    return await harness.it.look(harness.account, payment.id)

@@ -12,7 +12,7 @@ _OURS = "n.nspname IN ('ledger', 'migrations', 'notification', 'outreach', 'regi
 
 
 def _granted(acl: str, kind: str, owner: str) -> str:
-    """Who may do what, whatever the order of the GRANT statements was."""
+    """Return SQL that lists privileges, independent of the order of the GRANT statements."""
     return f"""(
         SELECT string_agg(CASE grantee WHEN 0 THEN 'PUBLIC' ELSE grantee::regrole::text END
             || ':' || privilege_type, ' ' ORDER BY grantee::regrole::text, privilege_type)
@@ -74,5 +74,5 @@ async def catalogue(server: PostgresServer, database: str) -> list[str]:
 
 
 def _plain(value: object) -> str:
-    """A value as text; how a function's body is broken into lines and commented does not count."""
+    """Return a value as text, without SQL comments and with whitespace collapsed."""
     return " ".join(re.sub(r"--[^\n]*", "", str(value)).split())

@@ -16,17 +16,17 @@ from veltrix.adapters.postgres.roles import PROCESSING
 DEADLINE_S = 20.0
 
 
-async def until(holds: Callable[[], Awaitable[Any]]) -> Any:
-    """Ask again and again until the answer is true; returns it."""
+async def until(condition: Callable[[], Awaitable[Any]]) -> Any:
+    """Poll `condition` until its result is truthy, and return that result."""
     async with asyncio.timeout(DEADLINE_S):
-        while not (answer := await holds()):  # noqa: ASYNC110 - what it asks for happens in the server
+        while not (result := await condition()):  # noqa: ASYNC110 - polls the server
             await asyncio.sleep(0.01)
-    return answer
+    return result
 
 
 @asynccontextmanager
 async def superuser(server: PostgresServer, database: str = "veltrix") -> AsyncIterator[Any]:
-    """A connection that may do everything."""
+    """Yield a superuser connection."""
     connection = await asyncpg.connect(
         host=server.host, port=server.port, user=server.superuser, database=database
     )
@@ -38,7 +38,7 @@ async def superuser(server: PostgresServer, database: str = "veltrix") -> AsyncI
 
 @asynccontextmanager
 async def without_standby(server: PostgresServer) -> AsyncIterator[Any]:
-    """Commits of processing wait for a standby that does not exist, as behind a cut; yields a superuser."""
+    """Make synchronous commits wait for a nonexistent standby, and yield a superuser connection."""
     async with superuser(server) as connection:
         await connection.execute("ALTER SYSTEM SET synchronous_standby_names = 'nobody'")
         await connection.execute("SELECT pg_reload_conf()")
@@ -50,7 +50,7 @@ async def without_standby(server: PostgresServer) -> AsyncIterator[Any]:
 
 
 async def with_standby(connection: Any) -> None:
-    """Let commits go on."""
+    """Stop requiring a standby, and wait until the blocked commits have finished."""
     await connection.execute("ALTER SYSTEM RESET synchronous_standby_names")
     await connection.execute("SELECT pg_reload_conf()")
     await until(lambda: _no_waits(connection))
@@ -79,7 +79,7 @@ async def waiting_commits(connection: Any) -> list[int]:
 
 
 class Proxy:
-    """Stands between a process and the server; `lose_answers` or `lose_questions` breaks what is sent."""
+    """A TCP proxy to PostgreSQL. `drop_requests` or `drop_responses` discards data and disconnects."""
 
     def __init__(self, server: PostgresServer) -> None:
         self._server = server
@@ -106,28 +106,28 @@ class Proxy:
         task = asyncio.current_task()
         assert task is not None
         self._tasks.add(task)
-        there, back = await asyncio.open_connection(self._server.host, self._server.port)
+        upstream_reader, upstream_writer = await asyncio.open_connection(self._server.host, self._server.port)
         try:
-            asking = asyncio.create_task(self._questions(reader, back))
-            answering = asyncio.create_task(self._answers(there, writer))
-            await asyncio.wait({asking, answering}, return_when=asyncio.FIRST_COMPLETED)
-            asking.cancel()
-            answering.cancel()
-            await asyncio.gather(asking, answering, return_exceptions=True)
+            requests = asyncio.create_task(self._questions(reader, upstream_writer))
+            responses = asyncio.create_task(self._answers(upstream_reader, writer))
+            await asyncio.wait({requests, responses}, return_when=asyncio.FIRST_COMPLETED)
+            requests.cancel()
+            responses.cancel()
+            await asyncio.gather(requests, responses, return_exceptions=True)
         finally:
             self._tasks.discard(task)
-            for each in (writer, back):
-                each.transport.abort()
+            for stream in (writer, upstream_writer):
+                stream.transport.abort()
 
-    async def _questions(self, reader: asyncio.StreamReader, back: asyncio.StreamWriter) -> None:
+    async def _questions(self, reader: asyncio.StreamReader, upstream_writer: asyncio.StreamWriter) -> None:
         while data := await reader.read(65_536):
             if self.lose_questions:
                 self.lost.set()
                 return
-            back.write(data)
+            upstream_writer.write(data)
 
-    async def _answers(self, there: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
-        while data := await there.read(65_536):
+    async def _answers(self, upstream_reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        while data := await upstream_reader.read(65_536):
             if self.lose_answers:
                 self.lost.set()
                 return
@@ -136,7 +136,7 @@ class Proxy:
 
 @asynccontextmanager
 async def hung_host() -> AsyncIterator[str]:
-    """A host that accepts connections and never says a word."""
+    """Yield the address of a host that accepts connections and never responds."""
     with closing(socket.create_server(("127.0.0.1", 0))) as listener:
         yield f"127.0.0.1:{listener.getsockname()[1]}"
 

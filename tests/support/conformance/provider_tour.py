@@ -9,30 +9,30 @@ from veltrix.payments.online.accounts import StoredProviderAccount
 from veltrix.payments.online.check.steps import CheckRun
 
 
-async def tour(at):
-    """The successful requests, each with the body of its response."""
-    exchanges, answer = [], at.double.answer
+async def tour(harness):
+    """Exercise the adapter, and return its successful requests with their response bodies."""
+    exchanges, respond = [], harness.double.answer
 
     def recording(request):
-        status, body = answer(request)
+        status, body = respond(request)
         if status == 200:
             exchanges.append((request, body))
         return status, body
 
-    at.double.answer, at.double.listed = recording, 1
-    account = replace(at.account, methods=at.closable_methods, books_secret=mollie.BOOKS_KEY)
-    await at.it.check(account)
-    await at.it.close(account, (await at.it.open(account, opening(id="pay_closed"))).id)
-    payment = await paid(at)
-    await at.it.refund(account, replace(ORDER, reference=payment.reference))
-    await at.it.refunds(account, payment.reference, "EUR")
-    at.double.dispute(payment.id)
-    await at.it.look(account, payment.id)
-    payout, after = at.double.pay_out("EUR").id, ""
-    secret, check = await at.it.register_webhook(account, NOTICE_URL), a_check()
-    stored = StoredProviderAccount(at.double.name, account.secret, secret, books_secret=mollie.BOOKS_KEY)
-    await CheckRun(at.it, stored, check, check.started_ms).start()
+    harness.double.answer, harness.double.listed = recording, 1
+    account = replace(harness.account, methods=harness.closable_methods, books_secret=mollie.BOOKS_KEY)
+    await harness.it.check(account)
+    await harness.it.close(account, (await harness.it.open(account, opening(id="pay_closed"))).id)
+    payment = await paid(harness)
+    await harness.it.refund(account, replace(ORDER, reference=payment.reference))
+    await harness.it.refunds(account, payment.reference, "EUR")
+    harness.double.dispute(payment.id)
+    await harness.it.look(account, payment.id)
+    payout, after = harness.double.pay_out("EUR").id, ""
+    secret, check = await harness.it.register_webhook(account, NOTICE_URL), a_check()
+    stored = StoredProviderAccount(harness.double.name, account.secret, secret, books_secret=mollie.BOOKS_KEY)
+    await CheckRun(harness.it, stored, check, check.started_ms).start()
     assert {step.state for step in check.steps.values()} == {"passed"}
-    while after := (await at.it.movements(account, payout, after)).after:
+    while after := (await harness.it.movements(account, payout, after)).after:
         pass
     return exchanges

@@ -21,18 +21,17 @@ class Relay:
         self.address = ""
 
     async def start(self) -> None:
-        """Listen."""
         self._server = await asyncio.start_server(self._serve, "127.0.0.1", 0)
         self.address = f"127.0.0.1:{self._server.sockets[0].getsockname()[1]}"
 
     def cut(self) -> None:
-        """End all connections, and each new one at once."""
+        """Abort all connections, and refuse new ones."""
         self._refusing = True
         for writer in list(self._writers):
             writer.transport.abort()
 
     def mute(self) -> None:
-        """Swallow what is sent, either way."""
+        """Stop forwarding in both directions, but keep the connections open."""
         self._loud.clear()
 
     def heal(self) -> None:
@@ -41,7 +40,6 @@ class Relay:
         self._loud.set()
 
     async def close(self) -> None:
-        """End."""
         self.heal()
         self.cut()
         assert self._server is not None
@@ -52,11 +50,11 @@ class Relay:
         if self._refusing:
             writer.transport.abort()
             return
-        there, back = await asyncio.open_connection(*self._target)
-        self._writers |= {writer, back}
+        upstream_reader, upstream_writer = await asyncio.open_connection(*self._target)
+        self._writers |= {writer, upstream_writer}
         with suppress(asyncio.CancelledError):  # the test is over
-            await asyncio.gather(self._pump(reader, back), self._pump(there, writer))
-        self._writers -= {writer, back}
+            await asyncio.gather(self._pump(reader, upstream_writer), self._pump(upstream_reader, writer))
+        self._writers -= {writer, upstream_writer}
 
     async def _pump(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         with suppress(OSError):
@@ -70,9 +68,9 @@ class Relay:
 @asynccontextmanager
 async def relay(target: str) -> AsyncIterator[Relay]:
     """A relay to "host:port"."""
-    it = Relay(target)
-    await it.start()
+    proxy = Relay(target)
+    await proxy.start()
     try:
-        yield it
+        yield proxy
     finally:
-        await it.close()
+        await proxy.close()

@@ -11,7 +11,7 @@ from veltrix.ports.notification.channel import Attempt, Mail
 
 
 class ServedSmtp:
-    """An `SmtpChannel` whose other side accepts all that it should."""
+    """An `SmtpChannel` together with the local mail server that it sends to."""
 
     def __init__(self, channel: SmtpChannel, stack: AsyncExitStack) -> None:
         self._channel = channel
@@ -26,11 +26,9 @@ class ServedSmtp:
         return cls(SmtpChannel("127.0.0.1", server.port, Security.NONE), stack)
 
     async def send(self, mail: Mail) -> Attempt:
-        """Send."""
         return await self._channel.send(mail)
 
     async def forget(self, notices: list[str]) -> None:
-        """Forget."""
         await self._channel.forget(notices)
 
     async def close(self) -> None:

@@ -26,10 +26,9 @@ ENDPOINT = Endpoint(
 
 
 def secret(name: str, created_ms: int, scheme: Scheme = Scheme.V1, endpoint: str = "ep_1") -> SigningSecret:
-    """A sealed secret."""
+    """Return a webhook signing secret with dummy ciphertext."""
     return SigningSecret(name, endpoint, scheme, b"\x01" + name.encode(), created_ms)
 
 
 def template(version: int, locale: str = "en", kind: str = "confirmed") -> NoticeTemplate:
-    """A text."""
     return NoticeTemplate("org", kind, locale, version, f"subject {version}", "text", "<p>", 100)

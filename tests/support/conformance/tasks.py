@@ -1,4 +1,4 @@
-"""Tasks for the tests of isolation."""
+"""Sample tasks that the isolation tests run in a subprocess with resource limits."""
 
 from __future__ import annotations
 
@@ -9,29 +9,28 @@ from typing import BinaryIO
 
 
 def copy(source: BinaryIO, output: BinaryIO, folder: str) -> None:
-    """Write what is read."""
     output.write(source.read())
 
 
 def fill_memory(source: BinaryIO, output: BinaryIO, folder: str) -> None:
-    """Take far more memory than a task gets."""
+    """Exceed the memory limit."""
     output.write(bytearray(4 * 1024**3)[:1])
 
 
 def fill_disk(source: BinaryIO, output: BinaryIO, folder: str) -> None:
-    """Write far more than a task may."""
+    """Exceed the file size limit."""
     while True:
         output.write(bytes(1024**2))
 
 
 def compute(source: BinaryIO, output: BinaryIO, folder: str) -> None:
-    """Never come to an end."""
+    """Exceed the CPU time limit."""
     while True:
         pass
 
 
 def fail(source: BinaryIO, output: BinaryIO, folder: str) -> None:
-    """Fail with a text that nobody should see."""
+    """Raise an error with personal data, which must not leak."""
     raise ValueError("ada@example.org")
 
 
@@ -41,7 +40,7 @@ def environment(source: BinaryIO, output: BinaryIO, folder: str) -> None:
 
 
 def wait(source: BinaryIO, output: BinaryIO, folder: str) -> None:
-    """Leave a file, open the pipe that the content names, and hold it open for ever."""
+    """Create a file, open the pipe named in the input, and keep it open forever."""
     Path(folder, "left").touch()
     with Path(source.read().decode()).open("wb", buffering=0) as pipe:
         pipe.write(b"runs")
@@ -49,7 +48,7 @@ def wait(source: BinaryIO, output: BinaryIO, folder: str) -> None:
 
 
 def process_id(source: BinaryIO, output: BinaryIO, folder: str) -> None:
-    """Write the id of the process. With content, leave a file behind."""
+    """Write the process id. If the input is not empty, also leave a file behind."""
     if source.read():
         Path(folder, "left").touch()
     output.write(b"%d" % os.getpid())

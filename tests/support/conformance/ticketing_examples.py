@@ -35,30 +35,30 @@ def conference(**changes: Any) -> EventSpec:
 
 
 async def ticketing(ledger: WholeLedger) -> CommandGateway:
-    """The owner of a partition that has adopted version 4."""
-    at = await gateway(ledger)
-    await at.decide(at.ask(AdoptRules(TICKETING)))
-    return at
+    """Return the owner of a partition whose rules version supports add-ons."""
+    owner = await gateway(ledger)
+    await owner.decide(owner.ask(AdoptRules(TICKETING)))
+    return owner
 
 
-def asking(at: CommandGateway, event: str, person: str | None, *addons: str, tickets: int = 1) -> Envelope:
-    """Somebody asks for tickets, and for add-ons to the first one."""
-    envelope = at.register(event, person, *["std"] * tickets)
+def asking(owner: CommandGateway, event: str, person: str | None, *addons: str, tickets: int = 1) -> Envelope:
+    """Return a command that requests tickets, with add-ons for the first ticket."""
+    envelope = owner.register(event, person, *["std"] * tickets)
     chosen = tuple(ChosenAddOn(0, key) for key in addons)
     envelope.body = replace(envelope.body, addons=chosen)  # type: ignore[arg-type]  # a Register
     return envelope
 
 
-async def registered(at: CommandGateway, event: str, *addons: str, **rest: Any) -> Registration:
-    """A new registration as decided."""
-    changes = await at.decide(asking(at, event, rest.pop("person", None), *addons, **rest))
+async def registered(owner: CommandGateway, event: str, *addons: str, **options: Any) -> Registration:
+    """Decide and commit a registration, and return it."""
+    changes = await owner.decide(asking(owner, event, options.pop("person", None), *addons, **options))
     (registration,) = changes.registrations
     return registration
 
 
-def with_guest(at: CommandGateway, event: str, contact: str, guest: str, tickets: int = 2) -> Envelope:
-    """Somebody asks for tickets; the last one is for a guest with an own address."""
-    envelope = asking(at, event, contact, tickets=tickets)
+def with_guest(owner: CommandGateway, event: str, contact: str, guest: str, tickets: int = 2) -> Envelope:
+    """Return a `Register` command whose last ticket is for a guest with their own address."""
+    envelope = asking(owner, event, contact, tickets=tickets)
     guests = (*[None] * (tickets - 1), Guest(guest, sealed(f"{envelope.id}_{guest}")))
     envelope.body = replace(envelope.body, guests=guests)  # type: ignore[arg-type]  # a Register
     return envelope

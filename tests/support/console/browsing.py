@@ -1,4 +1,4 @@
-"""An organizer's browser without a browser: keeps the cookie, and sends forms as pages have them."""
+"""An HTTP client that acts like a browser in the organizer console: it keeps cookies and submits forms."""
 
 from __future__ import annotations
 
@@ -38,19 +38,19 @@ class Browser:
         self.asked = ""
 
     async def open(self, path: str) -> str:
-        """Open a page; its text."""
+        """Open a page and return its HTML."""
         self.page = await self.client.get(path, follow_redirects=True)
         return self.page.text
 
     def hidden(self) -> dict[str, str]:
         """The hidden fields of the open page."""
-        found = re.findall(r'<input type="hidden" name="([^"]+)" value="([^"]*)"', self.page.text)
-        return {name: unescape(value) for name, value in found}
+        pairs = re.findall(r'<input type="hidden" name="([^"]+)" value="([^"]*)"', self.page.text)
+        return {name: unescape(value) for name, value in pairs}
 
     async def send(self, fields: dict[str, str], path: str = "") -> str:
-        """Send a form of the open page with these fields; the text of the page that follows.
+        """Submit a form of the open page, and return the next page's HTML.
 
-        If that page asks first, `asked` is its question, and the answer is yes.
+        A confirmation dialog is accepted, and its text is kept in `confirmation`.
         """
         data = self.hidden() | fields
         url = path or str(self.page.url.path)
@@ -67,14 +67,14 @@ class Browser:
 
 def mails(house) -> list[tuple[str, EmailMessage]]:
     """The mails that the console asked notification to send: recipient and mail."""
-    found = []
+    queued = []
     for action in house.notification_settings._actions:
         key = house.notification_ports.secret_key
         recipient, raw = msgspec.msgpack.decode(
             decrypt_secret(action.payload, key, action.organizer, AdminActionKind.DIRECT_MAIL)
         )
-        found.append((recipient, BytesParser(_class=EmailMessage, policy=policy.default).parsebytes(raw)))
-    return found
+        queued.append((recipient, BytesParser(_class=EmailMessage, policy=policy.default).parsebytes(raw)))
+    return queued
 
 
 def link_in(mail: EmailMessage) -> str:
@@ -92,7 +92,7 @@ def _sign_ins(house, members) -> SignIns:
 async def signed_in(
     house, members, role: Role = Role.OWNER, organizer: str = "acme", events: tuple[str, ...] = ()
 ) -> Browser:
-    """The browser of a new member."""
+    """Create a member and return their signed-in browser."""
     sign_ins, profile = _sign_ins(house, members), Profile(f"The {role.value}", f"{role}@example.org")
     member = replace(sign_ins.new_member(organizer, role, profile), events=events)
     await members.save(member)
@@ -105,7 +105,10 @@ async def signed_in(
 
 @asynccontextmanager
 async def a_console(settings=QUICK, provider=None, **changes):
-    """A house with a console, and a function that signs a new member in. `provider`: of identities."""
+    """Yield a platform with a console, its `SignIns`, and a function that signs a new member in.
+
+    `provider` is an optional identity provider.
+    """
     members = MemoryMembers()
     async with a_house(settings, console=ConsolePorts(members, provider), **changes) as house:
         yield house, _sign_ins(house, members), partial(signed_in, house, members)

@@ -1,4 +1,4 @@
-"""A calibrator whose measurement ends when the test says so."""
+"""A fake calibrator (the throughput measurement) that blocks until the test finishes or fails it."""
 
 from __future__ import annotations
 

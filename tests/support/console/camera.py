@@ -8,11 +8,11 @@ from tests.support.console.photos import SIZE
 
 
 def film(path, pictures, frames):
-    """A video (YUV4MPEG2) that shows each picture for some frames."""
+    """Write a YUV4MPEG2 video that shows each picture for `frames` frames."""
     width, height = SIZE
     with path.open("wb") as file:
         file.write(f"YUV4MPEG2 W{width} H{height} F10:1 Ip A1:1 C420jpeg\n".encode())
         for picture in pictures:
-            shown = Image.new("L", SIZE, 90)
-            shown.paste(picture.resize((300, 300)), (170, 90))
-            file.write((b"FRAME\n" + shown.tobytes() + bytes([128]) * (width * height // 2)) * frames)
+            frame = Image.new("L", SIZE, 90)
+            frame.paste(picture.resize((300, 300)), (170, 90))
+            file.write((b"FRAME\n" + frame.tobytes() + bytes([128]) * (width * height // 2)) * frames)

@@ -1,4 +1,4 @@
-"""A phone at the door, and what its page shows."""
+"""Signs in a helper's phone for check-in at an event."""
 
 import json
 import re
@@ -8,11 +8,11 @@ from tests.support.console.browsing import Browser
 
 
 async def a_phone(house, browser, event, name="Tom", **link):
-    """A helper's phone: its client, and the token that its requests carry."""
-    made = (await house.organizer.post(f"/v1/events/{event}/doors", json=link)).json()
+    """Create a helper link and open it. Return the phone's HTTP client and the link's JSON."""
+    created = (await house.organizer.post(f"/v1/events/{event}/doors", json=link)).json()
     phone = Browser(house.client())
-    await phone.open(made["url"][made["url"].index("/door/") :])
+    await phone.open(created["url"][created["url"].index("/door/") :])
     text = await phone.send({"name": name})
     door = json.loads(unescape(re.search(r'data-door="([^"]*)"', text).group(1)))
     phone.client.headers["x-door"] = door["csrf"]
-    return phone.client, made
+    return phone.client, created

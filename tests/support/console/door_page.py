@@ -18,18 +18,18 @@ RESULT = """(() => {
 
 
 async def seen(tab, condition):
-    """Wait until this is true on the page."""
+    """Wait until a JavaScript condition is true on the page."""
     assert await tab.run(SEEN.replace("CONDITION", condition))
 
 
 async def result_of(tab, before=""):
-    """The colour and the text of the result that the page shows, once it is another than before."""
+    """Wait for a scan result whose text differs from `before`, and return its colour and text."""
     text = 'document.querySelector("[data-part=result]").innerText'
     await seen(
         tab, f"!document.querySelector('[data-part=result]').hidden && {text} !== {json.dumps(before)}"
     )
-    kind, said = await tab.run(RESULT)
-    return kind.split()[-1], said
+    kind, message = await tab.run(RESULT)
+    return kind.split()[-1], message
 
 
 async def scan(tab, text, before=""):
@@ -40,10 +40,10 @@ async def scan(tab, text, before=""):
     return await result_of(tab, before)
 
 
-async def registered(house, event, *people, **more):
-    """The ticket codes of new registrations."""
+async def registered(house, event, *people, **overrides):
+    """Register people and return their ticket codes."""
     codes = []
     for name in people:
-        made = (await house.register(event, person(name, **more))).json()["registration"]
-        codes += [seat["ticket"] for seat in made["seats"]]
+        registration = (await house.register(event, person(name, **overrides))).json()["registration"]
+        codes += [seat["ticket"] for seat in registration["seats"]]
     return codes

@@ -1,4 +1,4 @@
-"""Payments at the door."""
+"""Helpers for tests of payments that are taken at check-in."""
 
 from __future__ import annotations
 
@@ -6,6 +6,6 @@ MANY = {"pools": [{"key": "main", "capacity": 20}]}
 
 
 async def payment_of(house, registration):
-    """What was paid for a registration and what is owed."""
-    found = (await house.organizer.get(f"/v1/registrations/{registration}")).json()["registration"]
-    return found["status"], found["payment"]["paid_minor"], found["payment"]["due_minor"]
+    """Return a registration's status, amount paid and amount due."""
+    body = (await house.organizer.get(f"/v1/registrations/{registration}")).json()["registration"]
+    return body["status"], body["payment"]["paid_minor"], body["payment"]["due_minor"]

@@ -1,4 +1,4 @@
-"""What a browser would send for a page's forms."""
+"""Extracts from HTML the form fields that a browser would submit."""
 
 from html.parser import HTMLParser
 
@@ -10,13 +10,19 @@ class _Form(HTMLParser):
         self._select = self._textarea = ""
 
     def handle_starttag(self, tag, attrs):
-        given = dict(attrs)
-        name, value = given.get("name") or "", given.get("value") or ""
-        if tag == "input" and name and (given.get("type") not in ("checkbox", "radio") or "checked" in given):
+        attributes = dict(attrs)
+        name, value = attributes.get("name") or "", attributes.get("value") or ""
+        if (
+            tag == "input"
+            and name
+            and (attributes.get("type") not in ("checkbox", "radio") or "checked" in attributes)
+        ):
             self.fields[name] = value
         elif tag == "select":
             self._select = name
-        elif tag == "option" and self._select and ("selected" in given or self._select not in self.fields):
+        elif (
+            tag == "option" and self._select and ("selected" in attributes or self._select not in self.fields)
+        ):
             self.fields[self._select] = value
         elif tag == "textarea":
             self._textarea, self.fields[name] = name, ""

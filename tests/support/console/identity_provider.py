@@ -1,4 +1,4 @@
-"""A small OpenID Connect provider on this machine. It signs real tokens, and checks what it is asked."""
+"""A local OpenID Connect provider that validates requests and signs real tokens."""
 
 from __future__ import annotations
 
@@ -21,8 +21,7 @@ CLIENT, SECRET = "veltrix", "s3cret"
 
 
 class Provider:
-    """The provider, and whose account signs in there. `claims` replaces what its tokens say, and `strange`
-    are keys that it also has."""
+    """A provider with one account. `claims` overrides token claims, and `extra_keys` are also published."""
 
     def __init__(self) -> None:
         self.url = ""
@@ -44,43 +43,46 @@ class Provider:
         self.app = Starlette(routes=[Mount("/common", routes=routes), *routes])
 
     async def describe(self, _: Request) -> Response:
-        """Its addresses."""
-        ends = {"authorization_endpoint": "authorize", "token_endpoint": "token", "jwks_uri": "keys"}
+        """Return the discovery document."""
+        endpoints = {"authorization_endpoint": "authorize", "token_endpoint": "token", "jwks_uri": "keys"}
         return JSONResponse(
-            {"issuer": self.issuer or self.url, **{name: f"{self.url}/{end}" for name, end in ends.items()}}
+            {
+                "issuer": self.issuer or self.url,
+                **{name: f"{self.url}/{path}" for name, path in endpoints.items()},
+            }
         )
 
     async def keys(self, _: Request) -> Response:
-        """The public key of its signatures."""
+        """Return the public key set."""
         published = KeySet([self.published]).as_dict(private=False)
         return JSONResponse({"keys": [*self.strange, *published["keys"]]})
 
     async def authorize(self, request: Request) -> Response:
         """Confirm the account at once, and send the browser back."""
-        asked = dict(request.query_params)
-        assert (asked["client_id"], asked["code_challenge_method"]) == (CLIENT, "S256")
+        params = dict(request.query_params)
+        assert (params["client_id"], params["code_challenge_method"]) == (CLIENT, "S256")
         code = f"code-{len(self._codes)}"
-        self._codes[code] = asked
-        back = urlencode({"code": code, "state": asked["state"]})
-        return RedirectResponse(f"{asked['redirect_uri']}?{back}")
+        self._codes[code] = params
+        query = urlencode({"code": code, "state": params["state"]})
+        return RedirectResponse(f"{params['redirect_uri']}?{query}")
 
     async def token(self, request: Request) -> Response:
-        """A signed token for a code, once."""
-        sent = {name: values[0] for name, values in parse_qs((await request.body()).decode()).items()}
+        """Exchange a single-use authorization code for a signed ID token."""
+        form = {name: values[0] for name, values in parse_qs((await request.body()).decode()).items()}
         login = base64.b64encode(f"{CLIENT}:{quote_plus(self.secret)}".encode()).decode()
-        asked = self._codes.pop(sent["code"], None)
-        if asked is None or request.headers["authorization"] != f"Basic {login}":
+        params = self._codes.pop(form["code"], None)
+        if params is None or request.headers["authorization"] != f"Basic {login}":
             return JSONResponse({"error": "invalid_grant"}, 400)
-        verifier = hashlib.sha256(sent["code_verifier"].encode()).digest()
-        assert asked["code_challenge"] == base64.urlsafe_b64encode(verifier).decode().rstrip("=")
-        assert asked["redirect_uri"] == sent["redirect_uri"]
+        verifier = hashlib.sha256(form["code_verifier"].encode()).digest()
+        assert params["code_challenge"] == base64.urlsafe_b64encode(verifier).decode().rstrip("=")
+        assert params["redirect_uri"] == form["redirect_uri"]
         now = int(time.time())
         claims = {
             "iss": self.url,
             "aud": CLIENT,
             "sub": self.subject,
             "email": self.email,
-            "nonce": asked["nonce"],
+            "nonce": params["nonce"],
             "iat": now,
             "exp": now + 300,
         }
@@ -90,7 +92,7 @@ class Provider:
 
 @asynccontextmanager
 async def a_provider(**tls: str):
-    """A provider that answers, with the options of Uvicorn for TLS."""
+    """Serve a provider. `tls` holds Uvicorn's TLS options."""
     provider = Provider()
     async with served_app(provider.app, **tls) as url:
         provider.url = url

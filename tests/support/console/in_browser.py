@@ -9,16 +9,16 @@ from tests.support.serving import served
 from veltrix.console.common.sessions import Profile
 from veltrix.ports.members import Role
 
-WIDER = """[...document.querySelectorAll("*")].filter((each) => each.scrollWidth > each.clientWidth
-  && (each === document.documentElement || getComputedStyle(each).overflowX === "auto")
-  && !each.matches("textarea, .tabs, .who nav, .scroll, .stubs, .attendance"))
-  .map((each) => each.outerHTML.slice(0, 200))"""
-"""What scrolls sideways: the page, or a part that is not meant to."""
+WIDER = """[...document.querySelectorAll("*")].filter((element) => element.scrollWidth > element.clientWidth
+  && (element === document.documentElement || getComputedStyle(element).overflowX === "auto")
+  && !element.matches("textarea, .tabs, .who nav, .scroll, .stubs, .attendance"))
+  .map((element) => element.outerHTML.slice(0, 200))"""
+"""A script that lists the elements that scroll horizontally although they should not."""
 
 
 @asynccontextmanager
 async def a_site(**changes):
-    """A house, its address, and the address of a new owner's sign-in link."""
+    """Yield a platform, its URL, and a new owner's sign-in URL."""
     async with a_console(**changes) as (house, sign_ins, _), served(house) as url:
         member = sign_ins.new_member("acme", Role.OWNER, Profile("Ada Lovelace", "ada@example.org"))
         await sign_ins.members.save(member)
@@ -27,8 +27,8 @@ async def a_site(**changes):
 
 async def look(tab):
     """Check the open page: axe finds nothing, no errors in the console, and it does not scroll sideways."""
-    where = await tab.run("location.pathname + ' ' + document.title")
-    assert await tab.violations() == [], where
-    assert await tab.run(WIDER) == [], where
-    assert await tab.off_screen() == [], where
-    assert tab.errors == [], where
+    page_label = await tab.run("location.pathname + ' ' + document.title")
+    assert await tab.violations() == [], page_label
+    assert await tab.run(WIDER) == [], page_label
+    assert await tab.off_screen() == [], page_label
+    assert tab.errors == [], page_label

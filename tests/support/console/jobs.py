@@ -7,7 +7,7 @@ from tests.support.house import POLL_S
 
 
 async def finished(browser):
-    """The text of the open page of a job, once its work has ended."""
+    """Reload the open job page until the job has ended, and return its HTML."""
     async with asyncio.timeout(30):
         text = await browser.open(browser.page.url.path)
         while "data-refresh" in text:
@@ -17,5 +17,5 @@ async def finished(browser):
 
 
 def figures(page: str) -> dict[str, str]:
-    """The large numbers of a page, by their labels."""
+    """Return a page's key figures by label."""
     return dict(re.findall(r"<dt>([^<]+)</dt>\s*<dd>\s*<strong>([^<]+)", page))

@@ -34,15 +34,15 @@ CAMP = {
 }
 
 
-async def submit(member, typed):
-    """Send the form of this kind with its initial values and the typed ones; the page that follows."""
-    initial = form_of(await member.open(f"/console/events/new?kind={typed['kind']}"))
-    return await member.send(initial | {"title": "Harbour days", "pay": "at_door"} | typed)
+async def submit(member, fields):
+    """Submit the form for a new event with `fields` over its defaults, and return the next page."""
+    initial = form_of(await member.open(f"/console/events/new?kind={fields['kind']}"))
+    return await member.send(initial | {"title": "Harbour days", "pay": "at_door"} | fields)
 
 
-async def opened(house, member, typed):
-    """Create and open an event, or all dates of a series; the first event as the API returns it."""
-    page = await submit(member, typed)
+async def opened(house, member, fields):
+    """Create and open an event or a whole series, and return the first event's JSON."""
+    page = await submit(member, fields)
     assert member.page.url.query == b"done=created", page
     created = member.page.url.path.rpartition("/")[2]
     events = [created]

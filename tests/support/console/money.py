@@ -4,5 +4,5 @@ import re
 
 
 def figures(page: str) -> dict[str, str]:
-    """The large numbers, by their labels."""
+    """Return a page's key figures by label."""
     return dict(re.findall(r"<dt>([^<]+)</dt>\s*<dd>\s*<strong>([^<]+)<", page))

@@ -1,4 +1,4 @@
-"""Requests of the passkeys' script."""
+"""Submits a passkey credential to the console, as the sign-in page's script does."""
 
 from __future__ import annotations
 
@@ -6,8 +6,8 @@ from tests.support.console.browsing import Browser
 
 
 async def send(house, credential):
-    """Sign in with the answer of another browser; the page that follows."""
-    thief = Browser(house.client())
-    await thief.open("/console/sign-in")
-    await thief.send({"credential": credential}, "/console/sign-in/passkey")
-    return thief.page
+    """Submit the credential from a new browser session, and return the response."""
+    browser = Browser(house.client())
+    await browser.open("/console/sign-in")
+    await browser.send({"credential": credential}, "/console/sign-in/passkey")
+    return browser.page

@@ -11,7 +11,7 @@ import segno
 from PIL import Image, ImageChops, ImageDraw, ImageFilter
 
 SIZE = (640, 480)
-FOCUS = 700  # pixels from the camera's eye to its picture
+FOCUS = 700  # in pixels
 MODULE = 8
 
 
@@ -23,10 +23,10 @@ class Photo(NamedTuple):
 
 
 def drawn(code: segno.QRCode) -> Image.Image:
-    """A code in grey with its white border."""
-    made = io.BytesIO()
-    code.save(made, kind="png", scale=MODULE, border=4)
-    return Image.open(made).convert("L")
+    """Render a QR code as a greyscale image with a white border."""
+    buffer = io.BytesIO()
+    code.save(buffer, kind="png", scale=MODULE, border=4)
+    return Image.open(buffer).convert("L")
 
 
 def photo(seed: int, text: str) -> Photo:
@@ -38,22 +38,22 @@ def photo(seed: int, text: str) -> Photo:
     if rnd.random() < 0.15:
         paper = ImageChops.invert(paper)
     side, tilt = rnd.uniform(max(120, modules * 3), 420), rnd.uniform(0, 0.6)
-    maps = _seen(paper.width, side, tilt, rnd)
-    where = Image.new("L", paper.size, 255).transform(SIZE, Image.Transform.PERSPECTIVE, maps)
-    seen = paper.transform(SIZE, Image.Transform.PERSPECTIVE, maps, Image.Resampling.BICUBIC)
-    seen = Image.composite(seen, _table(rnd), where)
-    seen = seen.filter(ImageFilter.GaussianBlur(rnd.uniform(0, 0.35) * side / modules * math.cos(tilt)))
-    seen = ImageChops.multiply(seen, _light(rnd))
-    # Of the noise, only the random generator's part is repeatable.
+    coefficients = _seen(paper.width, side, tilt, rnd)
+    mask = Image.new("L", paper.size, 255).transform(SIZE, Image.Transform.PERSPECTIVE, coefficients)
+    image = paper.transform(SIZE, Image.Transform.PERSPECTIVE, coefficients, Image.Resampling.BICUBIC)
+    image = Image.composite(image, _table(rnd), mask)
+    image = image.filter(ImageFilter.GaussianBlur(rnd.uniform(0, 0.35) * side / modules * math.cos(tilt)))
+    image = ImageChops.multiply(image, _light(rnd))
+    # Use `rnd` for the noise, so that it is reproducible.
     noise = Image.frombytes("L", SIZE, rnd.randbytes(SIZE[0] * SIZE[1]))
-    seen = Image.blend(seen, noise, rnd.uniform(0, 0.15))
-    made = io.BytesIO()
-    seen.save(made, "JPEG", quality=rnd.randint(40, 95))
-    return Photo(text, made.getvalue())
+    image = Image.blend(image, noise, rnd.uniform(0, 0.15))
+    buffer = io.BytesIO()
+    image.save(buffer, "JPEG", quality=rnd.randint(40, 95))
+    return Photo(text, buffer.getvalue())
 
 
 def _table(rnd: random.Random) -> Image.Image:
-    """What lies around the code."""
+    """Return a background of random rectangles."""
     table = Image.new("L", SIZE, rnd.randint(60, 230))
     draw = ImageDraw.Draw(table)
     for _ in range(12):
@@ -88,4 +88,4 @@ def _seen(width: int, side: float, tilt: float, rnd: random.Random) -> tuple[flo
         f * g - d * i, a * i - c * g, c * d - a * f,
         d * h - e * g, b * g - a * h, a * e - b * d,
     )  # fmt: skip
-    return tuple(each / inverse[8] for each in inverse[:8])
+    return tuple(value / inverse[8] for value in inverse[:8])

@@ -1,6 +1,6 @@
-"""podman without a registry: with a storage of its own, and limits that this machine allows.
+"""Runs podman with private storage and with resource limits that this machine allows.
 
-As a program, it is what podman-compose calls instead of podman.
+podman-compose calls this script instead of podman.
 """
 
 import os
@@ -9,22 +9,26 @@ import sys
 
 
 def command(storage: str, *arguments: str) -> list[str]:
-    """What runs podman with these arguments."""
+    """Return the podman command line for these arguments."""
     words, limits = list(arguments), []
-    while "--ulimit" in words:  # who wants more open files than the machine has gets none of its containers
-        at = words.index("--ulimit")
-        del words[at : at + 2]
+    while "--ulimit" in words:  # a limit above the machine's would stop the container from starting
+        index = words.index("--ulimit")
+        del words[index : index + 2]
     if words and words[0] in ("run", "create"):
         for name, kind, enough in (
             ("nofile", resource.RLIMIT_NOFILE, 65_536),
             ("nproc", resource.RLIMIT_NPROC, 4_096),
         ):
-            most = min(resource.getrlimit(kind)[1], enough)
-            limits.append(f"--ulimit={name}={most}:{most}")
-    own = [f"--root={storage}/root", f"--runroot={storage}/run", f"--network-config-dir={storage}/networks"]
-    return ["podman", "--runtime=runc", *own, *words[:1], *limits, *words[1:]]
+            limit = min(resource.getrlimit(kind)[1], enough)
+            limits.append(f"--ulimit={name}={limit}:{limit}")
+    storage_options = [
+        f"--root={storage}/root",
+        f"--runroot={storage}/run",
+        f"--network-config-dir={storage}/networks",
+    ]
+    return ["podman", "--runtime=runc", *storage_options, *words[:1], *limits, *words[1:]]
 
 
 if __name__ == "__main__":
-    wanted = command(*sys.argv[1:])
-    os.execvp(wanted[0], wanted)
+    argv = command(*sys.argv[1:])
+    os.execvp(argv[0], argv)

@@ -14,12 +14,12 @@ import yaml
 
 chart, values = sys.argv[1], json.loads(sys.argv[2])
 report = helm_python.lint(chart, values, strict=True)
-wrong = [each for each in report["messages"] if each["severity"] > 1]
-if wrong or report["errors"]:
-    sys.exit(f"helm lint: {wrong} {report['errors']}")
+problems = [message for message in report["messages"] if message["severity"] > 1]
+if problems or report["errors"]:
+    sys.exit(f"helm lint: {problems} {report['errors']}")
 rendered = helm_python.Chart.load(chart).render(values, name="tickets", namespace="events")
 notes = rendered.pop("veltrix/templates/NOTES.txt")
-documents = [each for text in rendered.values() for each in yaml.safe_load_all(text) if each]
+documents = [document for text in rendered.values() for document in yaml.safe_load_all(text) if document]
 engines = [
     document
     for file in Path(chart).parent.glob("engines/*.yaml")

@@ -1,4 +1,4 @@
-"""The programs of scripts/release-tools.sh."""
+"""Locates the programs that scripts/release-tools.sh installs."""
 
 import subprocess
 from pathlib import Path
@@ -10,9 +10,9 @@ DEPLOY = ROOT / "deploy"
 
 
 def tools() -> Path:
-    """The environment that has them."""
+    """Return the directory of the release tools, or report them as unavailable."""
     script = ["sh", str(ROOT / "scripts" / "release-tools.sh"), "--where"]
-    place = Path(subprocess.run(script, check=True, capture_output=True, text=True).stdout.strip())
-    if not (place / "complete").exists():
+    directory = Path(subprocess.run(script, check=True, capture_output=True, text=True).stdout.strip())
+    if not (directory / "complete").exists():
         unavailable("the files in deploy/: run make release-tools")
-    return place
+    return directory

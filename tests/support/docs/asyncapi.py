@@ -1,4 +1,4 @@
-"""The AsyncAPI document of the webhooks, made from the shapes that are posted."""
+"""Generates the AsyncAPI document of the webhooks from their payload types."""
 
 from __future__ import annotations
 
@@ -52,7 +52,6 @@ def types() -> dict[str, str]:
 
 
 def document() -> dict[str, Any]:
-    """The whole document."""
     (fact, change, ping), schemas = schemas_of([CloudEvent, ChangeEvent, Ping])
     meanings = types()
     named = {name.removeprefix("veltrix.").rpartition(".")[0]: name for name in meanings}

@@ -10,15 +10,15 @@ ROOT_COMMAND = get_command(app)
 
 
 def unknown(command: str) -> str:
-    """The first word of a command line that the command does not know, or nothing."""
-    known = ROOT_COMMAND
+    """Return the first unknown subcommand or option in a command line, or an empty string."""
+    current = ROOT_COMMAND
     for word in command.split():
         if word.startswith("--"):
-            options = {name for option in known.params for name in option.opts + option.secondary_opts}
+            options = {name for option in current.params for name in option.opts + option.secondary_opts}
             if word.partition("=")[0].rstrip(",") not in options | {"--help"}:
                 return word
-        elif commands := getattr(known, "commands", None):
+        elif commands := getattr(current, "commands", None):
             if word not in commands:
                 return word
-            known = commands[word]
+            current = commands[word]
     return ""

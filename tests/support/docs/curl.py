@@ -1,4 +1,4 @@
-"""Stands in for curl where there is none: the few options that the documents use, as curl means them."""
+"""A minimal curl replacement with the options that the manual uses, for machines without curl."""
 
 from __future__ import annotations
 
@@ -14,39 +14,41 @@ TIMED_OUT = 28
 
 def parser() -> argparse.ArgumentParser:
     """The options that the documents may use; any other is an error."""
-    known = argparse.ArgumentParser(prog="curl", allow_abbrev=False)
-    known.add_argument("url")
-    known.add_argument("-f", dest="fail", action="store_true")
+    options = argparse.ArgumentParser(prog="curl", allow_abbrev=False)
+    options.add_argument("url")
+    options.add_argument("-f", dest="fail", action="store_true")
     for flag in ("-s", "-S", "-N"):
-        known.add_argument(flag, action="store_true")
-    known.add_argument("-X", dest="method")
-    known.add_argument("-H", dest="headers", action="append", default=[])
-    known.add_argument("-d", "--data-binary", dest="data")
-    known.add_argument("-D", dest="head", type=Path)
-    known.add_argument("-o", dest="output", type=Path)
-    known.add_argument("--max-time", dest="most_s", type=float)
-    return known
+        options.add_argument(flag, action="store_true")
+    options.add_argument("-X", dest="method")
+    options.add_argument("-H", dest="headers", action="append", default=[])
+    options.add_argument("-d", "--data-binary", dest="data")
+    options.add_argument("-D", dest="head", type=Path)
+    options.add_argument("-o", dest="output", type=Path)
+    options.add_argument("--max-time", dest="most_s", type=float)
+    return options
 
 
 def main(arguments: list[str]) -> int:
     """Send the request and write the body as it comes; the exit code is curl's."""
-    asked = parser().parse_args(arguments)
-    data = sys.stdin.read() if asked.data == "@-" else asked.data
-    headers = [(name, value.strip()) for name, _, value in (each.partition(":") for each in asked.headers)]
-    method = asked.method or ("GET" if data is None else "POST")
+    options = parser().parse_args(arguments)
+    data = sys.stdin.read() if options.data == "@-" else options.data
+    headers = [
+        (name, value.strip()) for name, _, value in (header.partition(":") for header in options.headers)
+    ]
+    method = options.method or ("GET" if data is None else "POST")
     try:
         with (
-            httpx.Client(timeout=asked.most_s or 30.0, trust_env=False) as client,
-            client.stream(method, asked.url, headers=headers, content=data) as answer,
+            httpx.Client(timeout=options.most_s or 30.0, trust_env=False) as client,
+            client.stream(method, options.url, headers=headers, content=data) as response,
         ):
-            if asked.fail and answer.status_code >= 400:
+            if options.fail and response.status_code >= 400:
                 return FAILED
-            if asked.head is not None:
-                lines = [f"{name}: {value}\r\n" for name, value in answer.headers.items()]
-                asked.head.write_text("".join(lines), encoding="utf-8")
-            if asked.output is not None:
-                asked.output.write_bytes(answer.read())
-            for text in answer.iter_text() if asked.output is None else ():
+            if options.head is not None:
+                lines = [f"{name}: {value}\r\n" for name, value in response.headers.items()]
+                options.head.write_text("".join(lines), encoding="utf-8")
+            if options.output is not None:
+                options.output.write_bytes(response.read())
+            for text in response.iter_text() if options.output is None else ():
                 sys.stdout.write(text)
                 sys.stdout.flush()
     except httpx.TimeoutException:

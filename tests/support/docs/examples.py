@@ -77,11 +77,11 @@ async def run(
     except TimeoutError:
         process.kill()
         _, errors = await process.communicate()
-    said = errors.decode()
+    stderr = errors.decode()
     printed = "\n".join(
         f"{path.name}: {path.read_text(encoding='utf-8')}" for path in sorted(outputs.iterdir())
     )
-    assert process.returncode == 0, f"{page.name}, the last line of:\n{said}\n{printed}"
+    assert process.returncode == 0, f"{page.name}, the last line of:\n{stderr}\n{printed}"
     return outputs
 
 
@@ -91,7 +91,7 @@ def printed_by(outputs: Path) -> dict[int, str]:
 
 
 def with_stand_in(work: Path) -> dict[str, str]:
-    """A PATH on which `curl` is our own."""
+    """Return a PATH variable on which `curl` is the replacement in `curl.py`."""
     folder = work / "bin"
     folder.mkdir()
     program = folder / "curl"
@@ -102,54 +102,56 @@ def with_stand_in(work: Path) -> dict[str, str]:
     return {"PATH": f"{folder}{os.pathsep}{os.environ['PATH']}"}
 
 
-def difference(shown: Any, came: Any, at: str = "$") -> str:
-    """Where an answer has not the shape that a document gives it; empty when it has."""
-    if isinstance(shown, dict):
-        if not isinstance(came, dict):
-            return f"{at} is {came!r}"
-        for name, value in shown.items():
-            if name not in came:
-                return f"{at}.{name} is missing in {json.dumps(came)[:2000]}"
-            if name in SAME and isinstance(value, str | int) and value != came[name]:
-                return f"{at}.{name} is {came[name]!r}, not {value!r}"
-            found = difference(value, came[name], f"{at}.{name}")
-            if found:
-                return found
+def difference(documented: Any, actual: Any, at: str = "$") -> str:
+    """Describe the first difference between a response and its documented shape, or return ""."""
+    if isinstance(documented, dict):
+        if not isinstance(actual, dict):
+            return f"{at} is {actual!r}"
+        for name, value in documented.items():
+            if name not in actual:
+                return f"{at}.{name} is missing in {json.dumps(actual)[:2000]}"
+            if name in SAME and isinstance(value, str | int) and value != actual[name]:
+                return f"{at}.{name} is {actual[name]!r}, not {value!r}"
+            mismatch = difference(value, actual[name], f"{at}.{name}")
+            if mismatch:
+                return mismatch
         return ""
-    if isinstance(shown, list):
-        if not isinstance(came, list) or len(came) < len(shown):
-            return f"{at} is {came!r}"
-        pairs = enumerate(zip(shown, came, strict=False))
-        return next((found for index, (a, b) in pairs if (found := difference(a, b, f"{at}[{index}]"))), "")
-    return "" if type(shown) is type(came) else f"{at} is {came!r}, documented as {shown!r}"
+    if isinstance(documented, list):
+        if not isinstance(actual, list) or len(actual) < len(documented):
+            return f"{at} is {actual!r}"
+        pairs = enumerate(zip(documented, actual, strict=False))
+        return next(
+            (mismatch for index, (a, b) in pairs if (mismatch := difference(a, b, f"{at}[{index}]"))), ""
+        )
+    return "" if type(documented) is type(actual) else f"{at} is {actual!r}, documented as {documented!r}"
 
 
 def told(text: str, info: tuple[str, ...]) -> Any:
-    """The values of an answer: one, or one a line."""
+    """Parse text as JSON, or as JSON Lines if the code block says so."""
     return [json.loads(line) for line in text.splitlines()] if "lines" in info else json.loads(text)
 
 
 def compare(page: Path, outputs: Path) -> None:
-    """Every documented answer has the shape of what was printed."""
+    """Assert that each example's output has the shape of the documented response."""
     printed = printed_by(outputs)
     last = None
     for block in pages.blocks(pages.read(page)):
         if block.info[:2] == ("sh", "example"):
             last = block
         elif block.info[:2] in ANSWERS:
-            assert last is not None, f"{page.name}:{block.line} answers nothing"
-            found = difference(told(block.text, block.info), told(printed[last.line], block.info))
-            assert not found, f"{page.name}:{block.line}: {found}"
+            assert last is not None, f"{page.name}:{block.line} follows no example"
+            mismatch = difference(told(block.text, block.info), told(printed[last.line], block.info))
+            assert not mismatch, f"{page.name}:{block.line}: {mismatch}"
 
 
 def unexpected(page: Path, outputs: Path) -> list[str]:
-    """Problems that were printed by a block whose document does not show one."""
-    shown: set[int] = set()
+    """Return the error responses that examples printed but the page does not document."""
+    documented: set[int] = set()
     for before, after in pairwise(pages.blocks(pages.read(page))):
         if after.info[:2] == ("json", "answer") and "urn:veltrix:problem:" in after.text:
-            shown.add(before.line)
+            documented.add(before.line)
     return [
         f"{page.name}:{line}: {text}"
         for line, text in printed_by(outputs).items()
-        if line not in shown and "urn:veltrix:problem:" in text
+        if line not in documented and "urn:veltrix:problem:" in text
     ]

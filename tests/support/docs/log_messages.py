@@ -18,8 +18,8 @@ LEVELS = {
 
 
 def logged() -> dict[str, str]:
-    """Every message that a logger of ours is given as a literal, with its level."""
-    found: dict[str, str] = {}
+    """Return the level of every literal log message in the source code."""
+    levels: dict[str, str] = {}
     for path in sorted((ROOT / "src" / "veltrix").rglob("*.py")):
         source = pages.read(path)
         for node in ast.walk(ast.parse(source)) if "_log." in source else ():
@@ -28,7 +28,7 @@ def logged() -> dict[str, str]:
             logger, message = node.func.value, node.args[0]
             if isinstance(message, ast.Call) and message.args:  # a lookup of a more specific name
                 message = message.args[0]
-            named = ast.unparse(logger) in ("_log", "self._log")
-            if named and node.func.attr in LEVELS and isinstance(message, ast.Constant):
-                found[str(message.value)] = LEVELS[node.func.attr]
-    return {message: level for message, level in found.items() if re.fullmatch(r"[a-z_]+", message)}
+            is_logger = ast.unparse(logger) in ("_log", "self._log")
+            if is_logger and node.func.attr in LEVELS and isinstance(message, ast.Constant):
+                levels[str(message.value)] = LEVELS[node.func.attr]
+    return {message: level for message, level in levels.items() if re.fullmatch(r"[a-z_]+", message)}

@@ -1,4 +1,4 @@
-"""The meanings of statuses and kinds, whose only source is the docstring below each member of an enum."""
+"""Reads the docstrings of enum members, from which the manual's tables of statuses are generated."""
 
 from __future__ import annotations
 
@@ -8,9 +8,9 @@ from enum import StrEnum
 from itertools import pairwise
 
 
-def meanings_of(words: type[StrEnum]) -> dict[str, str]:
-    """The values that have a docstring, in the code's order, each with its docstring on one line."""
-    (definition,) = ast.parse(inspect.getsource(words)).body
+def meanings_of(enum: type[StrEnum]) -> dict[str, str]:
+    """Map each documented value of an enum to its docstring, in source order."""
+    (definition,) = ast.parse(inspect.getsource(enum)).body
     assert isinstance(definition, ast.ClassDef)
     meanings = {}
     for statements in pairwise(definition.body):

@@ -1,4 +1,4 @@
-"""The documents as the tests read them: pages, headings, tables and fenced blocks."""
+"""Parses the project's Markdown documents into headings, tables and fenced code blocks."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ _FENCE = re.compile(r"^(?P<ticks>`{3,})(?P<info>[^`]*)$")
 
 
 class Block(NamedTuple):
-    """A fenced block: the line of its first fence, the words after the ticks, and what stands inside."""
+    """A fenced code block: its first line number, the words of its info string, and its content."""
 
     line: int
     info: tuple[str, ...]
@@ -33,13 +33,12 @@ def api_pages() -> list[Path]:
 
 
 def read(path: Path) -> str:
-    """A document's text."""
     return path.read_text(encoding="utf-8")
 
 
 def blocks(text: str) -> list[Block]:
     """The fenced blocks of a document, in order."""
-    found: list[Block] = []
+    parsed: list[Block] = []
     ticks, inside = "", [""]
     head = (0, ("",))
     for number, line in enumerate(text.splitlines(), start=1):
@@ -47,39 +46,39 @@ def blocks(text: str) -> list[Block]:
         if not ticks and fence:
             ticks, inside, head = fence["ticks"], [], (number, tuple(fence["info"].split()))
         elif fence and fence["ticks"] == ticks and not fence["info"]:
-            found.append(Block(*head, "\n".join(inside) + "\n"))
+            parsed.append(Block(*head, "\n".join(inside) + "\n"))
             ticks = ""
         elif ticks:
             inside.append(line)
     assert not ticks, f"the fence in line {head[0]} is never closed"
-    return found
+    return parsed
 
 
 def prose(text: str) -> str:
-    """A document without what stands in fenced blocks; lines keep their numbers."""
-    kept = text.splitlines()
+    """Return a document with its code blocks blanked out, preserving line numbers."""
+    lines = text.splitlines()
     for block in blocks(text):
         for index in range(block.line - 1, block.line + block.text.count("\n") + 1):
-            kept[index] = ""
-    return "\n".join(kept)
+            lines[index] = ""
+    return "\n".join(lines)
 
 
 def headings(text: str) -> set[str]:
     """The anchors of a document's headings, as code hosts make them."""
-    found: set[str] = set()
+    anchors: set[str] = set()
     for match in re.finditer(r"^#{1,6} +(.+?) *$", prose(text), re.MULTILINE):
         plain = re.sub(r"[^\w\- ]", "", re.sub(r"\[([^\]]*)\]\([^)]*\)", r"\1", match[1]).lower())
         anchor = plain.replace(" ", "-")
         name, count = anchor, 0
-        while name in found:
+        while name in anchors:
             count += 1
             name = f"{anchor}-{count}"
-        found.add(name)
-    return found
+        anchors.add(name)
+    return anchors
 
 
 def section(text: str, heading: str) -> str:
-    """What stands below a heading, up to the next of the same or a higher level."""
+    """Return the text below a heading, up to the next heading of the same or a higher level."""
     match = re.search(rf"^(#+) {re.escape(heading)}.*$", text, re.MULTILINE)
     assert match is not None, f"there is no heading {heading!r}"
     rest = text[match.end() :]
@@ -88,7 +87,7 @@ def section(text: str, heading: str) -> str:
 
 
 def rows(text: str) -> Iterator[list[str]]:
-    """The cells of every table row in a text, without heads and rules."""
+    """Yield the cells of every table row, skipping header and separator rows."""
     lines = text.splitlines()
     for index, line in enumerate(lines):
         rule = index + 1 < len(lines) and re.fullmatch(r"\|[-:| ]+\|", lines[index + 1])
@@ -97,6 +96,6 @@ def rows(text: str) -> Iterator[list[str]]:
 
 
 def code(cell: str) -> str:
-    """What stands in a cell's first pair of backticks, or nothing."""
+    """Return the code span at the start of a cell, or an empty string."""
     match = re.match(r"`([^`]+)`", cell)
     return match[1] if match else ""

@@ -38,7 +38,7 @@ The `type` of a [webhook](webhooks.md) contains its kind, as in `veltrix.registr
 
 
 def who(operation: Operation) -> str:
-    """The words of the column `Scope`."""
+    """Return the text of an operation's `Scope` column."""
     open_to = operation.open_to or Audience.NOBODY
     if operation.scope is None or Audience.EVERYBODY in open_to:
         return "public"
@@ -72,7 +72,7 @@ def public_facts() -> dict[str, str]:
 
 
 def kinds_page() -> str:
-    """docs/api/kinds.md."""
+    """Return the content of docs/api/kinds.md."""
     tables: list[tuple[str, str, Mapping[str, str]]] = [
         ("Event statuses", "Status", meanings_of(EventStatus)),
         ("Registration statuses", "Status", meanings_of(RegistrationStatus)),

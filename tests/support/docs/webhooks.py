@@ -8,6 +8,6 @@ PAGE = pages.DOCS / "api/webhooks.md"
 
 
 def code(name: str) -> str:
-    """The block of Python code of that name."""
-    (found,) = [block.text for block in pages.blocks(pages.read(PAGE)) if block.info == ("python", name)]
-    return found
+    """Return the Python code block with this name."""
+    (source,) = [block.text for block in pages.blocks(pages.read(PAGE)) if block.info == ("python", name)]
+    return source

@@ -1,4 +1,7 @@
-"""Laws that hold for every account, and between accounts and their rows of the journal."""
+"""Asserts the invariants of a registration's account, and that its journal rows add up to it.
+
+An account holds charges and funds. A pot says what money is assigned to, such as a price or a fee.
+"""
 
 from __future__ import annotations
 
@@ -41,14 +44,14 @@ def check_account(event, registration):
             derived.charges, set(derived.funds), derived.payments, derived.refunds,
         ), "the shortcut gives the same account"  # fmt: skip
     else:
-        again = copy(registration)
-        settle(event, again)
-        assert set(again.account.funds) == set(account.funds), "settling again moves nothing"
-        assert set(again.account.charges) == set(account.charges), "settling again charges nothing"
+        resettled = copy(registration)
+        settle(event, resettled)
+        assert set(resettled.account.funds) == set(account.funds), "settling again moves nothing"
+        assert set(resettled.account.charges) == set(account.charges), "settling again charges nothing"
 
 
 class JournalSums:
-    """Adds up the rows of facts, and derives those of facts from old rules."""
+    """Running totals of journal rows. Facts from older rules have no rows, so theirs are derived."""
 
     def __init__(self):
         self.sums = defaultdict(Counter)

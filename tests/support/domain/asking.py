@@ -1,8 +1,8 @@
-"""Made-up commands: intents drawn at random, turned into envelopes by looking at a partition.
+"""Generates random events and commands for tests of the domain rules.
 
-An intent says "cancel the third registration"; which that is depends on what happened before. So intents
-can be drawn without knowing what they will meet, and still meet registrations that exist. They are drawn
-from a `Random`: a seeded one walks evenly, Hypothesis' own one shrinks.
+An `Intent` such as "cancel the third registration" is drawn without knowing the state, and is later resolved
+against a partition, so that it refers to something that exists. Intents come from a `Random`, which may be
+seeded or be Hypothesis's shrinkable one.
 """
 
 from __future__ import annotations
@@ -61,25 +61,25 @@ PEOPLE = 12
 
 
 def any_waitlist(random: Random) -> Waitlist | None:
-    """Mostly one, of either mode."""
+    """Return a waitlist of either mode, or sometimes None."""
     if random.random() < 0.2:
         return None
     return Waitlist(random.randint(1, 9), random.choice(list(WaitlistMode)), random.random() < 0.5)
 
 
 def any_holds(random: Random) -> Holds | None:
-    """In every second event."""
+    """Return hold settings, or None half of the time."""
     return Holds(random.randint(10, 60), random.random() < 0.7) if random.random() < 0.5 else None
 
 
 def any_window(random: Random) -> Window:
-    """Around the first minutes of a partition."""
+    """Return a sales window within the partition's first ten minutes."""
     opens = random.choice([None, NOW_MS, NOW_MS + 30_000])
     return Window(opens, random.choice([None, NOW_MS + 60_000, NOW_MS + 600_000]))
 
 
 def any_restriction(random: Random) -> dict[str, Any]:
-    """At most one thing that keeps people out, or most commands would be refused for it."""
+    """Return at most one restriction, because with more, most commands would be refused."""
     return random.choice(
         [
             {},
@@ -145,9 +145,11 @@ def any_spec(random: Random, slug: str, rules: int = 1) -> EventSpec:
 
 
 def with_approval(random: Random, spec: EventSpec) -> EventSpec:
-    """Sometimes people apply for the event, sometimes for one ticket type."""
+    """Randomly require approval for the event, for one ticket type, or both."""
     key = random.choice(["veg", None])
-    categories = tuple(replace(each, needs_approval=each.key == key) for each in spec.categories)
+    categories = tuple(
+        replace(ticket_type, needs_approval=ticket_type.key == key) for ticket_type in spec.categories
+    )
     return replace(spec, categories=categories, needs_approval=random.random() < 0.2)
 
 
@@ -158,7 +160,10 @@ def with_chosen_price(random: Random, spec: EventSpec) -> EventSpec:
         "vip": {"needs_code": spec.codes_by_category and random.random() < 0.3},
     }
     return replace(
-        spec, categories=tuple(replace(each, **chosen.get(each.key, {})) for each in spec.categories)
+        spec,
+        categories=tuple(
+            replace(ticket_type, **chosen.get(ticket_type.key, {})) for ticket_type in spec.categories
+        ),
     )
 
 
@@ -187,7 +192,7 @@ def _any_plain_spec(random: Random, slug: str) -> EventSpec:
 
 @dataclass(frozen=True)
 class Intent:
-    """What someone means to do: the name of a method of `Asker`, and its arguments."""
+    """An action to perform: the name of a `CommandGenerator` method, and its arguments."""
 
     name: str
     arguments: dict[str, Any]
@@ -196,7 +201,7 @@ class Intent:
         return f"{self.name}({', '.join(f'{key}={value!r}' for key, value in self.arguments.items())})"
 
 
-# How often each is meant. What ends an event for good ends a test's interest in it too.
+# Relative frequencies. Commands that end an event are rare, because little can be tested afterwards.
 WEIGHTS = {
     "register": 40,
     "register_oddly": 2,
@@ -234,7 +239,7 @@ SINCE_4 = {"choose": 25, "pay": 14, "wait_days": 4, "expire": 14, "open": 6, "ca
 
 
 def any_intent(random: Random, rules: int = 1) -> Intent:
-    """Something that somebody may mean to do."""
+    """Return an intent of a random kind, chosen by weight."""
     weights = WEIGHTS if rules < TICKETING else WEIGHTS | SINCE_4
     if rules >= APPROVAL:
         weights = weights | {"judge": 14}
@@ -243,37 +248,37 @@ def any_intent(random: Random, rules: int = 1) -> Intent:
 
 
 def of_kind(name: str, random: Random, rules: int = 1) -> Intent:
-    """An intent of one kind."""
+    """Return an intent of the named kind with random arguments."""
     intent = _plain_intent(name, random)
     if rules < TICKETING:
         return intent
-    more: dict[str, Any] = {}
+    extra: dict[str, Any] = {}
     if intent.name == "register":
         tickets = len(intent.arguments["categories"])
-        more["code"] = random.choice([None, 0, 0, 1, 2, 3])
-        more["form"] = random.choice([intent.arguments["form"], 2, 2])
-        more["addons"] = tuple(
+        extra["code"] = random.choice([None, 0, 0, 1, 2, 3])
+        extra["form"] = random.choice([intent.arguments["form"], 2, 2])
+        extra["addons"] = tuple(
             (seat, key)
             for seat, ticket in enumerate(intent.arguments["categories"])
             for key in random.choice([(), ("rust",), ("cook",), ("dinner", "rust")])
             if ticket in ("std", "veg") or key != "dinner" or random.random() < 0.1
         )
-        more["guests"] = tuple(random.choice([None, random.randrange(PEOPLE)]) for _ in range(tickets))
-        more["payment"] = random.choice([*[UNSET] * 20, *PaymentMethod])
+        extra["guests"] = tuple(random.choice([None, random.randrange(PEOPLE)]) for _ in range(tickets))
+        extra["payment"] = random.choice([*[UNSET] * 20, *PaymentMethod])
         if rules >= CHOSEN_PRICES and random.random() < 0.3:
-            more["prices"] = tuple(
+            extra["prices"] = tuple(
                 random.choice([50, 700]) if key == "std" or random.random() < 0.1 else None
                 for key in intent.arguments["categories"]
             )
     elif name in BY_TICKET and random.random() < 0.2:
-        more["ticket"] = random.randrange(3)
+        extra["ticket"] = random.randrange(3)
     elif name == "reform" and random.random() < 0.5:
-        more["changes"] = random.choice(
+        extra["changes"] = random.choice(
             [any_codes(random), any_payment(random), {"returning": True}, {"passing_on": True}]
         )
     elif name == "move":
-        more["category"] = random.choice([*CATEGORIES, *ADDONS])
-    return replace(intent, arguments=intent.arguments | more)
+        extra["category"] = random.choice([*CATEGORIES, *ADDONS])
+    return replace(intent, arguments=intent.arguments | extra)
 
 
 def _plain_intent(name: str, random: Random) -> Intent:
@@ -324,7 +329,7 @@ def _any_seat(random: Random) -> int | None:
 
 
 BY_TICKET = ("cancel", "transfer", "answer", "choose", "move", "confirm", "release")
-"""What can be asked with the link of a single ticket too."""
+"""The intents that can also be sent with a single ticket's link."""
 
 TURNS: dict[str, Command] = {
     "open": ask.OpenEvent(),
@@ -412,24 +417,28 @@ TOUCHING: dict[str, Callable[[Random], dict[str, Any]]] = {
 
 
 class Asker:
-    """Turns intents into envelopes, by the state of its partition."""
+    """A resolver that turns intents into command envelopes, using a partition's current state.
+
+    In its methods, `which` selects a registration, `who` a person and `by` the actor. `stale` and `older` are
+    subtracted from a version to make it outdated.
+    """
 
     def __init__(self, partition: Partition, events: list[str]) -> None:
         self.partition = partition
         self.events = events
 
     def envelope(self, intent: Intent) -> Envelope | None:
-        """The command that is meant; None when there is nothing to be meant yet, or nothing to ask."""
+        """Return the intent's command, or None if it has no target yet or only advances time."""
         make: Callable[..., Envelope | None] = getattr(self, intent.name)
         arguments = dict(intent.arguments)
         ticket = arguments.pop("ticket", None)
-        made = make(**arguments)
-        if made is None or ticket is None or made.actor is not Actor.REGISTRANT:
-            return made
-        found = self.partition.registration(getattr(made.body, "registration", ""))
-        tickets = [seat for seat in found.seats if seat.addon is UNSET]
+        envelope = make(**arguments)
+        if envelope is None or ticket is None or envelope.actor is not Actor.REGISTRANT:
+            return envelope
+        registration = self.partition.registration(getattr(envelope.body, "registration", ""))
+        tickets = [seat for seat in registration.seats if seat.addon is UNSET]
         seat = tickets[ticket % len(tickets)]
-        return replace(made, seat=seat.number, holder=seat.holder)
+        return replace(envelope, seat=seat.number, holder=seat.holder)
 
     def register(
         self,
@@ -444,13 +453,12 @@ class Asker:
         payment: PaymentMethod | UnsetType = UNSET,
         prices: tuple[int | None, ...] | UnsetType = UNSET,
     ) -> Envelope:
-        """Somebody wants seats."""
         envelope = self._about_event(event, ask.OpenEvent(), by)
         box = sealed(envelope.id, form)
         if isinstance(code, int):
             spec = self._event(event).spec
             numbers = [f"{batch.batch}/{number}" for batch in spec.code_batches for number in (0, 1, 9)]
-            names = [*(each.hash for each in spec.access_codes), *numbers]
+            names = [*(known.hash for known in spec.access_codes), *numbers]
             code = names[code % len(names)] if names else None
         body = ask.Register(
             f"person-{who}", box, tuple(categories), form, code, payment=payment, prices=prices
@@ -467,56 +475,66 @@ class Asker:
         return replace(envelope, body=body)
 
     def choose(self, which: int, seat: int, category: str, by: Actor, stale: int) -> Envelope | None:
-        """Somebody wants an add-on."""
+        """Request an add-on for a ticket."""
         return self._about(
             which,
             by,
             stale,
-            lambda found: ask.ChooseAddOn(found.id, _seat(found, seat) or 0, category),
+            lambda registration: ask.ChooseAddOn(registration.id, _seat(registration, seat) or 0, category),
             _is_active,
         )
 
     def pay(self, which: int, by: Actor, share: float) -> Envelope | None:
-        """Money arrives for a registration, or goes back."""
+        """Record a payment of `share` times the price, or a refund if `share` is negative."""
 
-        def paid(found: Registration) -> Command:
-            price = sum(seat.price_minor for seat in found.active_seats())
-            return ask.RecordPayment(found.id, found.person, round(price * share) or 100, "bank")
+        def paid(registration: Registration) -> Command:
+            price = sum(seat.price_minor for seat in registration.active_seats())
+            return ask.RecordPayment(
+                registration.id, registration.person, round(price * share) or 100, "bank"
+            )
 
         return self._about(which, by, 0, paid, _owes)
 
     def confirm(self, which: int, by: Actor, stale: int, ref: str | None) -> Envelope | None:
-        """Somebody confirms a hold."""
-        return self._about(which, by, stale, lambda found: ask.ConfirmHold(found.id, ref), _has_hold)
+        """Confirm a hold."""
+        return self._about(
+            which, by, stale, lambda registration: ask.ConfirmHold(registration.id, ref), _has_hold
+        )
 
     def judge(self, which: int, approves: bool) -> Envelope | None:
-        """The organizer answers an application."""
+        """Approve or decline an application."""
 
-        def answer(found: Registration) -> Command:
-            return ask.Approve(found.id) if approves else ask.Decline(found.id, found.person)
+        def answer(registration: Registration) -> Command:
+            return (
+                ask.Approve(registration.id)
+                if approves
+                else ask.Decline(registration.id, registration.person)
+            )
 
         return self._about(which, Actor.ORGANIZER, 0, answer, _has_applied)
 
     def extend(self, which: int, by: Actor, stale: int, ttl_s: int) -> Envelope | None:
-        """Somebody wants more time."""
-        return self._about(which, by, stale, lambda found: ask.ExtendHold(found.id, ttl_s), _has_hold)
+        """Extend a hold."""
+        return self._about(
+            which, by, stale, lambda registration: ask.ExtendHold(registration.id, ttl_s), _has_hold
+        )
 
     def release(self, which: int, by: Actor, stale: int) -> Envelope | None:
-        """Somebody gives a hold back."""
-        return self._about(which, by, stale, lambda found: ask.ReleaseHold(found.id))
+        """Release a hold."""
+        return self._about(which, by, stale, lambda registration: ask.ReleaseHold(registration.id))
 
     def expire(self, which: int, older: int) -> Envelope | None:
-        """The ticker ends a hold, or one that is none any more."""
+        """Expire a hold, which may have ended already."""
         return self._about(
             which,
             Actor.SYSTEM,
             0,
-            lambda found: ask.ExpireHold(found.id, found.hold_number - older),
+            lambda registration: ask.ExpireHold(registration.id, registration.hold_number - older),
             _has_hold,
         )
 
     def set_back(self, seconds: int, wrong: int | None) -> Envelope:
-        """All clocks are set back, and log time follows, though one of two clocks may still be wrong."""
+        """Set log time back. `wrong` leaves the ledger's clock (0) or the command's stamp (1) ahead."""
         wrong_ms = self.partition.now_ms
         self.partition.now_ms -= seconds * 1000
         envelope = self.partition.envelope(ask.CorrectTime(self.partition.now_ms), actor=Actor.SYSTEM)
@@ -525,105 +543,111 @@ class Asker:
         return envelope if wrong is None else replace(envelope, stamp_ms=wrong_ms)
 
     def correct_hold(self, which: int, older: int, ahead_s: int) -> Envelope | None:
-        """The ticker corrects a hold of the wrong time, or another one."""
+        """Correct a hold's deadline for a clock that was `ahead_s` ahead."""
         return self._about(
             which,
             Actor.SYSTEM,
             0,
-            lambda found: ask.CorrectHold(found.id, found.hold_number - older, ahead_s * 1000),
+            lambda registration: ask.CorrectHold(
+                registration.id, registration.hold_number - older, ahead_s * 1000
+            ),
             _has_hold,
         )
 
     def cancel(self, which: int, seat: int | None, by: Actor, stale: int) -> Envelope | None:
-        """Somebody cancels all or one seat."""
-        return self._about(which, by, stale, lambda found: ask.Cancel(found.id, _seat(found, seat)))
+        """Cancel a registration or one of its tickets."""
+        return self._about(
+            which, by, stale, lambda registration: ask.Cancel(registration.id, _seat(registration, seat))
+        )
 
     def move(self, which: int, seat: int, category: str, by: Actor, stale: int) -> Envelope | None:
-        """Somebody wants another category."""
+        """Change a ticket's type."""
         return self._about(
-            which, by, stale, lambda found: ask.Move(found.id, _seat(found, seat) or 0, category)
+            which,
+            by,
+            stale,
+            lambda registration: ask.Move(registration.id, _seat(registration, seat) or 0, category),
         )
 
     def transfer(self, which: int, seat: int | None, who: int, by: Actor, stale: int) -> Envelope | None:
-        """Somebody hands a registration, or a seat, to somebody else."""
-        envelope = self._about(which, by, stale, lambda found: ask.ReleaseHold(found.id))
+        """Transfer a registration or one of its tickets to another person."""
+        envelope = self._about(which, by, stale, lambda registration: ask.ReleaseHold(registration.id))
         if envelope is None:
             return None
-        found = self._registration(which)
+        registration = self._registration(which)
         box = sealed(envelope.id)
-        return replace(envelope, body=ask.Transfer(found.id, f"person-{who}", box, _seat(found, seat)))
+        return replace(
+            envelope, body=ask.Transfer(registration.id, f"person-{who}", box, _seat(registration, seat))
+        )
 
     def answer(self, which: int, form: int, by: Actor, stale: int) -> Envelope | None:
-        """Somebody corrects an answer."""
-        envelope = self._about(which, by, stale, lambda found: ask.ReleaseHold(found.id))
+        """Change the answers to the registration form."""
+        envelope = self._about(which, by, stale, lambda registration: ask.ReleaseHold(registration.id))
         if envelope is None:
             return None
-        found = self._registration(which)
+        registration = self._registration(which)
         box = sealed(envelope.id, form)
-        return replace(envelope, body=ask.ChangeAnswers(found.id, found.person, box, form))
+        return replace(envelope, body=ask.ChangeAnswers(registration.id, registration.person, box, form))
 
     def check_in(self, which: int, seat: int, stale: int, undo: bool, ago_s: int | None) -> Envelope | None:
-        """Somebody shows a ticket at the door."""
         if not self._registrations():
             return None
-        found = self._registration(which)
-        place = found.seats[seat % len(found.seats)]
+        registration = self._registration(which)
+        ticket = registration.seats[seat % len(registration.seats)]
         scanned_ms = None if ago_s is None else self.partition.now_ms - ago_s * 1000
-        body = ask.CheckIn(place.number, place.holder - stale, f"scan-{which}", scanned_ms, undo)
-        return self.partition.envelope(body, found.event)
+        body = ask.CheckIn(ticket.number, ticket.holder - stale, f"scan-{which}", scanned_ms, undo)
+        return self.partition.envelope(body, registration.event)
 
     def erase(self, event: int, who: int) -> Envelope:
-        """Somebody wants to be forgotten."""
+        """Erase a person's data."""
         return self._about_event(event, ask.ErasePerson(f"person-{who}"))
 
     def take_out(self, which: int, older: int) -> Envelope | None:
-        """Somebody whom a contact named is erased, sometimes from what has changed since."""
+        """Remove an attendee's data from a registration."""
         if not self._registrations():
             return None
-        found = self._registration(which)
-        envelope = self.partition.envelope(ask.EndEvent(), found.event, actor=Actor.SYSTEM)
-        envelope.body = ask.RemoveAttendee(found.id, found.person, sealed(envelope.id))
-        envelope.version = found.version - older
+        registration = self._registration(which)
+        envelope = self.partition.envelope(ask.EndEvent(), registration.event, actor=Actor.SYSTEM)
+        envelope.body = ask.RemoveAttendee(registration.id, registration.person, sealed(envelope.id))
+        envelope.version = registration.version - older
         return envelope
 
     def attribute(self, which: int, in_use: bool, whole: bool) -> Envelope | None:
-        """A key protects somebody's data too: the one that the registration stands under, or another."""
+        """Attribute the registration's current encryption key, or an earlier one, to a person."""
         if not self._registrations():
             return None
-        found = self._registration(which)
-        key_id = found.box.key_id if in_use else "key_before"
-        body = ask.AttributeKey("person-1", key_id, found.id, whole)
-        return self.partition.envelope(body, found.event, actor=Actor.SYSTEM)
+        registration = self._registration(which)
+        key_id = registration.box.key_id if in_use else "key_before"
+        body = ask.AttributeKey("person-1", key_id, registration.id, whole)
+        return self.partition.envelope(body, registration.event, actor=Actor.SYSTEM)
 
     def proceed(self, event: int) -> Envelope:
-        """Promotions go on."""
+        """Continue promotions from the waitlist."""
         return self._about_event(event, ask.ContinuePromotions(), Actor.SYSTEM)
 
     def resize(self, event: int, capacities: tuple[int, ...], version_off: int, lost_pool: int) -> Envelope:
-        """The organizer sets other capacities, sometimes after somebody else did, sometimes one too few."""
-        standing = self._event(event)
+        """Change capacities, optionally with a stale version or a missing pool."""
+        current = self._event(event)
         sizes = (*capacities, capacities[0] % 5)
-        pools = tuple(
-            PoolSpec(pool.key, size) for pool, size in zip(standing.spec.pools, sizes, strict=False)
-        )
-        spec = replace(standing.spec, pools=pools)
+        pools = tuple(PoolSpec(pool.key, size) for pool, size in zip(current.spec.pools, sizes, strict=False))
+        spec = replace(current.spec, pools=pools)
         if lost_pool:
             spec = replace(spec, pools=pools[:2], categories=spec.categories[:2])
-        return self._about_event(event, ask.ChangeEvent(spec, standing.version - version_off))
+        return self._about_event(event, ask.ChangeEvent(spec, current.version - version_off))
 
     def reform(self, event: int, changes: dict[str, Any]) -> Envelope:
-        """The organizer sets other rules."""
-        standing = self._event(event)
+        """Change the event's settings."""
+        current = self._event(event)
         if "holds" in changes:
             changes = {"payment": None, **changes}
-        return self._about_event(event, ask.ChangeEvent(replace(standing.spec, **changes), standing.version))
+        return self._about_event(event, ask.ChangeEvent(replace(current.spec, **changes), current.version))
 
     def turn(self, event: int, body: Command) -> Envelope:
-        """The organizer opens, closes, ends or cancels."""
+        """Send one of `LIFECYCLE_COMMANDS`."""
         return self._about_event(event, body)
 
     def again(self, which: int, other_body: bool) -> Envelope | None:
-        """A command comes a second time, or its key does with another body."""
+        """Repeat an earlier command, optionally with another body under the same id."""
         if not self.partition.log:
             return None
         earlier, _ = self.partition.log[-1 - which % len(self.partition.log)]
@@ -631,12 +655,11 @@ class Asker:
         return replace(earlier, stamp_ms=self.partition.now_ms, **changes)
 
     def trespass(self, which: int) -> Envelope | None:
-        """Another organizer asks for what is not theirs."""
-        envelope = self._about(which, Actor.ORGANIZER, 0, lambda found: ask.Cancel(found.id))
+        """Cancel a registration as an organizer who does not own it."""
+        envelope = self._about(which, Actor.ORGANIZER, 0, lambda registration: ask.Cancel(registration.id))
         return envelope and replace(envelope, organizer="org_2")
 
     def wait(self, seconds: float) -> None:
-        """Time passes."""
         self.partition.later(seconds)
 
     def _event(self, event: int) -> Any:
@@ -647,15 +670,15 @@ class Asker:
 
     def _registrations(self) -> list[Registration]:
         return [
-            found
+            registration
             for event in self.events
-            for found in self.partition.of(event).registrations.values()
-            if found
+            for registration in self.partition.of(event).registrations.values()
+            if registration
         ]
 
     def _registration(self, which: int) -> Registration:
-        found = self._registrations()
-        return found[which % len(found)]
+        registrations = self._registrations()
+        return registrations[which % len(registrations)]
 
     def _about(
         self,
@@ -663,38 +686,40 @@ class Asker:
         by: Actor,
         stale: int,
         body: Callable[[Registration], Command],
-        rather: Callable[[Registration], bool] | None = None,
+        preferred: Callable[[Registration], bool] | None = None,
     ) -> Envelope | None:
-        """A command about one of the registrations; every second time about one that is `rather` meant."""
-        among = self._registrations()
-        if rather is not None and which % 2:
-            among = list(filter(rather, among)) or among
-        if not among:
+        """Build a command about a registration. An odd `which` picks a `preferred` one if there is any."""
+        candidates = self._registrations()
+        if preferred is not None and which % 2:
+            candidates = list(filter(preferred, candidates)) or candidates
+        if not candidates:
             return None
-        found = among[which // 2 % len(among)] if rather else among[which % len(among)]
-        holder = found.holder - stale if by is Actor.REGISTRANT else None
-        return self.partition.envelope(body(found), found.event, actor=by, holder=holder)
+        registration = (
+            candidates[which // 2 % len(candidates)] if preferred else candidates[which % len(candidates)]
+        )
+        holder = registration.holder - stale if by is Actor.REGISTRANT else None
+        return self.partition.envelope(body(registration), registration.event, actor=by, holder=holder)
 
 
-def _has_hold(found: Registration) -> bool:
-    return found.hold_deadline_ms is not None
+def _has_hold(registration: Registration) -> bool:
+    return registration.hold_deadline_ms is not None
 
 
-def _has_applied(found: Registration) -> bool:
-    return found.status is RegistrationStatus.APPLIED
+def _has_applied(registration: Registration) -> bool:
+    return registration.status is RegistrationStatus.APPLIED
 
 
-def _owes(found: Registration) -> bool:
-    return _has_hold(found) or found.status is RegistrationStatus.EXPIRED
+def _owes(registration: Registration) -> bool:
+    return _has_hold(registration) or registration.status is RegistrationStatus.EXPIRED
 
 
-def _is_active(found: Registration) -> bool:
-    return found.status in ACTIVE
+def _is_active(registration: Registration) -> bool:
+    return registration.status in ACTIVE
 
 
 def _seat(registration: Registration, seat: int | None) -> int | None:
-    """The number of the seat at a position; a position beyond the party is a seat of somebody else."""
+    """Return the ticket number at an index. One index past the end gives a foreign number."""
     if seat is None:
         return None
-    numbers = [each.number for each in registration.seats]
+    numbers = [ticket.number for ticket in registration.seats]
     return (*numbers, numbers[-1] + 1)[seat % (len(numbers) + 1)]

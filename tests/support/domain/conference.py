@@ -50,31 +50,31 @@ def conference(seats: int = 10, places: int = 1, **changes: Any) -> EventSpec:
 
 
 def of_decision(judgement: Judgement) -> Registration:
-    """The registration that the command was about, as it is after it."""
+    """Return the registration in a decision's last fact."""
     registration = judgement.facts[-1].registration
     assert registration is not None, judgement.decision.detail
     return registration
 
 
 def addons(registration: Registration) -> dict[str, AddOnStatus]:
-    """What became of each add-on."""
+    """Return the status of each add-on by its key."""
     return {seat.category: seat.addon.status for seat in registration.seats if seat.addon is not UNSET}
 
 
-def with_workshop(partition: Partition, event: str, *keys: str, **rest: Any) -> Registration:
-    """Somebody registers for the conference, with add-ons."""
+def with_workshop(partition: Partition, event: str, *keys: str, **options: Any) -> Registration:
+    """Register with the given add-ons, by default the Rust workshop."""
     chosen = tuple((0, key) for key in keys or ("rust",))
-    return of_decision(partition.register(event, "std", addons=chosen, **rest))
+    return of_decision(partition.register(event, "std", addons=chosen, **options))
 
 
 def by_contact(partition: Partition, registration: Registration, body: ask.Command) -> Judgement:
-    """The contact asks with the link of the registration."""
+    """Decide a command that the contact sends with the registration's link."""
     holder = partition.registration(registration.id).holder
     return partition.ask(body, registration.event, actor=Actor.REGISTRANT, holder=holder)
 
 
 def by_ticket(partition: Partition, registration: Registration, seat: Seat, body: ask.Command) -> Judgement:
-    """An attendee asks with the link of their ticket."""
+    """Decide a command that an attendee sends with their ticket's link."""
     return partition.ask(
         body, registration.event, actor=Actor.REGISTRANT, holder=seat.holder, seat=seat.number
     )

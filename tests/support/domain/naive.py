@@ -1,8 +1,7 @@
-"""A slow and simple model of the rules, to hold the real ones against.
+"""A slow, simple reference model of the registration rules, to compare with the real implementation.
 
-It keeps plain lists and recounts everything from them each time. Of the domain it uses value types only
-(commands, specifications, the enums); every rule is written a second time, from the design. All reasons
-for a refusal are gathered, and the one that stands first in `Refusal` is given.
+It keeps plain lists and recounts everything each time. It shares only value types with the domain; every rule
+is implemented again. Of all reasons to refuse a command, it reports the first in `Refusal`.
 """
 
 from __future__ import annotations
@@ -38,7 +37,7 @@ SKIPPED_SHOWN = 16
 
 @dataclass
 class Place:
-    """A seat. What follows `in_ms` is of version 4; `ticket` is that of an add-on."""
+    """A ticket or an add-on. For an add-on, `ticket` is the number of its ticket."""
 
     number: int
     category: str
@@ -58,8 +57,6 @@ class Place:
 
 @dataclass
 class Claim:
-    """A registration."""
-
     id: str
     arrival: int
     status: Status
@@ -77,21 +74,21 @@ class Claim:
     paid: int = 0
 
     def going(self) -> list[Place]:
-        """Its seats that were not cancelled one by one."""
-        return [place for place in self.places if place.active]
+        """Return the tickets and add-ons that were not cancelled individually."""
+        return [item for item in self.places if item.active]
 
     def placed(self) -> list[Place]:
-        """Its seats that take a place once it is seated."""
-        return [place for place in self.going() if place.addon != "waiting"]
+        """Return the items that use capacity once the registration is admitted."""
+        return [item for item in self.going() if item.addon != "waiting"]
 
     def tickets(self) -> list[Place]:
-        """Its seats that are no add-ons."""
-        return [place for place in self.going() if place.ticket is None]
+        """Return the active tickets, without add-ons."""
+        return [item for item in self.going() if item.ticket is None]
 
 
 @dataclass
 class Happening:
-    """An event, and who ever got a seat or a place in the line."""
+    """An event with every registration that was ever admitted or waitlisted."""
 
     id: str
     organizer: str
@@ -102,7 +99,7 @@ class Happening:
     reminded: int = 0
 
     def draws(self, categories: list[str]) -> Counter[str]:
-        """Seats that these categories take of each pool."""
+        """Count the seats that these ticket types take from each pool."""
         return Counter(
             pool
             for key in categories
@@ -111,20 +108,20 @@ class Happening:
             for pool in kind.pools
         )
 
-    def needs(self, claim: Claim) -> Counter[str]:
-        """Seats that a claim takes of each pool."""
-        return self.draws([place.category for place in claim.placed()])
+    def needs(self, registration: Claim) -> Counter[str]:
+        """Count the seats that a registration takes from each pool."""
+        return self.draws([item.category for item in registration.placed()])
 
     def taken(self, pool: str) -> int:
         """Held and confirmed seats of a pool, counted one by one."""
-        return sum(self.needs(claim)[pool] for claim in self.claims if claim.status in SEATED)
+        return sum(
+            self.needs(registration)[pool] for registration in self.claims if registration.status in SEATED
+        )
 
     def capacity(self, pool: str) -> int:
-        """What the organizer set."""
-        return next(each.capacity for each in self.spec.pools if each.key == pool)
+        return next(spec.capacity for spec in self.spec.pools if spec.key == pool)
 
     def free(self, pool: str) -> int:
-        """Seats that may be given."""
         return max(0, self.capacity(pool) - self.taken(pool))
 
     def has_room(self, needs: Counter[str]) -> bool:
@@ -132,44 +129,50 @@ class Happening:
         return all(self.free(pool) >= count for pool, count in needs.items())
 
     def line(self) -> list[Claim]:
-        """Who waits, first come first."""
-        waiting = [claim for claim in self.claims if claim.status is Status.WAITLISTED]
-        return sorted(waiting, key=lambda claim: claim.arrival)
+        """Return the waitlisted registrations in arrival order."""
+        waiting = [registration for registration in self.claims if registration.status is Status.WAITLISTED]
+        return sorted(waiting, key=lambda registration: registration.arrival)
 
     def strict(self) -> bool:
         """Whether newcomers queue even where those who wait cannot use what is free."""
         return self.spec.waitlist is not None and self.spec.waitlist.mode is WaitlistMode.STRICT
 
-    def in_the_way_of(self, claim: Claim) -> list[Claim]:
-        """Who came before and waits for a pool that this one needs too."""
-        pools = set(self.needs(claim))
+    def in_the_way_of(self, registration: Claim) -> list[Claim]:
+        """Return the earlier waitlisted registrations that need one of the same pools."""
+        pools = set(self.needs(registration))
         return [
-            each for each in self.line() if each.arrival < claim.arrival and pools & set(self.needs(each))
+            other
+            for other in self.line()
+            if other.arrival < registration.arrival and pools & set(self.needs(other))
         ]
 
     def behind_the_line(self, needs: Counter[str]) -> bool:
         """Whether a newcomer must let those who wait go first."""
         if self.strict():
-            return any(self.needs(claim)[pool] for claim in self.line() for pool in needs)
-        return any(self.has_room(self.needs(claim)) for claim in self.line())
+            return any(self.needs(registration)[pool] for registration in self.line() for pool in needs)
+        return any(self.has_room(self.needs(registration)) for registration in self.line())
 
     def of_person(self, person: str) -> list[Claim]:
         """A person's active registrations."""
-        return [claim for claim in self.claims if claim.person == person and claim.status in ACTIVE]
+        return [
+            registration
+            for registration in self.claims
+            if registration.person == person and registration.status in ACTIVE
+        ]
 
-    def find(self, claim_id: str) -> Claim | None:
-        """The claim of that id."""
-        return next((claim for claim in self.claims if claim.id == claim_id), None)
+    def find(self, registration_id: str) -> Claim | None:
+        return next(
+            (registration for registration in self.claims if registration.id == registration_id), None
+        )
 
     def ends_ms(self) -> int:
-        """When it is over."""
         local = datetime.fromisoformat(self.spec.ends_local).replace(tzinfo=ZoneInfo(self.spec.time_zone))
         return round(local.timestamp() * 1000)
 
 
 @dataclass(frozen=True)
 class Said:
-    """One fact, as far as the model speaks of it: what happened to which claim (or event)."""
+    """The parts of a fact that the model predicts."""
 
     kind: FactKind
     subject: str
@@ -189,17 +192,17 @@ Own = list[Said] | set[Refusal]
 
 
 class Naive:
-    """The model of a partition. `made` tells it the id of what a command made; ids it cannot compute."""
+    """The reference model of a partition."""
 
     def __init__(self, promotions_max: int) -> None:
         self.promotions_max = promotions_max
         self.events: dict[str, Happening] = {}
         self.answered: dict[str, str] = {}
-        self.owed = False  # whether the last decision left somebody to be seated by the next
+        self.owed = False  # whether the last decision left promotions for the next
         self.now = 0
 
-    def decide(self, envelope: Envelope, offset: int, append_ms: int, made: str) -> Expected:
-        """Decide a command, and remember what follows from it."""
+    def decide(self, envelope: Envelope, offset: int, append_ms: int, new_id: str) -> Expected:
+        """Decide a command. `new_id` is the id of anything it creates, which the model cannot compute."""
         before = self.now
         if envelope.stamp_ms is not None and envelope.stamp_ms >= 0:
             self.now = max(self.now, min(append_ms, envelope.stamp_ms + 5_000))
@@ -209,19 +212,19 @@ class Naive:
         self.answered[envelope.id] = envelope.fingerprint
         if isinstance(envelope.body, ask.CorrectTime):
             assert envelope.stamp_ms is not None
-            right = median([append_ms, envelope.stamp_ms, envelope.body.ledger_ms])
-            self.now = right if right > before or before - right > 10_000 else before
+            corrected = median([append_ms, envelope.stamp_ms, envelope.body.ledger_ms])
+            self.now = corrected if corrected > before or before - corrected > 10_000 else before
             return Expected(Outcome.ACCEPTED)
         event = self.events.get(envelope.event)
         if event is not None and event.organizer != envelope.organizer:
             event = None
         facts = self._promote(event, self.promotions_max, offering=False)
-        own = self._own(event, envelope, offset, made)
-        refusal = min(own, key=PRECEDENCE.index) if isinstance(own, set) else None
-        if not isinstance(own, set):
-            own_facts = own
+        result = self._own(event, envelope, offset, new_id)
+        refusal = min(result, key=PRECEDENCE.index) if isinstance(result, set) else None
+        if not isinstance(result, set):
+            own_facts = result
         elif isinstance(envelope.body, ask.Register) and event is not None:
-            own_facts = [Said(FactKind.REGISTRATION_REFUSED, made)]
+            own_facts = [Said(FactKind.REGISTRATION_REFUSED, new_id)]
         else:
             own_facts = []
         offering = isinstance(envelope.body, ask.ContinuePromotions) or any(
@@ -234,68 +237,68 @@ class Naive:
             )
         outcome = Outcome.ACCEPTED if refusal is None else Outcome.REFUSED
         facts = [*facts, *own_facts, *after]
-        for claim in event.claims if event is not None else ():
-            if any(fact.subject == claim.id for fact in facts):
-                claim.changed = self.now
+        for registration in event.claims if event is not None else ():
+            if any(fact.subject == registration.id for fact in facts):
+                registration.changed = self.now
         return Expected(outcome, refusal, facts)
 
     def _lucky(self, event: Happening, offering: bool) -> Claim | None:
-        """Who is the next to be seated, if anyone may be."""
+        """Return the next registration to promote from the waitlist, if any."""
         if not promotes(event) or self.now >= event.ends_ms():
             return None
-        for claim in event.line():
-            if event.has_room(event.needs(claim)) and (
-                offering or not event.strict() or not event.in_the_way_of(claim)
+        for registration in event.line():
+            if event.has_room(event.needs(registration)) and (
+                offering or not event.strict() or not event.in_the_way_of(registration)
             ):
-                return claim
+                return registration
         return None
 
-    def _promote(self, event: Happening | None, most: int, *, offering: bool) -> list[Said]:
+    def _promote(self, event: Happening | None, limit: int, *, offering: bool) -> list[Said]:
         facts: list[Said] = []
-        while event is not None and len(facts) < most:
-            lucky = self._lucky(event, offering)
-            if lucky is None:
+        while event is not None and len(facts) < limit:
+            promoted = self._lucky(event, offering)
+            if promoted is None:
                 break
-            passed = event.in_the_way_of(lucky)
+            passed = event.in_the_way_of(promoted)
             skipped: list[tuple[str, str, int, int]] = []
             sizes: list[Counter[str]] = []
-            for claim in passed:
-                needs = event.needs(claim)
+            for registration in passed:
+                needs = event.needs(registration)
                 if needs in sizes:
                     continue
                 sizes.append(needs)
                 short = min(pool for pool, count in needs.items() if event.free(pool) < count)
-                skipped.append((claim.id, short, needs[short], event.free(short)))
-            self._seat(event, lucky)
-            facts.append(Said(FactKind.REGISTRATION_PROMOTED, lucky.id, tuple(skipped[:SKIPPED_SHOWN])))
+                skipped.append((registration.id, short, needs[short], event.free(short)))
+            self._seat(event, promoted)
+            facts.append(Said(FactKind.REGISTRATION_PROMOTED, promoted.id, tuple(skipped[:SKIPPED_SHOWN])))
         return facts
 
-    def _seat(self, event: Happening, claim: Claim) -> None:
-        claim.version += 1
-        claim.status = Status.CONFIRMED
+    def _seat(self, event: Happening, registration: Claim) -> None:
+        registration.version += 1
+        registration.status = Status.CONFIRMED
         if event.spec.holds is not None:
-            claim.status = Status.HELD
-            claim.holds += 1
-            claim.deadline = min(self.now + event.spec.holds.ttl_s * 1000, event.ends_ms())
+            registration.status = Status.HELD
+            registration.holds += 1
+            registration.deadline = min(self.now + event.spec.holds.ttl_s * 1000, event.ends_ms())
 
-    def _own(self, event: Happening | None, envelope: Envelope, offset: int, made: str) -> Own:
+    def _own(self, event: Happening | None, envelope: Envelope, offset: int, new_id: str) -> Own:
         body = envelope.body
         if isinstance(body, ask.CreateEvent):
             if any(
-                each.organizer == envelope.organizer and each.spec.slug == body.spec.slug
-                for each in self.events.values()
+                other.organizer == envelope.organizer and other.spec.slug == body.spec.slug
+                for other in self.events.values()
             ):
                 return {Refusal.SLUG_TAKEN}
-            self.events[made] = Happening(made, envelope.organizer, body.spec)
-            return [Said(FactKind.EVENT_CREATED, made)]
+            self.events[new_id] = Happening(new_id, envelope.organizer, body.spec)
+            return [Said(FactKind.EVENT_CREATED, new_id)]
         if event is None:
             return {Refusal.UNKNOWN_EVENT}
         handler = self._handlers().get(type(body))
         if handler is None:
             erased = isinstance(body, ask.ErasePerson)
             return [Said(FactKind.PERSON_ERASED, event.id)] if erased else []
-        own: Own = handler(event, envelope, body, offset, made)
-        return own
+        result: Own = handler(event, envelope, body, offset, new_id)
+        return result
 
     def _handlers(self) -> dict[type[ask.Command], Any]:
         return {
@@ -370,7 +373,7 @@ class Naive:
             return []
         hours = (24,) if event.spec.reminders is None else event.spec.reminders
         starts = event.spec.starts_ms()
-        due = [each for each in hours if event.reminded < starts - each * 3_600_000 <= self.now]
+        due = [lead for lead in hours if event.reminded < starts - lead * 3_600_000 <= self.now]
         if not due or self.now >= starts:
             return []
         event.reminded = self.now
@@ -380,7 +383,7 @@ class Naive:
     # -- registering -----------------------------------------------------------------------------
 
     def _register(
-        self, event: Happening, envelope: Envelope, body: ask.Register, offset: int, made: str
+        self, event: Happening, envelope: Envelope, body: ask.Register, offset: int, new_id: str
     ) -> Own:
         public = envelope.actor is Actor.REGISTRANT
         spec = event.spec
@@ -398,207 +401,222 @@ class Naive:
         if reasons:
             return reasons
         needs = event.draws(list(body.categories))
-        number = 1 + max((place.number for claim in event.claims for place in claim.places), default=0)
+        number = 1 + max(
+            (item.number for registration in event.claims for item in registration.places), default=0
+        )
         prices = {kind.key: kind.price_minor for kind in spec.categories}
-        places = [Place(number + at, key, prices[key]) for at, key in enumerate(body.categories)]
-        claim = Claim(made, offset, Status.WAITLISTED, body.person, places, body.access_code, body.box.key_id)
+        items = [Place(number + index, key, prices[key]) for index, key in enumerate(body.categories)]
+        registration = Claim(
+            new_id, offset, Status.WAITLISTED, body.person, items, body.access_code, body.box.key_id
+        )
         if event.has_room(needs) and not event.behind_the_line(needs):
-            self._seat(event, claim)
-            event.claims.append(claim)
-            held = claim.status is Status.HELD
-            return [Said(FactKind.REGISTRATION_HELD if held else FactKind.REGISTRATION_CONFIRMED, made)]
+            self._seat(event, registration)
+            event.claims.append(registration)
+            held = registration.status is Status.HELD
+            return [Said(FactKind.REGISTRATION_HELD if held else FactKind.REGISTRATION_CONFIRMED, new_id)]
         if spec.waitlist is None or any(event.capacity(pool) < count for pool, count in needs.items()):
             return {Refusal.FULL}
         if len(event.line()) >= spec.waitlist.size:
             return {Refusal.WAITLIST_FULL}
-        claim.version = 1
-        event.claims.append(claim)
-        return [Said(FactKind.REGISTRATION_WAITLISTED, made)]
+        registration.version = 1
+        event.claims.append(registration)
+        return [Said(FactKind.REGISTRATION_WAITLISTED, new_id)]
 
     # -- what becomes of a registration ----------------------------------------------------------
 
     def _confirm(self, event: Happening, envelope: Envelope, body: ask.ConfirmHold, *_: Any) -> Own:
-        claim, reasons = touch(event, envelope, body.registration)
-        if claim is None or reasons:
+        registration, reasons = touch(event, envelope, body.registration)
+        if registration is None or reasons:
             return reasons
-        if claim.status is Status.CONFIRMED and claim.holds:
+        if registration.status is Status.CONFIRMED and registration.holds:
             return []
-        if claim.status is not Status.HELD:
+        if registration.status is not Status.HELD:
             return {Refusal.NOT_HELD}
         holds = event.spec.holds
         if envelope.actor is Actor.REGISTRANT and holds is not None and not holds.registrant_may_confirm:
             return {Refusal.ORGANIZER_MUST_CONFIRM}
-        claim.status, claim.deadline = Status.CONFIRMED, None
-        claim.ref = body.external_ref or claim.ref
-        return changed(claim, FactKind.REGISTRATION_CONFIRMED)
+        registration.status, registration.deadline = Status.CONFIRMED, None
+        registration.ref = body.external_ref or registration.ref
+        return changed(registration, FactKind.REGISTRATION_CONFIRMED)
 
     def _extend(self, event: Happening, envelope: Envelope, body: ask.ExtendHold, *_: Any) -> Own:
-        claim, reasons = touch(event, envelope, body.registration)
-        if claim is None or reasons:
+        registration, reasons = touch(event, envelope, body.registration)
+        if registration is None or reasons:
             return reasons
-        if claim.status is not Status.HELD:
+        if registration.status is not Status.HELD:
             return {Refusal.NOT_HELD}
-        assert claim.deadline is not None
-        claim.deadline = min(max(claim.deadline, self.now + body.ttl_s * 1000), event.ends_ms())
-        claim.holds += 1
-        return changed(claim, FactKind.REGISTRATION_HOLD_EXTENDED)
+        assert registration.deadline is not None
+        registration.deadline = min(max(registration.deadline, self.now + body.ttl_s * 1000), event.ends_ms())
+        registration.holds += 1
+        return changed(registration, FactKind.REGISTRATION_HOLD_EXTENDED)
 
     def _release(self, event: Happening, envelope: Envelope, body: ask.ReleaseHold, *_: Any) -> Own:
-        claim, reasons = touch(event, envelope, body.registration)
-        if claim is None or reasons:
+        registration, reasons = touch(event, envelope, body.registration)
+        if registration is None or reasons:
             return reasons
-        if claim.status is not Status.HELD:
+        if registration.status is not Status.HELD:
             return {Refusal.NOT_HELD}
-        claim.status, claim.deadline = Status.CANCELLED, None
-        return changed(claim, FactKind.REGISTRATION_RELEASED)
+        registration.status, registration.deadline = Status.CANCELLED, None
+        return changed(registration, FactKind.REGISTRATION_RELEASED)
 
     def _expire(self, event: Happening, _: Envelope, body: ask.ExpireHold, *__: Any) -> Own:
-        claim = event.find(body.registration)
-        if claim is None or claim.status is not Status.HELD or claim.holds != body.hold_number:
+        registration = event.find(body.registration)
+        if (
+            registration is None
+            or registration.status is not Status.HELD
+            or registration.holds != body.hold_number
+        ):
             return []
-        assert claim.deadline is not None
-        if self.now < min(claim.deadline, event.ends_ms()):
+        assert registration.deadline is not None
+        if self.now < min(registration.deadline, event.ends_ms()):
             return {Refusal.HOLD_NOT_DUE}
-        claim.status, claim.deadline = Status.EXPIRED, None
-        return changed(claim, FactKind.REGISTRATION_EXPIRED)
+        registration.status, registration.deadline = Status.EXPIRED, None
+        return changed(registration, FactKind.REGISTRATION_EXPIRED)
 
     def _correct(self, event: Happening, _: Envelope, body: ask.CorrectHold, *__: Any) -> Own:
-        claim = event.find(body.registration)
-        if claim is None or claim.status is not Status.HELD or claim.holds != body.hold_number:
+        registration = event.find(body.registration)
+        if (
+            registration is None
+            or registration.status is not Status.HELD
+            or registration.holds != body.hold_number
+        ):
             return []
-        if claim.changed <= self.now:
+        if registration.changed <= self.now:
             return []
-        assert claim.deadline is not None
-        length = claim.deadline - claim.changed
-        if claim.deadline == event.ends_ms() and event.spec.holds is not None:
+        assert registration.deadline is not None
+        length = registration.deadline - registration.changed
+        if registration.deadline == event.ends_ms() and event.spec.holds is not None:
             length = max(length, event.spec.holds.ttl_s * 1000)
-        earlier = min(claim.changed - body.ahead_ms, self.now) + length
-        claim.deadline = min(max(earlier, self.now), event.ends_ms())
-        claim.holds += 1
-        return changed(claim, FactKind.REGISTRATION_HOLD_EXTENDED)
+        earlier = min(registration.changed - body.ahead_ms, self.now) + length
+        registration.deadline = min(max(earlier, self.now), event.ends_ms())
+        registration.holds += 1
+        return changed(registration, FactKind.REGISTRATION_HOLD_EXTENDED)
 
     def _cancel(self, event: Happening, envelope: Envelope, body: ask.Cancel, *_: Any) -> Own:
-        claim, reasons = touch(event, envelope, body.registration)
-        if claim is None or reasons:
+        registration, reasons = touch(event, envelope, body.registration)
+        if registration is None or reasons:
             return reasons
-        if claim.status is Status.CANCELLED and body.seat is None:
+        if registration.status is Status.CANCELLED and body.seat is None:
             return []
-        going = [place for place in claim.going() if body.seat in (None, place.number)]
-        if claim.status not in ACTIVE:
+        cancelled = [item for item in registration.going() if body.seat in (None, item.number)]
+        if registration.status not in ACTIVE:
             reasons.add(Refusal.NOT_ACTIVE)
-        if not going:
+        if not cancelled:
             reasons.add(Refusal.UNKNOWN_SEAT)
-        if envelope.actor is Actor.REGISTRANT and any(place.in_ms is not None for place in going):
+        if envelope.actor is Actor.REGISTRANT and any(item.in_ms is not None for item in cancelled):
             reasons.add(Refusal.SEAT_CHECKED_IN)
         if reasons:
             return reasons
-        if len(going) == len(claim.going()):
-            claim.status, claim.deadline = Status.CANCELLED, None
-            return changed(claim, FactKind.REGISTRATION_CANCELLED)
-        going[0].active = False
-        return changed(claim, FactKind.REGISTRATION_SEAT_CANCELLED)
+        if len(cancelled) == len(registration.going()):
+            registration.status, registration.deadline = Status.CANCELLED, None
+            return changed(registration, FactKind.REGISTRATION_CANCELLED)
+        cancelled[0].active = False
+        return changed(registration, FactKind.REGISTRATION_SEAT_CANCELLED)
 
     def _move(self, event: Happening, envelope: Envelope, body: ask.Move, *_: Any) -> Own:
-        claim, reasons = touch(event, envelope, body.registration)
-        if claim is None or reasons:
+        registration, reasons = touch(event, envelope, body.registration)
+        if registration is None or reasons:
             return reasons
         public = envelope.actor is Actor.REGISTRANT
-        place = next((place for place in claim.going() if place.number == body.seat), None)
-        if claim.status not in ACTIVE:
+        item = next((item for item in registration.going() if item.number == body.seat), None)
+        if registration.status not in ACTIVE:
             reasons.add(Refusal.NOT_ACTIVE)
-        if place is None:
+        if item is None:
             reasons.add(Refusal.UNKNOWN_SEAT)
-        elif public and place.in_ms is not None:
+        elif public and item.in_ms is not None:
             reasons.add(Refusal.SEAT_CHECKED_IN)
         reasons |= category_trouble(event.spec, body.category, public, self.now)
-        if reasons or place is None or place.category == body.category:
+        if reasons or item is None or item.category == body.category:
             return reasons or []
-        if claim.status in SEATED:
-            more = Counter(dict.fromkeys(event.draws([body.category]) - event.draws([place.category]), 1))
-            if not event.has_room(more) or (more and event.behind_the_line(more)):
+        if registration.status in SEATED:
+            extra = Counter(dict.fromkeys(event.draws([body.category]) - event.draws([item.category]), 1))
+            if not event.has_room(extra) or (extra and event.behind_the_line(extra)):
                 return {Refusal.FULL}
-        place.category = body.category
-        place.price = next(kind.price_minor for kind in event.spec.categories if kind.key == body.category)
-        return changed(claim, FactKind.REGISTRATION_MOVED)
+        item.category = body.category
+        item.price = next(kind.price_minor for kind in event.spec.categories if kind.key == body.category)
+        return changed(registration, FactKind.REGISTRATION_MOVED)
 
     def _transfer(self, event: Happening, envelope: Envelope, body: ask.Transfer, *_: Any) -> Own:
-        claim, reasons = touch(event, envelope, body.registration)
-        if claim is None or reasons:
+        registration, reasons = touch(event, envelope, body.registration)
+        if registration is None or reasons:
             return reasons
-        places = [place for place in claim.going() if body.seat in (None, place.number)]
-        if claim.status not in ACTIVE:
+        items = [item for item in registration.going() if body.seat in (None, item.number)]
+        if registration.status not in ACTIVE:
             reasons.add(Refusal.NOT_ACTIVE)
-        if not places:
+        if not items:
             reasons.add(Refusal.UNKNOWN_SEAT)
-        if any(place.in_ms is not None for place in places):
+        if any(item.in_ms is not None for item in items):
             reasons.add(Refusal.SEAT_CHECKED_IN)
-        if body.seat is None and body.person != claim.person:
-            reasons |= person_trouble(event, body.person, len(claim.going()))
+        if body.seat is None and body.person != registration.person:
+            reasons |= person_trouble(event, body.person, len(registration.going()))
         if reasons:
             return reasons
-        for place in claim.places if body.seat is None else places:
-            place.holder += 1
-            place.key_id = None if body.seat is None else body.box.key_id
+        for item in registration.places if body.seat is None else items:
+            item.holder += 1
+            item.key_id = None if body.seat is None else body.box.key_id
         if body.seat is None:
-            claim.person, claim.key_id = body.person, body.box.key_id
-            claim.holder += 1
-        return changed(claim, FactKind.REGISTRATION_TRANSFERRED)
+            registration.person, registration.key_id = body.person, body.box.key_id
+            registration.holder += 1
+        return changed(registration, FactKind.REGISTRATION_TRANSFERRED)
 
     def _answers(self, event: Happening, envelope: Envelope, body: ask.ChangeAnswers, *_: Any) -> Own:
-        claim, reasons = touch(event, envelope, body.registration)
-        if claim is None or reasons:
+        registration, reasons = touch(event, envelope, body.registration)
+        if registration is None or reasons:
             return reasons
-        if claim.status not in ACTIVE:
+        if registration.status not in ACTIVE:
             reasons.add(Refusal.NOT_ACTIVE)
         reasons |= form_trouble(event.spec, body.form_version)
         if reasons:
             return reasons
-        claim.key_id = body.box.key_id
-        return changed(claim, FactKind.REGISTRATION_CHANGED)
+        registration.key_id = body.box.key_id
+        return changed(registration, FactKind.REGISTRATION_CHANGED)
 
     def _take_out(self, event: Happening, envelope: Envelope, body: ask.RemoveAttendee, *_: Any) -> Own:
-        claim = event.find(body.registration)
-        if claim is None:
+        registration = event.find(body.registration)
+        if registration is None:
             return {Refusal.UNKNOWN_REGISTRATION}
-        if claim.version != envelope.version:
+        if registration.version != envelope.version:
             return {Refusal.VERSION_CONFLICT}
-        claim.key_id = body.box.key_id
-        return changed(claim, FactKind.REGISTRATION_CHANGED)
+        registration.key_id = body.box.key_id
+        return changed(registration, FactKind.REGISTRATION_CHANGED)
 
     def _attribute(self, event: Happening, _: Envelope, body: ask.AttributeKey, *__: Any) -> Own:
-        claim = event.find(body.registration)
-        needed = claim is not None and claim.key_id == body.key_id and not body.whole
+        registration = event.find(body.registration)
+        needed = registration is not None and registration.key_id == body.key_id and not body.whole
         return {Refusal.VERSION_CONFLICT} if needed else []
 
     def _check_in(self, event: Happening, _: Envelope, body: ask.CheckIn, *__: Any) -> Own:
         if event.status is EventStatus.CANCELLED:
             return {Refusal.EVENT_CANCELLED}
-        found = [
-            (claim, place) for claim in event.claims for place in claim.going() if place.number == body.seat
+        matches = [
+            (registration, item)
+            for registration in event.claims
+            for item in registration.going()
+            if item.number == body.seat
         ]
-        if not found:
+        if not matches:
             return {Refusal.UNKNOWN_SEAT}
-        [(claim, place)] = found
+        [(registration, item)] = matches
         reasons: set[Refusal] = set()
-        if place.holder != body.holder:
+        if item.holder != body.holder:
             reasons.add(Refusal.TICKET_REPLACED)
-        if claim.status is not Status.CONFIRMED:
+        if registration.status is not Status.CONFIRMED:
             reasons.add(Refusal.NOT_CONFIRMED)
-        if body.undo and place.in_ms is None:
+        if body.undo and item.in_ms is None:
             reasons.add(Refusal.NOT_CHECKED_IN)
-        if not body.undo and place.in_ms is not None:
+        if not body.undo and item.in_ms is not None:
             reasons.add(Refusal.ALREADY_CHECKED_IN)
         if reasons:
             return reasons
         at_ms = self.now if body.scanned_at_ms is None else min(self.now, body.scanned_at_ms)
-        place.in_ms = None if body.undo else at_ms
-        return changed(claim, FactKind.SEAT_CHECK_IN_UNDONE if body.undo else FactKind.SEAT_CHECKED_IN)
+        item.in_ms = None if body.undo else at_ms
+        return changed(registration, FactKind.SEAT_CHECK_IN_UNDONE if body.undo else FactKind.SEAT_CHECKED_IN)
 
 
-def changed(claim: Claim, kind: FactKind) -> list[Said]:
-    """The claim has another version, and this happened to it."""
-    claim.version += 1
-    return [Said(kind, claim.id)]
+def changed(registration: Claim, kind: FactKind) -> list[Said]:
+    """Increment the registration's version and return the fact."""
+    registration.version += 1
+    return [Said(kind, registration.id)]
 
 
 def promotes(event: Happening) -> bool:
@@ -610,14 +628,14 @@ def promotes(event: Happening) -> bool:
 
 
 def over(event: Happening) -> set[Refusal]:
-    """Why nothing can be changed any more."""
+    """Return the refusals that apply to a cancelled or ended event."""
     if event.status is EventStatus.CANCELLED:
         return {Refusal.EVENT_CANCELLED}
     return {Refusal.EVENT_ENDED} if event.status is EventStatus.ENDED else set()
 
 
 def out_of_window(spec: EventSpec, now: int) -> set[Refusal]:
-    """Why it is too early or too late."""
+    """Return the refusals that apply outside the sales windows."""
     spans = [(window.opens_ms or 0, window.closes_ms or 10**15) for window in spec.windows]
     if not spans or any(opens <= now < closes for opens, closes in spans):
         return set()
@@ -625,7 +643,6 @@ def out_of_window(spec: EventSpec, now: int) -> set[Refusal]:
 
 
 def code_trouble(event: Happening, body: ask.Register) -> set[Refusal]:
-    """What speaks against the access code."""
     codes = {code.hash: code for code in event.spec.access_codes}
     if not codes:
         return set()
@@ -637,24 +654,24 @@ def code_trouble(event: Happening, body: ask.Register) -> set[Refusal]:
     reasons: set[Refusal] = set()
     if code.categories and any(key not in code.categories for key in body.categories):
         reasons.add(Refusal.ACCESS_CODE_INVALID)
-    used = sum(claim.code == code.hash and claim.status in ACTIVE for claim in event.claims)
+    used = sum(
+        registration.code == code.hash and registration.status in ACTIVE for registration in event.claims
+    )
     if code.uses is not None and used >= code.uses:
         reasons.add(Refusal.ACCESS_CODE_USED_UP)
     return reasons
 
 
 def form_trouble(spec: EventSpec, version: int) -> set[Refusal]:
-    """Whether answers to this form are too old or too new."""
     known = range(spec.form.min_version, spec.form.version + 1)
     return set() if version in known else {Refusal.FORM_VERSION_OUTDATED}
 
 
 def category_trouble(spec: EventSpec, key: str, public: bool, now: int) -> set[Refusal]:
-    """Why the category is not offered."""
-    found = [kind for kind in spec.categories if kind.key == key]
-    if not found:
+    matches = [kind for kind in spec.categories if kind.key == key]
+    if not matches:
         return {Refusal.UNKNOWN_CATEGORY}
-    window = found[0].window
+    window = matches[0].window
     if not public or window is None:
         return set()
     on_sale = (window.opens_ms or 0) <= now < (window.closes_ms or 10**15)
@@ -662,26 +679,26 @@ def category_trouble(spec: EventSpec, key: str, public: bool, now: int) -> set[R
 
 
 def person_trouble(event: Happening, person: str, seats: int) -> set[Refusal]:
-    """Why somebody cannot have so many more seats."""
+    """Return the per-person limits that `seats` more tickets would violate."""
     reasons: set[Refusal] = set()
-    theirs = event.of_person(person)
-    if event.spec.one_per_email and theirs:
+    existing = event.of_person(person)
+    if event.spec.one_per_email and existing:
         reasons.add(Refusal.ALREADY_REGISTERED)
-    most = event.spec.seats_per_person
-    if most is not None and seats + sum(len(claim.tickets()) for claim in theirs) > most:
+    limit = event.spec.seats_per_person
+    if limit is not None and seats + sum(len(registration.tickets()) for registration in existing) > limit:
         reasons.add(Refusal.SEATS_PER_PERSON)
     return reasons
 
 
-def touch(event: Happening, envelope: Envelope, claim_id: str) -> tuple[Claim | None, set[Refusal]]:
-    """The claim that is meant, and why it may not be changed."""
+def touch(event: Happening, envelope: Envelope, registration_id: str) -> tuple[Claim | None, set[Refusal]]:
+    """Return the registration, and any reasons why the sender may not change it."""
     reasons: set[Refusal] = set()
     if event.status is EventStatus.CANCELLED and envelope.actor is not Actor.SYSTEM:
         reasons.add(Refusal.EVENT_CANCELLED)
-    claim = event.find(claim_id)
-    if claim is None:
+    registration = event.find(registration_id)
+    if registration is None:
         return None, reasons | {Refusal.UNKNOWN_REGISTRATION}
-    proof = envelope.actor is Actor.REGISTRANT or envelope.holder is not None
-    if proof and envelope.holder != claim.holder:
+    uses_link = envelope.actor is Actor.REGISTRANT or envelope.holder is not None
+    if uses_link and envelope.holder != registration.holder:
         reasons.add(Refusal.LINK_REPLACED)
-    return claim, reasons
+    return registration, reasons

@@ -8,14 +8,19 @@ from veltrix.domain.registration import MoneySource
 TRY, NEXT_TRY = "pay_" + "1" * 32, "pay_" + "2" * 32
 
 
-def opened(partition, found, payment=TRY):
-    """The contact presses the button that pays."""
-    return by_contact(partition, found, ask.OpenPayment(found.id, payment))
+def opened(partition, registration, payment=TRY):
+    """Start an online payment as the registration's contact."""
+    return by_contact(partition, registration, ask.OpenPayment(registration.id, payment))
 
 
-def paid(partition, found, amount_minor, payment=TRY):
-    """The provider says that somebody paid."""
+def paid(partition, registration, amount_minor, payment=TRY):
+    """Record a payment that the provider has reported."""
     body = ask.RecordPayment(
-        found.id, found.person, amount_minor, f"ref {payment}", MoneySource.PROVIDER, question=payment
+        registration.id,
+        registration.person,
+        amount_minor,
+        f"ref {payment}",
+        MoneySource.PROVIDER,
+        question=payment,
     )
-    return partition.ask(body, found.event, actor=Actor.SYSTEM)
+    return partition.ask(body, registration.event, actor=Actor.SYSTEM)

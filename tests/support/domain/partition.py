@@ -1,7 +1,7 @@
-"""What the tests of the domain share: builders of values, and a partition to put commands to.
+"""Shared helpers for domain tests: value builders, and an in-memory partition that decides commands.
 
-A `Partition` is a whole partition in memory, which decides one command after the other. Its
-clock moves only when a test moves it.
+A partition is a shard of the command log with the state of its events. Its clock moves only when a test
+advances it.
 """
 
 from __future__ import annotations
@@ -46,9 +46,9 @@ def text(words: str) -> Text:
     return Text("en", {"en": words})
 
 
-def category(key: str, *pools: str, **rest: Any) -> Category:
-    """A ticket category that draws on these pools, `main` by default."""
-    return Category(key, text(key.title()), pools or ("main",), **rest)
+def category(key: str, *pools: str, **options: Any) -> Category:
+    """Return a ticket type that takes seats from these pools, by default `main`."""
+    return Category(key, text(key.title()), pools or ("main",), **options)
 
 
 def event_spec(capacity: int = 10, **changes: Any) -> EventSpec:
@@ -72,7 +72,7 @@ def with_capacity(spec: EventSpec, **capacities: int) -> EventSpec:
 
 
 def sealed(command: str, form_version: int = 1) -> EncryptedPayload:
-    """A box, sealed as far as the domain can tell, under a key of the command's own."""
+    """Return a dummy encrypted payload whose key id is derived from the command id."""
     return EncryptedPayload("key_" + command[4:], command, form_version, b"sealed")
 
 
@@ -83,9 +83,9 @@ def under_rules(version: int = NEWEST_RULES) -> Partition:
 
 @dataclass
 class Partition:
-    """A partition that is loaded whole, under the first rules unless `state` says otherwise.
+    """A fully loaded partition, under rules version 1 unless `state` says otherwise.
 
-    `log` keeps what was asked, with its append time.
+    `log` records each command with its append time.
     """
 
     state: PartitionState = field(default_factory=lambda: PartitionState(0))
@@ -105,7 +105,7 @@ class Partition:
         organizer: str = ORGANIZER,
         fingerprint: str = "f",
     ) -> Envelope:
-        """A command under a new key, unless the test names one."""
+        """Wrap a command in an envelope, with a new idempotency key unless `key` is given."""
         self.asked += 1
         identity = command_id([organizer, event, key or f"key-{self.asked}"])
         return Envelope(identity, organizer, event, body, actor, self.now_ms, fingerprint, holder, None, seat)
@@ -115,9 +115,9 @@ class Partition:
         self.log.append((envelope, self.now_ms))
         return judge(self.state, envelope, self.state.next_offset, self.now_ms)
 
-    def ask(self, body: Command, event: str = "", **rest: Any) -> Judgement:
-        """Decide a command; see `envelope` for what else may be said."""
-        return self.judge(self.envelope(body, event, **rest))
+    def ask(self, body: Command, event: str = "", **options: Any) -> Judgement:
+        """Decide a command. `options` are passed to `envelope`."""
+        return self.judge(self.envelope(body, event, **options))
 
     def create(self, spec: EventSpec, *, opened: bool = True, organizer: str = ORGANIZER) -> str:
         """Create an event, open it, and return its id."""
@@ -147,13 +147,13 @@ class Partition:
         origin: Origin | UnsetType = UNSET,
         verifiable: bool | UnsetType = UNSET,
         spots: tuple[str | None, ...] | UnsetType = UNSET,
-        **rest: Any,
+        **options: Any,
     ) -> Judgement:
-        """Ask for one seat for each category, `std` by default, as a new person unless one is named.
+        """Request one ticket of each type, by default `std`, as a new person unless one is named.
 
-        `addons` are pairs of a ticket's index and a category. `guests` are the people of single tickets.
+        `addons` are pairs of a ticket index and an add-on key. `guests` names the attendee of each ticket.
         """
-        envelope = self.envelope(CreateEvent(event_spec(), ""), event, actor=actor, **rest)
+        envelope = self.envelope(CreateEvent(event_spec(), ""), event, actor=actor, **options)
         person = person or f"person-{self.asked}"
         box = sealed(envelope.id, form_version)
         envelope.body = body = Register(person, box, categories or ("std",), form_version, access_code)
@@ -169,9 +169,9 @@ class Partition:
             )
         return self.judge(envelope)
 
-    def registered(self, event: str, *categories: str, **rest: Any) -> str:
+    def registered(self, event: str, *categories: str, **options: Any) -> str:
         """Register, and return the registration's id; it must not be refused."""
-        judgement = self.register(event, *categories, **rest)
+        judgement = self.register(event, *categories, **options)
         assert judgement.decision.refusal is None, judgement.decision.detail
         return judgement.decision.subject
 
@@ -180,27 +180,29 @@ class Partition:
         self.now_ms += round(seconds * SECOND_MS)
 
     def of(self, event: str) -> EventState:
-        """The state of an event."""
-        found = self.state.events[event]
-        assert found is not None
-        return found
+        stored = self.state.events[event]
+        assert stored is not None
+        return stored
 
     def event(self, event: str) -> Event:
-        """An event as it stands."""
         return self.of(event).event
 
     def registration(self, registration: str) -> Registration:
-        """A registration as it stands."""
         for event in self.state.events.values():
-            found = event.registrations.get(registration) if event is not None else None
-            if found is not None:
-                return found
+            stored = event.registrations.get(registration) if event is not None else None
+            if stored is not None:
+                return stored
         raise AssertionError(f"there is no registration {registration}")
 
     def statuses(self, event: str) -> list[str]:
         """The statuses of an event's registrations in arrival order."""
-        found = [each for each in self.of(event).registrations.values() if each is not None]
-        return [str(each.status) for each in sorted(found, key=lambda each: each.arrival)]
+        stored = [
+            registration for registration in self.of(event).registrations.values() if registration is not None
+        ]
+        return [
+            str(registration.status)
+            for registration in sorted(stored, key=lambda registration: registration.arrival)
+        ]
 
 
 def kinds(judgement: Judgement) -> list[FactKind]:

@@ -13,35 +13,37 @@ PAY, LATER = "pay_" + "1" * 32, "pay_" + "2" * 32
 
 
 def paid_conference(partition, **changes):
-    """A conference for 300 euros, with everything back until 30 days before, and half until 7 days."""
+    """Create a 300-euro conference that refunds 100% until 30 days before, and 50% until 7 days."""
     terms = PaymentTerms(online=OnlinePayment())
     return partition.create(conference(**{"payment": terms, "refund_steps": STEPS} | changes))
 
 
-def bought(partition, event, *categories, **rest):
-    """Somebody's tickets, paid online."""
-    held = of_decision(partition.register(event, *(categories or ("std",)), **rest))
+def bought(partition, event, *categories, **options):
+    """Register, pay in full online, and return the registration."""
+    held = of_decision(partition.register(event, *(categories or ("std",)), **options))
     return recorded(partition, held, held.total_minor())
 
 
-def recorded(partition, found, amount_minor, payment=PAY, **rest):
-    """The registration after the provider took or returned this amount."""
-    body = ask.RecordPayment(found.id, found.person, amount_minor, payment, MoneySource.PROVIDER, **rest)
-    return of_decision(partition.ask(body, found.event, actor=Actor.SYSTEM))
+def recorded(partition, registration, amount_minor, payment=PAY, **options):
+    """Record a provider payment, or a refund if negative, and return the registration."""
+    body = ask.RecordPayment(
+        registration.id, registration.person, amount_minor, payment, MoneySource.PROVIDER, **options
+    )
+    return of_decision(partition.ask(body, registration.event, actor=Actor.SYSTEM))
 
 
 def days_before(partition, event, days):
-    """Let the clock say that the event is in so many days."""
+    """Set the clock to `days` days before the event starts."""
     partition.now_ms = partition.event(event).spec.starts_ms() - days * DAY_S * 1000
 
 
 def statement(partition, registration):
-    """The statement of a registration as it stands."""
+    """Return the registration's current financial statement."""
     return statement_of(partition.event(registration.event), partition.registration(registration.id))
 
 
 def automatic(partition, registration):
-    """What is refunded automatically to the first online payment, and to the later one."""
+    """Return the amounts that are refunded automatically to the payments `PAY` and `LATER`."""
     lines = {line.payment.id: line.automatic_minor for line in statement(partition, registration).payments}
     return [lines.get(payment, 0) for payment in (PAY, LATER)]
 

@@ -1,7 +1,7 @@
-"""Transcripts: commands as people would say them, and what was decided, as text to read and to compare.
+"""Runs transcripts: golden text files of domain commands and their expected outcomes.
 
 A file holds paragraphs. Lines that begin with `#` are prose. A paragraph is a command, a line `----`, and
-what came of it. `pytest --regenerate` writes what comes of it now.
+its outcome. `pytest --regenerate` rewrites the outcomes. The commands are:
 
     event main=2 waitlist=strict:3 holds=60     an open event; pools, then categories as std:main:15.00
     register ann std std                        as the public; `by=organizer`, `code=…`, `key=…` may follow
@@ -33,21 +33,21 @@ SWITCHES = {"one_per_email", "promote_after_close"}
 
 
 def played(path: Path) -> str:
-    """The transcript with what comes of its commands now."""
+    """Run a transcript's commands and return it with the actual outcomes."""
     stage = Stage()
     written: list[str] = []
     for paragraph in path.read_text(encoding="utf-8").strip().split("\n\n"):
-        said, rule, _ = paragraph.partition(f"\n{RULE}")
-        if not rule:
-            written.append(said)
+        command, separator, _ = paragraph.partition(f"\n{RULE}")
+        if not separator:
+            written.append(command)
             continue
-        *prose, line = said.splitlines()
+        *prose, line = command.splitlines()
         written.append("\n".join([*prose, line, RULE, *stage.play(line)]))
     return "\n\n".join(written) + "\n"
 
 
 class Stage:
-    """One event, and names for what people read as ids."""
+    """An interpreter for one event, which refers to registrations by name instead of id."""
 
     def __init__(self) -> None:
         self.partition = Partition()
@@ -55,13 +55,13 @@ class Stage:
         self.registrations: dict[str, str] = {}
 
     def play(self, line: str) -> list[str]:
-        """Do what the line says; the lines that tell what came of it."""
+        """Execute one command line and return the lines that describe its outcome."""
         verb, *words = line.split()
-        plain = [word for word in words if "=" not in word and word not in SWITCHES]
+        arguments = [word for word in words if "=" not in word and word not in SWITCHES]
         settings: dict[str, Any] = dict(word.split("=", 1) for word in words if "=" in word)
         settings |= {word: "yes" for word in words if word in SWITCHES}
         if verb == "wait":
-            self.partition.later(float(plain[0]) if plain else float(settings["day"]) * 86_400)
+            self.partition.later(float(arguments[0]) if arguments else float(settings["day"]) * 86_400)
             return [f"it is {self._clock(self.partition.now_ms)}"]
         if verb == "event":
             self.event = self.partition.create(_changed(event_spec(pools=(), categories=()), settings))
@@ -70,9 +70,9 @@ class Stage:
             envelope, _ = self.partition.log[-1]
             judgement = self.partition.judge(replace(envelope, fingerprint=settings.get("body", "f")))
         elif verb == "register":
-            judgement = self._register(plain[0], plain[1:], settings)
+            judgement = self._register(arguments[0], arguments[1:], settings)
         else:
-            judgement = self._ask(verb, plain, settings)
+            judgement = self._ask(verb, arguments, settings)
         return [*self._told(judgement), *self._numbers()]
 
     def _register(self, person: str, categories: list[str], settings: dict[str, str]) -> Judgement:
@@ -89,25 +89,29 @@ class Stage:
             self.registrations[name] = judgement.decision.subject
         return judgement
 
-    def _ask(self, verb: str, plain: list[str], settings: dict[str, Any]) -> Judgement:
-        name = plain[0] if plain else ""
+    def _ask(self, verb: str, arguments: list[str], settings: dict[str, Any]) -> Judgement:
+        name = arguments[0] if arguments else ""
         system = verb in ("expire", "continue", "end", "remind", "adopt")
         by = Actor.SYSTEM if system else Actor(settings.get("by", "registrant" if name else "organizer"))
-        found = self.partition.registration(self.registrations[name]) if name in self.registrations else None
+        registration = (
+            self.partition.registration(self.registrations[name]) if name in self.registrations else None
+        )
         if verb == "adopt":
             return self.partition.ask(ask.AdoptRules(int(name)), actor=by)
-        body = self._body(verb, name, found, settings)
+        body = self._body(verb, name, registration, settings)
         holder = None
         if (
-            found is not None
+            registration is not None
             and by is Actor.REGISTRANT
             and not isinstance(body, ask.CheckIn | ask.ErasePerson)
         ):
-            holder = int(settings.get("holder", found.holder))
+            holder = int(settings.get("holder", registration.holder))
         return self.partition.ask(body, self.event, actor=by, holder=holder)
 
-    def _body(self, verb: str, name: str, found: Registration | None, settings: dict[str, Any]) -> Command:
-        turns: dict[str, Command] = {
+    def _body(
+        self, verb: str, name: str, registration: Registration | None, settings: dict[str, Any]
+    ) -> Command:
+        lifecycle: dict[str, Command] = {
             "open": ask.OpenEvent(),
             "close": ask.CloseEvent(),
             "call-off": ask.CancelEvent(),
@@ -115,28 +119,28 @@ class Stage:
             "continue": ask.ContinuePromotions(),
             "remind": ask.Remind(),
         }
-        if verb in turns:
-            return turns[verb]
+        if verb in lifecycle:
+            return lifecycle[verb]
         event = self.partition.event(self.event)
         if verb == "set":
             return ask.ChangeEvent(_changed(event.spec, settings), event.version)
         if verb == "erase":
             return ask.ErasePerson(name)
-        assert found is not None, f"nobody is called {name!r}"
+        assert registration is not None, f"nobody is called {name!r}"
         seat = int(settings["seat"]) if "seat" in settings else None
         box = sealed("cmd_" + "0" * 32)
         if verb in ("check-in", "undo"):
             assert seat is not None
-            holder = next((each.holder for each in found.seats if each.number == seat), 1)
+            holder = next((ticket.holder for ticket in registration.seats if ticket.number == seat), 1)
             return ask.CheckIn(seat, int(settings.get("ticket", holder)), "scan", None, verb == "undo")
         bodies: dict[str, Command] = {
-            "confirm": ask.ConfirmHold(found.id, settings.get("ref")),
-            "release": ask.ReleaseHold(found.id),
-            "cancel": ask.Cancel(found.id, seat),
-            "extend": ask.ExtendHold(found.id, int(settings.get("s", 60))),
-            "expire": ask.ExpireHold(found.id, int(settings.get("hold", found.hold_number))),
-            "move": ask.Move(found.id, seat or 0, settings.get("to", "")),
-            "transfer": ask.Transfer(found.id, settings.get("to", ""), box, seat),
+            "confirm": ask.ConfirmHold(registration.id, settings.get("ref")),
+            "release": ask.ReleaseHold(registration.id),
+            "cancel": ask.Cancel(registration.id, seat),
+            "extend": ask.ExtendHold(registration.id, int(settings.get("s", 60))),
+            "expire": ask.ExpireHold(registration.id, int(settings.get("hold", registration.hold_number))),
+            "move": ask.Move(registration.id, seat or 0, settings.get("to", "")),
+            "transfer": ask.Transfer(registration.id, settings.get("to", ""), box, seat),
         }
         return bodies[verb]
 
@@ -172,21 +176,21 @@ class Stage:
             line += f"; {fact.person}"
         if fact.reason is not None:
             line += f"; {fact.reason}"
-        for each in fact.skipped:
-            line += f"; skipped {self._name(each.registration)}, who needs {each.needs} of {each.pool}"
-            line += f" where {each.free} are free"
+        for entry in fact.skipped:
+            line += f"; skipped {self._name(entry.registration)}, who needs {entry.needs} of {entry.pool}"
+            line += f" where {entry.free} are free"
         return line
 
     def _of(self, registration: Registration) -> str:
         seats = []
         for seat in registration.seats:
             price = f"{seat.price_minor / 100:.2f} {seat.currency}"
-            said = f"{seat.number} {seat.category} {price}"
+            label = f"{seat.number} {seat.category} {price}"
             if seat.holder > 1:
-                said += f" (holder {seat.holder})"
+                label += f" (holder {seat.holder})"
             if seat.checked_in_ms is not None:
-                said += f" (in since {self._clock(seat.checked_in_ms)})"
-            seats.append(said if seat.active else f"{seat.number} given back")
+                label += f" (in since {self._clock(seat.checked_in_ms)})"
+            seats.append(label if seat.active else f"{seat.number} given back")
         line = f"{self._name(registration.id)}: {registration.status}"
         if registration.hold_deadline_ms is not None:
             line += f" until {self._clock(registration.hold_deadline_ms)} (hold {registration.hold_number})"
@@ -218,7 +222,7 @@ def _changed(spec: EventSpec, settings: dict[str, str]) -> EventSpec:
     """The specification with these settings; a plain number is a pool's capacity, `a:b:price` a category."""
     changes: dict[str, Any] = {}
     pools = {pool.key: pool for pool in spec.pools}
-    categories = {each.key: each for each in spec.categories}
+    categories = {item.key: item for item in spec.categories}
     for key, value in settings.items():
         if key == "waitlist":
             mode, _, size = value.partition(":")
@@ -227,14 +231,14 @@ def _changed(spec: EventSpec, settings: dict[str, str]) -> EventSpec:
             ttl, _, by = value.partition(":")
             changes[key] = None if ttl == "none" else Holds(int(ttl), by != "organizer")
         elif key == "codes":
-            codes = (each.partition(":") for each in value.split(","))
+            codes = (item.partition(":") for item in value.split(","))
             changes["access_codes"] = tuple(AccessCode(code, uses=int(uses)) for code, _, uses in codes)
         elif key == "one_per_email":
             changes[key] = value == "yes"
         elif key in ("starts", "ends"):
             changes[f"{key}_local"] = value
         elif key == "reminders":
-            changes[key] = tuple(int(each) for each in value.split(",") if each)
+            changes[key] = tuple(int(item) for item in value.split(",") if item)
         elif key in ("seats_per_person", "seats_per_registration"):
             changes[key] = int(value)
         elif value.isdecimal():

@@ -1,4 +1,7 @@
-"""Appends records to a log and says so after each: traced by test_fsync. Arguments: file, synchronous."""
+"""Appends ten records to a SQLite log and prints an acknowledgement after each, for test_fsync to trace.
+
+The arguments are the log file and SQLite's `synchronous` mode.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +15,6 @@ from veltrix.ports.log import Record
 
 
 async def main(path: Path, synchronous: str) -> None:
-    """Ten appends, ten acknowledgements on standard output."""
     log = await SqliteLog.open(path, synchronous="OFF" if synchronous == "OFF" else "FULL")
     for number in range(10):
         await log.append(0, Record(b"record %d" % number))

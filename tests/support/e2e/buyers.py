@@ -20,7 +20,7 @@ PRICE_MINOR, BACK_MINOR = 2_500, 1_000
 
 
 class Buyer:
-    """Somebody who buys a ticket and gets a part back, whatever happens to the platform."""
+    """A client that buys a ticket and gets a partial refund, restarting the platform whenever it dies."""
 
     def __init__(self, platform: Platform, double: stripe.StripeDouble, key: str) -> None:
         self.platform = platform
@@ -30,72 +30,72 @@ class Buyer:
         self.sent = []
 
     def die_at(self, request, step, later_s) -> None:
-        """Kill who asks the provider at this moment, once."""
+        """Kill the platform once, `later_s` after the provider reaches `step` of this kind of request."""
 
-        def on_step(asked, now):
-            if asked.method == request[0] and request[1] in asked.steps and now == step:
-                self.double.on_step = lambda asked, step: None
-                kill = partial(os.kill, self.victim(asked), signal.SIGKILL)
+        def on_step(received, current_step):
+            if received.method == request[0] and request[1] in received.steps and current_step == step:
+                self.double.on_step = lambda received, step: None
+                kill = partial(os.kill, self.victim(received), signal.SIGKILL)
                 threading.Timer(later_s, kill).start() if later_s else kill()
 
         self.double.on_step = on_step
 
-    def victim(self, asked) -> int:
-        """The process that dies at this request to the provider."""
+    def victim(self, received) -> int:
+        """Return the id of the process to kill at this provider request."""
         return self.platform.process.pid
 
     async def revive(self) -> None:
-        """Start what has died."""
+        """Restart the killed platform."""
         self.deaths += 1
         await self.platform.process.wait()
         await self.platform.stop()
         await self.platform.start()
 
     async def ask(self, method, path, body=None, number=0):
-        """Ask until there is an answer; start the platform again if it died."""
+        """Retry a request until its status is below 500, restarting the platform if it died."""
         headers = self.headers | ({"idempotency-key": key_of(number)} if number else {})
         while True:
             try:
                 async with self.platform.public() as http:
-                    answer = await http.request(method, path, json=body, headers=headers)
-                if answer.status_code < 500:
-                    return answer.json()
+                    response = await http.request(method, path, json=body, headers=headers)
+                if response.status_code < 500:
+                    return response.json()
                 await asyncio.sleep(0.1)  # as clients do after a 503
             except httpx.HTTPError:
                 await self.revive()
                 self.double.notices[:0], self.sent = self.sent, []
 
     async def buy(self, event, number):
-        """Order, pay, and get a part back; returns the payment."""
-        made = await self.ask("POST", f"/v1/events/{event}/registrations", person(number), number)
-        path = f"/v1/registrations/{made['registration']['id']}"
-        payment = await self.until(f"{path}/online-payments", lambda found: found["url"], {}, method="POST")
+        """Order, pay, and get a partial refund. Return the payment."""
+        created = await self.ask("POST", f"/v1/events/{event}/registrations", person(number), number)
+        path = f"/v1/registrations/{created['registration']['id']}"
+        payment = await self.until(f"{path}/online-payments", lambda result: result["url"], {}, method="POST")
         assert self.double.pay(payment["url"].rpartition("/")[2])
-        await self.until(path, lambda found: found["registration"]["status"] == "confirmed")
+        await self.until(path, lambda result: result["registration"]["status"] == "confirmed")
         body = {"payment": payment["id"], "amount_minor": BACK_MINOR}
         await self.ask("POST", f"{path}/refunds", body, 1_000 + number)
-        await self.until(path, lambda found: found["registration"]["payment"]["paid_minor"] == 1_500)
+        await self.until(path, lambda result: result["registration"]["payment"]["paid_minor"] == 1_500)
 
-        def is_back(found):
-            (ours,) = (each for each in found["items"] if each["id"] == payment["id"])
-            return ours["refunds"][0]["state"] in (RefundState.ON_ITS_WAY, RefundState.DONE)
+        def is_refunded(result):
+            (stored,) = (item for item in result["items"] if item["id"] == payment["id"])
+            return stored["refunds"][0]["state"] in (RefundState.ON_ITS_WAY, RefundState.DONE)
 
-        await self.until(f"/v1/events/{event}/online-payments", is_back)
+        await self.until(f"/v1/events/{event}/online-payments", is_refunded)
         return payment
 
-    async def until(self, path, is_so, body=None, method="GET"):
-        """Ask until it is so."""
-        found = None
+    async def until(self, path, condition, body=None, method="GET"):
+        """Poll `path` until the response meets `condition`, delivering webhooks in between."""
+        result = None
         try:
             async with asyncio.timeout(120):
-                while not is_so(found := await self.ask(method, path, body)):
+                while not condition(result := await self.ask(method, path, body)):
                     await self.notify()
         except TimeoutError:
-            pytest.fail(f"after {self.deaths} deaths {path} is still {found}")
-        return found
+            pytest.fail(f"after {self.deaths} deaths {path} is still {result}")
+        return result
 
     async def notify(self):
-        """Send the provider's notices, each until it is taken; after a death all of them again."""
+        """Deliver the provider's pending webhooks, and keep them for redelivery after a restart."""
         while self.double.notices:
             _, _, content = self.double.notices[0]
             headers = {"stripe-signature": self.double.signature(content)}

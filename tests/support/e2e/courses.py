@@ -1,4 +1,4 @@
-"""A course with a card for it, to see whether both are the same after data was moved or put back."""
+"""Creates a series with a booking and a multi-visit pass, to check them after a migration or a restore."""
 
 from __future__ import annotations
 
@@ -11,8 +11,7 @@ from tests.support.e2e.running import Platform, key_of, person
 
 
 class Course(NamedTuple):
-    """What is known of it: the series as the API shows it, its dates, the links of two dates that were booked
-    together, and that of a card with one visit left."""
+    """A series and its dates, the links of two dates booked together, and a pass with one visit left."""
 
     series: dict[str, Any]
     dates: list[dict[str, Any]]
@@ -21,7 +20,7 @@ class Course(NamedTuple):
 
 
 async def a_course(platform: Platform, key: str) -> Course:
-    """Three evenings, of which somebody books two, and somebody else one with a card."""
+    """Create three dates. One person books two of them, and another books one with a pass."""
     times = {"starts_at": "2031-03-18T19:00", "ends_at": "2031-03-18T21:00"}
     event = await platform.open_event(key, slug="pottery", payment={"at_door": True}, **times)
     async with platform.organizer(key) as client, platform.public() as http:
@@ -30,37 +29,37 @@ async def a_course(platform: Platform, key: str) -> Course:
         while _good(await client.get(f"/v1/series/{series}"))["unmade"]:  # noqa: ASYNC110 - another process
             await asyncio.sleep(0.1)
         dates = _good(await client.get(f"/v1/series/{series}/dates"))["items"]
-        booked = [{"event": each["event"], "seats": [{"category": "std"}]} for each in dates[:2]]
+        booked = [{"event": date["event"], "seats": [{"category": "std"}]} for date in dates[:2]]
         body = {"contact": person(1)["contact"], "dates": booked}
-        made = _good(await http.post("/v1/bookings", json=body, headers={"idempotency-key": key_of(900)}))
+        booking = _good(await http.post("/v1/bookings", json=body, headers={"idempotency-key": key_of(900)}))
         offer = {"visits": 2, "months": 60, "price": {"amount_minor": 3000, "currency": "EUR"}}
         sale = _good(await client.post(f"/v1/series/{series}/cards", json=offer))
-        wanted = person(2) | {
+        order = person(2) | {
             "seats": [{"category": sale["offers"][0]["category"]}],
             "answers": {"begin": True},
         }
         path = f"/v1/events/{sale['event']}/registrations"
-        card = _good(await http.post(path, json=wanted, headers={"idempotency-key": key_of(901)}))
+        card = _good(await http.post(path, json=order, headers={"idempotency-key": key_of(901)}))
         paid = f"/v1/registrations/{card['registration']['id']}/payments"
         _good(await client.post(paid, json={"amount_minor": 3000}))
         await _visit(http, card["link"], dates[0]["event"], 902)
         series_now = _good(await client.get(f"/v1/series/{series}"))
         dates = _good(await client.get(f"/v1/series/{series}/dates"))["items"]
-    return Course(series_now, dates, [each["link"] for each in made["dates"]], card["link"])
+    return Course(series_now, dates, [date["link"] for date in booking["dates"]], card["link"])
 
 
 async def goes_on(course: Course, client: httpx.AsyncClient, http: httpx.AsyncClient) -> None:
-    """Everything is as before: the dates belong together, one can be given back, and the card has a visit."""
+    """Assert that the series is unchanged, the pass can be used and the booking can be cancelled."""
     series = _good(await client.get(f"/v1/series/{course.series['id']}"))
     assert {**series, "url": "", "calendar_url": ""} == {**course.series, "url": "", "calendar_url": ""}
     assert _good(await client.get(f"/v1/series/{series['id']}/dates"))["items"] == course.dates
     together = _good(await http.get(f"/v1/registrations/{course.links[1]}/dates"))
-    assert [each["link"] for each in together["dates"]] == course.links
+    assert [date["link"] for date in together["dates"]] == course.links
     await _visit(http, course.card, course.dates[2]["event"], 903)
     assert _good(await http.get(f"/v1/registrations/{course.card}/visits"))["left"] == 0
     path = f"/v1/registrations/{course.links[0]}/dates/cancel"
-    gone = _good(await http.post(path, headers={"idempotency-key": key_of(904)}))
-    assert {each["status"] for each in gone["dates"]} == {"cancelled"}
+    cancelled = _good(await http.post(path, headers={"idempotency-key": key_of(904)}))
+    assert {date["status"] for date in cancelled["dates"]} == {"cancelled"}
 
 
 async def _visit(http: httpx.AsyncClient, card: str, event: str, number: int) -> None:
@@ -68,6 +67,6 @@ async def _visit(http: httpx.AsyncClient, card: str, event: str, number: int) ->
     _good(await http.post(path, json={"event": event}, headers=headers))
 
 
-def _good(answer: httpx.Response) -> Any:
-    assert answer.is_success, answer.text
-    return answer.json()
+def _good(response: httpx.Response) -> Any:
+    assert response.is_success, response.text
+    return response.json()

@@ -1,4 +1,4 @@
-"""A draw on real processes, as its entrants see it: through HTTP and their mails."""
+"""Runs a draw (a ticket lottery) on real processes, using only HTTP and the entrants' mails."""
 
 from __future__ import annotations
 
@@ -27,7 +27,7 @@ SHORT_LEASES = {"VELTRIX_NOTIFICATION_LEASE": "3s", "VELTRIX_SMTP_TIMEOUT": "2s"
 
 
 def dying_draw(file: Path) -> dict[str, str]:
-    """The environment of processes of which the first to reach the middle of a draw is killed."""
+    """Return environment variables that kill the first process to reach the middle of a draw."""
     file.touch()
     return {"PYTHONPATH": str(Path(__file__).with_name("dying_draw")), "DYING_DRAW_FILE": str(file)}
 
@@ -51,19 +51,21 @@ class Entrants:
         await self._ask("PATCH", self._event_path, json=change, headers=self._organizer)
         for number in range(ENTRANTS):
             body, headers = person(number), {"idempotency-key": key_of(number)}
-            made = await self._ask("POST", f"{self._event_path}/registrations", json=body, headers=headers)
-            self._links[body["contact"]["email"]] = made.json()["link"]
+            response = await self._ask(
+                "POST", f"{self._event_path}/registrations", json=body, headers=headers
+            )
+            self._links[body["contact"]["email"]] = response.json()["link"]
         await until(lambda: len(self._mails("Please confirm")) == ENTRANTS, "the mails with the codes")
         for email, (mail,) in self._mails("Please confirm").items():
             body = {"mail_code": re.search(r"\?code=(\w+)", mail.get_body(("plain",)).get_content())[1]}
             await self._ask("POST", f"/v1/registrations/{self._links[email]}/confirm", json=body)
 
     async def close(self) -> dict[str, Any]:
-        """The proof, once the time to enter is over and the list is published."""
+        """Wait until entries have closed and the list is published, and return the proof."""
         return await self._proof_when(lambda proof: proof["published_at"] is not None)
 
     async def check_results(self, closed: dict[str, Any]) -> None:
-        """Wait for the end. Places, seats and mails are as the proof defines, which continues `closed`."""
+        """Wait for the draw, and assert that results and mails match a proof that extends `closed`."""
         proof = await self._proof_when(lambda proof: proof["phase"] == "done")
         assert closed["secret"] is None
         assert proof == closed | {
@@ -74,13 +76,13 @@ class Entrants:
         }
         emails, results = {}, {}
         for email, link in self._links.items():
-            shown = (await self._ask("GET", f"/v1/registrations/{link}")).json()["registration"]
-            emails[shown["id"]] = email
+            registration = (await self._ask("GET", f"/v1/registrations/{link}")).json()["registration"]
+            emails[registration["id"]] = email
             results[email] = (
-                shown["entry"]["place"],
-                shown["status"],
-                shown["waitlist_ahead"],
-                shown["version"],
+                registration["entry"]["place"],
+                registration["status"],
+                registration["waitlist_ahead"],
+                registration["version"],
             )
         file = f"removed 0,0,0,0\nseats {SEATS}\noutside 0\n" + "".join(
             sorted(f"{entry_id(id_)} 1\n" for id_ in emails)

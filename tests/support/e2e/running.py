@@ -1,4 +1,4 @@
-"""A real `veltrix serve` process on a directory, to be used, killed and started again."""
+"""Runs a real `veltrix serve` process on a data directory, for tests that use, kill and restart it."""
 
 from __future__ import annotations
 
@@ -54,12 +54,12 @@ def small_disk(directory: Path, mib: int) -> Iterator[Path]:
 
 
 def wrong_clock(file: Path) -> dict[str, str]:
-    """The environment of a process whose clock is so many seconds ahead as the file says."""
+    """Return environment variables that set a process's clock ahead by the seconds in `file`."""
     return {"PYTHONPATH": str(Path(__file__).with_name("wrong_clock")), "WRONG_CLOCK_FILE": str(file)}
 
 
 class Platform:
-    """One data directory; at most one process on it at a time."""
+    """A data directory and the server process that currently runs on it, if any."""
 
     def __init__(self, directory: Path, prefix: Sequence[str] = ()) -> None:
         self.directory = directory
@@ -73,9 +73,9 @@ class Platform:
         self._reader: asyncio.Task[None] | None = None
 
     def environment(self) -> dict[str, str]:
-        """What the process sees: nothing of the developer's own configuration."""
-        kept = {key: value for key, value in os.environ.items() if not key.startswith("VELTRIX_")}
-        return kept | {
+        """Return the server's environment, without the developer's Veltrix configuration."""
+        inherited = {key: value for key, value in os.environ.items() if not key.startswith("VELTRIX_")}
+        return inherited | {
             "VELTRIX_DATA_DIRECTORY": str(self.directory),
             "VELTRIX_DRAWS_BEACON_URLS": "http://127.0.0.1:9",  # no test asks a real relay
             "VELTRIX_LOGGING_FORMAT": "json",
@@ -85,7 +85,7 @@ class Platform:
         }
 
     async def start(self) -> None:
-        """Start and return once it says that it serves; raises with its last words when it does not."""
+        """Start the server and wait until it serves. If it exits, raise with the end of its log."""
         environment = self.environment()
         self.process = await veltrix(
             "serve", "--port", "0", env=environment, one_output=True, below=self.prefix
@@ -115,32 +115,34 @@ class Platform:
         return code
 
     def _signal(self, number: signal.Signals) -> None:
-        """To the platform itself, which is a child where it was started through another program."""
+        """Signal the server process itself, even if it was started through a wrapper program."""
         assert self.process is not None
         if not self.prefix:
             self.process.send_signal(number)
             return
         first = psutil.Process(self.process.pid)
-        serving = [each for each in (first, *first.children(recursive=True)) if "serve" in each.cmdline()]
+        serving = [
+            process for process in (first, *first.children(recursive=True)) if "serve" in process.cmdline()
+        ]
         serving[-1].send_signal(number)
 
     def children(self, kind: str = "") -> list[psutil.Process]:
-        """Its processes beside the deciding one: all, or those for `http` or for `notice`s."""
+        """Return the server's worker processes: all, or those of kind `http` or `notice`."""
         assert self.process is not None
-        found = []
-        for each in psutil.Process(self.process.pid).children(recursive=True):
+        workers = []
+        for process in psutil.Process(self.process.pid).children(recursive=True):
             with suppress(psutil.NoSuchProcess):
-                if any(re.fullmatch(rf"veltrix\.app\.{kind}\w+\.child", word) for word in each.cmdline()):
-                    found.append(each)
-        return found
+                if any(re.fullmatch(rf"veltrix\.app\.{kind}\w+\.child", word) for word in process.cmdline()):
+                    workers.append(process)
+        return workers
 
     async def kill(self) -> None:
-        """kill -9."""
+        """Send SIGKILL and wait for the exit."""
         self._signal(signal.SIGKILL)
         await self._gone()
 
     async def stop(self) -> int:
-        """SIGTERM; returns the exit code."""
+        """Send SIGTERM and return the exit code."""
         assert self.process is not None
         if self.process.returncode is None:
             self._signal(signal.SIGTERM)
@@ -156,7 +158,7 @@ class Platform:
                 await asyncio.sleep(0.5)
 
     async def run(self, *arguments: str) -> tuple[int, str]:
-        """Run `veltrix ARGUMENTS` on the same directory; (exit code, standard output)."""
+        """Run `veltrix ARGUMENTS` on the same directory, and return its exit code and output."""
         process = await veltrix(*arguments, env=self.environment())
         out, err = await process.communicate()
         assert process.returncode is not None
@@ -164,7 +166,7 @@ class Platform:
 
     async def key(self, organizer: str = "acme") -> str:
         """A new API key that may do everything."""
-        scopes = [part for each in ("read", "write", "check-in", "admin") for part in ("--scope", each)]
+        scopes = [part for scope in ("read", "write", "check-in", "admin") for part in ("--scope", scope)]
         code, out = await self.run("key", "create", "--organizer", organizer, *scopes, "--json")
         assert code == 0, out
         key = json.loads(out)["key"]
@@ -173,11 +175,11 @@ class Platform:
 
     def mails(self, to: str = "") -> list[Path]:
         """The spooled mails, all or those to an address."""
-        found = (self.directory / "spool").rglob("*.eml")
-        return [mail for mail in found if to.encode() in mail.read_bytes()]
+        files = (self.directory / "spool").rglob("*.eml")
+        return [mail for mail in files if to.encode() in mail.read_bytes()]
 
     def organizer(self, key: str) -> httpx.AsyncClient:
-        """A client with that key."""
+        """Return a client that authenticates with the API key."""
         return httpx.AsyncClient(
             base_url=self.url,
             headers={"authorization": f"Bearer {key}"},
@@ -187,16 +189,16 @@ class Platform:
         )
 
     def public(self) -> httpx.AsyncClient:
-        """A client of nobody in particular."""
+        """Return an unauthenticated client."""
         limits = httpx.Limits(max_connections=100, max_keepalive_connections=100)
         return httpx.AsyncClient(base_url=self.url, timeout=30, limits=limits, trust_env=False, verify=False)
 
     async def open_event(self, key: str, **changes: Any) -> str:
         """Create and open an event; returns its id."""
         async with self.organizer(key) as client:
-            made = await client.post("/v1/events", json=EVENT | changes)
-            assert made.status_code == 201, made.text
-            event = made.json()["id"]
+            created = await client.post("/v1/events", json=EVENT | changes)
+            assert created.status_code == 201, created.text
+            event = created.json()["id"]
             opened = await client.post(f"/v1/events/{event}/open")
             assert opened.status_code == 200, opened.text
         assert isinstance(event, str)
@@ -205,11 +207,11 @@ class Platform:
     async def export(self, key: str, event: str) -> list[dict[str, Any]]:
         """Every registration of an event, by arrival."""
         async with self.organizer(key) as client:
-            answer = await client.get(
+            response = await client.get(
                 f"/v1/events/{event}/export", params={"by": "registration", "format": "ndjson"}
             )
-            assert answer.status_code == 200, answer.text
-            return [json.loads(line) for line in answer.text.splitlines() if line]
+            assert response.status_code == 200, response.text
+            return [json.loads(line) for line in response.text.splitlines() if line]
 
 
 class WrongPlatform(Platform):
@@ -221,13 +223,12 @@ class WrongPlatform(Platform):
         return self.directory.with_name("offset")
 
     def set_clock(self, ahead_s: int) -> None:
-        """Set the clock so many seconds ahead of the right time."""
-        other = self.offset.with_suffix(".new")
-        other.write_text(str(ahead_s), encoding="ascii")
-        other.rename(self.offset)
+        """Set the clock `ahead_s` seconds ahead of the real time."""
+        temporary = self.offset.with_suffix(".new")
+        temporary.write_text(str(ahead_s), encoding="ascii")
+        temporary.rename(self.offset)
 
     def environment(self) -> dict[str, str]:
-        """With the module that makes the clock wrong."""
         return super().environment() | wrong_clock(self.offset)
 
 
@@ -245,21 +246,21 @@ def key_of(number: int) -> str:
 
 
 async def told(organizer: httpx.AsyncClient, channel: str, people: int) -> list[dict[str, Any]]:
-    """The notices of a channel, each with its attempts, once so many are accepted and no others are there."""
+    """Wait until a channel has exactly `people` notices, all accepted, and return their details."""
     async with asyncio.timeout(START_TIMEOUT_S):
         while True:
-            answer = await organizer.get("/v1/notices", params={"channel": channel, "limit": 100})
-            assert answer.status_code == 200, answer.text
-            found = answer.json()["items"]
-            if [each["status"] for each in found] == ["accepted"] * people:
+            response = await organizer.get("/v1/notices", params={"channel": channel, "limit": 100})
+            assert response.status_code == 200, response.text
+            notices = response.json()["items"]
+            if [notice["status"] for notice in notices] == ["accepted"] * people:
                 break
-            await asyncio.sleep(0.1)  # another process tells nobody
-    views = [await organizer.get(f"/v1/notices/{each['id']}") for each in found]
+            await asyncio.sleep(0.1)  # polls another process
+    views = [await organizer.get(f"/v1/notices/{notice['id']}") for notice in notices]
     return [view.json() for view in views]
 
 
 async def until(condition: Callable[[], bool], what: object) -> None:
-    """Return once the condition holds; it is about another process or a directory, which send no signals."""
+    """Poll until the condition holds. Other processes and directories offer no event to wait for."""
     try:
         async with asyncio.timeout(START_TIMEOUT_S):
             while not condition():  # noqa: ASYNC110 - see above

@@ -1,4 +1,4 @@
-"""Reads a system-call trace (strace -f -y) and says whether acknowledgements came after the disk's answer."""
+"""Checks in a system call trace (strace -f -y) that writes were synced before they were acknowledged."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ _RESUMED = re.compile(r"^(?P<pid>\d+) +<\.\.\. (?P<name>\w+) resumed>(?P<rest>.*
 
 
 def unsynced_acknowledgements(lines: Iterable[str], file: Path, acknowledgement: str) -> tuple[int, int]:
-    """(acknowledgements seen, those that were sent while a write to `file` was not yet synced).
+    """Count all acknowledgements, and those sent while a write to `file` was not yet synced.
 
     A write counts from when it is called, a sync only once it has returned 0, so that a sync that is
     under way when the acknowledgement goes out does not count.
@@ -40,11 +40,11 @@ def unsynced_acknowledgements(lines: Iterable[str], file: Path, acknowledgement:
         if call is None:
             continue
         pid, name, rest = call["pid"], call["name"], call["rest"]
-        ours = f"<{file}>" in rest
-        if name == "pwrite64" and ours:
+        is_target = f"<{file}>" in rest
+        if name == "pwrite64" and is_target:
             dirty = True
             syncing = dict.fromkeys(syncing, False)  # what is being synced is older than this
-        elif name in ("fsync", "fdatasync") and ours:
+        elif name in ("fsync", "fdatasync") and is_target:
             if rest.rstrip().endswith("<unfinished ...>"):
                 began[pid], syncing[pid] = name, True
             elif rest.rstrip().endswith("= 0"):

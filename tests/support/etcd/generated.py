@@ -14,7 +14,7 @@ FILES = ("rpc_pb2.py", "rpc_pb2.pyi")
 
 
 def generate(into: Path) -> None:
-    """What grpcio-tools makes of the .proto, below `into` as it lies below src/."""
+    """Compile the .proto file into `into`, with the same layout as src/."""
     from grpc_tools import protoc
 
     shipped = resources.files("grpc_tools") / "_proto"
@@ -24,11 +24,11 @@ def generate(into: Path) -> None:
 
 
 def generated() -> dict[str, str]:
-    """The files as they should be, by name."""
+    """Return the freshly generated content of each file, by name."""
     with tempfile.TemporaryDirectory() as folder:
         generate(Path(folder))
-        made = Path(folder) / Path(PROTO).parent
-        return {name: (made / name).read_text(encoding="utf-8") for name in FILES}
+        output = Path(folder) / Path(PROTO).parent
+        return {name: (output / name).read_text(encoding="utf-8") for name in FILES}
 
 
 if __name__ == "__main__":

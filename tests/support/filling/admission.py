@@ -1,4 +1,4 @@
-"""Ways to a seat other than ordering it: invitations, added guests, provisional orders, and an open draw."""
+"""Creates sample data for special kinds of admission: courses, slots, seats, invitations and draws."""
 
 from __future__ import annotations
 
@@ -75,8 +75,8 @@ async def _course(platform: Platform) -> None:
     await platform.api("acme", "POST", f"{path}/day-2/cancel", {"refund": True})
 
     async def is_refunded() -> bool:
-        shown = await platform.api("acme", "GET", f"/v1/registrations/{cleo['id']}")
-        return shown["registration"]["payment"]["due_minor"] < 0
+        view = await platform.api("acme", "GET", f"/v1/registrations/{cleo['id']}")
+        return view["registration"]["payment"]["due_minor"] < 0
 
     await platform.until(is_refunded)
     platform.example("acme", event=event, day="day-4")
@@ -91,12 +91,12 @@ async def _reserved_seats(platform: Platform) -> None:
     fields = {"hall": "= Stalls\nA-C: 1-4 _ 5-8", "choose_spots": True}
     event = await platform.event("acme", "theatre", categories=categories, **fields)
     body = {"contact": {"name": "Rita Row", "email": "rita@example.org"}, "seats": [{"category": "seat"}]}
-    made = await platform.api("acme", "POST", f"/v1/events/{event}/registrations", body)
+    created = await platform.api("acme", "POST", f"/v1/events/{event}/registrations", body)
     await platform.act(
-        made["registration"]["id"], "spots", {"seats": [{"seat": 1, "spot": "Stalls/C/1"}]}, who="acme"
+        created["registration"]["id"], "spots", {"seats": [{"seat": 1, "spot": "Stalls/C/1"}]}, who="acme"
     )
     platform.example("acme", event=event)
-    platform.ask("", f"/r/{made['link']}", has=["Rita Row"])
+    platform.ask("", f"/r/{created['link']}", has=["Rita Row"])
 
 
 async def _time_slots(platform: Platform) -> None:
@@ -106,14 +106,14 @@ async def _time_slots(platform: Platform) -> None:
     event = await platform.event("acme", "museum", categories=categories, programme=programme)
     seat = {"category": "seat", "slot": "entry/1", "timed_addons": [{"category": "tour", "slot": "tour/1"}]}
     body = {"contact": {"name": "Tim Timed", "email": "tim@example.org"}, "seats": [seat]}
-    made = await platform.api("acme", "POST", f"/v1/events/{event}/registrations", body)
+    created = await platform.api("acme", "POST", f"/v1/events/{event}/registrations", body)
     await platform.api("acme", "POST", f"/v1/events/{event}/slots/cancel", {"slots": ["tour/3"]})
     platform.example("acme", event=event)
-    platform.ask("", f"/r/{made['link']}", has=["Tim Timed"])
+    platform.ask("", f"/r/{created['link']}", has=["Tim Timed"])
 
 
 async def _camp(platform: Platform) -> None:
-    """One of two children has a signed form."""
+    """Register two children for a camp, one of them with an uploaded consent form."""
     blank = await platform.api("acme", "POST", "/v1/blank-forms?name=card.pdf", content=PDF)
     card = {"key": "card", "label": "Membership card", "kind": "file", "blank_form": blank["blank_form"]}
     form = {"questions": [*QUESTIONS, card]}
@@ -122,13 +122,13 @@ async def _camp(platform: Platform) -> None:
     body = family(
         child(consent=file["answer"]), child("Ben"), parent="Carla", answers={"card": file["answer"]}
     )
-    made = await platform.api("", "POST", f"/v1/events/{event}/registrations", body)
-    platform.example("", ref=made["link"], question="card")
-    platform.ask("", f"/r/{made['link']}/change", has=["file.pdf"])
+    created = await platform.api("", "POST", f"/v1/events/{event}/registrations", body)
+    platform.example("", ref=created["link"], question="card")
+    platform.ask("", f"/r/{created['link']}/change", has=["file.pdf"])
 
 
 async def _invited_only(platform: Platform) -> None:
-    """One invitation was accepted, and one revoked."""
+    """Create an invitation-only event with one accepted and one revoked invitation."""
     event = await platform.event("acme", "reception", invited_only=True)
     path = f"/v1/events/{event}/invitations"
     await platform.api("acme", "POST", path, {"addresses": "revoked@example.org, ilse@example.org"})

@@ -1,4 +1,4 @@
-"""What a club tells its attendees and its team: changes, pinned messages, and tasks."""
+"""Creates sample data for announcements: event changes, pinned messages and task notifications."""
 
 from __future__ import annotations
 
@@ -18,7 +18,7 @@ async def announce(platform: Platform) -> None:
 
 
 async def _new_time_and_place(platform: Platform) -> None:
-    """Two changes are announced, and one is silent."""
+    """Change an event three times, notifying attendees of the first two changes."""
     event = await platform.event(CLUB, "lecture", venue="Customs House", languages=["en", "es", "pl"])
     guest = await platform.guest(event, "Marta Moved", locale="es")
     for change in (
@@ -31,7 +31,7 @@ async def _new_time_and_place(platform: Platform) -> None:
 
 
 async def _pinned_message(platform: Platform) -> None:
-    """It goes to all dates of a series, which also share a door link."""
+    """Pin a message on all dates of a series, and create a check-in link for all of them."""
     first = await platform.event(CLUB, "choir")
     body = {"event": first, "rule": "FREQ=WEEKLY;COUNT=2", "open": True}
     series = f"/v1/series/{(await platform.api(CLUB, 'POST', '/v1/series', body))['id']}"
@@ -55,7 +55,7 @@ async def _pinned_message(platform: Platform) -> None:
 
 
 async def _task_channels(platform: Platform) -> None:
-    """A member and an endpoint of each format hear of an application."""
+    """Notify a member, and a webhook endpoint of each format, of a pending application."""
     endpoints = []
     for name in TASK_FORMATS:
         body = {"url": f"{platform.outside}/hooks", "format": name, "kinds": ["tasks.waiting"]}
@@ -72,7 +72,7 @@ async def _task_channels(platform: Platform) -> None:
         return bool(notices["items"])
 
     await platform.until(is_notified)
-    for endpoint in endpoints:  # opening the data posts nothing
+    for endpoint in endpoints:  # so that loading the recorded data sends no webhooks
         await platform.api(CLUB, "PATCH", f"/v1/endpoints/{endpoint}", {"enabled": False})
 
 

@@ -1,4 +1,4 @@
-"""A draw that the beacon decides, and whose proof names the winners."""
+"""Creates sample data for a draw (a ticket lottery) that uses the public randomness beacon."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""An event with everything: questions, add-ons, codes, payments, changed tickets, doors and messages."""
+"""Creates a sample conference with questions, add-ons, codes, payments, transfers, check-ins and messages."""
 
 from __future__ import annotations
 
@@ -197,30 +197,30 @@ Buchungstag;Auftraggeber / Begünstigter;Verwendungszweck;Betrag (EUR);Saldo
 
 
 async def conference(platform: Platform) -> str:
-    """The event; its id."""
-    made = await platform.event("acme", "devdays", **CONFERENCE)
+    """Create the conference and return its id."""
+    event = await platform.event("acme", "devdays", **CONFERENCE)
     logo = await platform.api("acme", "POST", "/v1/images", content=picture("#224488"), **PICTURE)
-    look = {"name": "Dev Days", "colour": "#224488", "logo": logo["id"]}
-    await platform.api("acme", "PUT", f"/v1/events/{made}/branding", look)
-    await platform.api("acme", "PUT", f"/v1/events/{made}/short-address", {"word": "devdays"})
-    await team(platform, made)
-    ben = await _payments(platform, made)
+    branding = {"name": "Dev Days", "colour": "#224488", "logo": logo["id"]}
+    await platform.api("acme", "PUT", f"/v1/events/{event}/branding", branding)
+    await platform.api("acme", "PUT", f"/v1/events/{event}/short-address", {"word": "devdays"})
+    await team(platform, event)
+    ben = await _payments(platform, event)
     await _bank_problems(platform)
-    door = await _codes(platform, made)
-    await _changes(platform, made, ben, door)
-    await _at_the_door(platform, made, door)
-    await _messages(platform, made)
-    await _invitations(platform, made)
-    await _jobs(platform, made)
+    door = await _codes(platform, event)
+    await _changes(platform, event, ben, door)
+    await _at_the_door(platform, event, door)
+    await _messages(platform, event)
+    await _invitations(platform, event)
+    await _jobs(platform, event)
     await _series(platform)
-    platform.ask("", "/e/acme/devdays", f"/embed/{made}", has=["Dev Days"])
-    platform.ask("", f"/e/{made}?step=details", has=["Dev Days", "Company"])
-    platform.ask("", f"/embed/{made}/seats", f"/tickets/{made}", "/e/acme", has=["Dev Days"])
-    return made
+    platform.ask("", "/e/acme/devdays", f"/embed/{event}", has=["Dev Days"])
+    platform.ask("", f"/e/{event}?step=details", has=["Dev Days", "Company"])
+    platform.ask("", f"/embed/{event}/seats", f"/tickets/{event}", "/e/acme", has=["Dev Days"])
+    return event
 
 
 async def _series(platform: Platform) -> None:
-    """A course with dates in the next weeks."""
+    """Create a weekly series with a booking of all dates and a pass."""
     event = await platform.event(
         "acme", "pottery", title={"default": "en", "values": {"en": "Pottery", "de": "Töpfern"}}
     )
@@ -237,14 +237,14 @@ async def _series(platform: Platform) -> None:
     platform.example("", organizer="acme", series=series)
     platform.ask("", f"/e/acme/{series}", f"/r/{ada['link']}", has=["Pottery"])
 
-    async def made() -> bool:
+    async def has_all_dates() -> bool:
         return not (await platform.api("acme", "GET", f"/v1/series/{series}"))["unmade"]
 
-    await platform.until(made)
+    await platform.until(has_all_dates)
     dates = (await platform.api("acme", "GET", f"/v1/series/{series}/dates"))["items"]
     booked = {
         "contact": {"name": "Cy Potter", "email": "cy@example.org"},
-        "dates": [{"event": each["event"], "seats": [{"category": "seat"}]} for each in dates],
+        "dates": [{"event": item["event"], "seats": [{"category": "seat"}]} for item in dates],
     }
     links = (await platform.api("", "POST", "/v1/bookings", booked, idempotency_key=strong_key()))["dates"]
     platform.ask("", f"/r/{links[0]['link']}", has=["Cy Potter"])
@@ -259,7 +259,7 @@ async def _series(platform: Platform) -> None:
 async def _payments(platform: Platform, event: str) -> dict[str, Any]:
     """People who paid by transfer: all, some of it, too much, not yet, and with the money returned."""
 
-    async def pays(registration: dict[str, Any], amount: int, reference: str = "") -> None:
+    async def record_payment(registration: dict[str, Any], amount: int, reference: str = "") -> None:
         body = {"amount_minor": amount, "reference": reference}
         await platform.act(registration["id"], "payments", body, who="acme")
 
@@ -282,17 +282,17 @@ async def _payments(platform: Platform, event: str) -> dict[str, Any]:
     olaf = await platform.guest(event, "Olaf Over", "regular", **BY_TRANSFER, access_code="FRIENDS")
     await platform.guest(event, "Hella Held", "regular", **BY_TRANSFER)
     for name, money in (("Rita Refund", "back"), ("Otto Owed", "in a file"), ("Iris Iban", "owed")):
-        back = await platform.guest(event, name, "regular", **BY_TRANSFER)
-        await pays(back, 19900, "statement 3")
-        await platform.act(back["link"], "cancel")
+        refunded = await platform.guest(event, name, "regular", **BY_TRANSFER)
+        await record_payment(refunded, 19900, "statement 3")
+        await platform.act(refunded["link"], "cancel")
         if money == "back":
-            await pays(back, -19900, "refund 3")
+            await record_payment(refunded, -19900, "refund 3")
         elif money == "in a file":
-            await platform.act(back["id"], "money-returns", who="acme")
+            await platform.act(refunded["id"], "money-returns", who="acme")
             account = {"account_holder": name, "iban": "FR14 2004 1010 0505 0001 3M02 606"}
-            await platform.api("acme", "PUT", f"/v1/registrations/{back['id']}/refund-account", account)
+            await platform.api("acme", "PUT", f"/v1/registrations/{refunded['id']}/refund-account", account)
             await platform.api("acme", "POST", f"/v1/events/{event}/refund-files")
-    await pays(part, 5000, "cash")
+    await record_payment(part, 5000, "cash")
     references = {
         "ada": ada["payment"]["reference"],
         "ben": ben["payment"]["reference"].lower().replace("-", " "),
@@ -300,8 +300,8 @@ async def _payments(platform: Platform, event: str) -> dict[str, Any]:
     }
     file = BANK_FILE.format(**references).encode("cp1252")
     path = f"/v1/events/{event}/payments"
-    read = await platform.api("acme", "POST", path, content=file, content_type="text/csv")
-    results = {each["result"] for each in read["payments"]}
+    report = await platform.api("acme", "POST", path, content=file, content_type="text/csv")
+    results = {item["result"] for item in report["payments"]}
     assert len(results) > 1, "some are recorded, and others are not"
     platform.example("", ref=ada["link"])
     platform.ask("", f"/r/{ada['link']}", has=["Dev Days", "Ada Lovelace", "Byron King"])
@@ -341,7 +341,7 @@ async def _codes(platform: Platform, event: str) -> dict[str, Any]:
         **AT_DOOR,
         access_code="MINUS20",
     )
-    waits = await platform.guest(
+    waiting = await platform.guest(
         event, "Wim Workshop", {"category": "regular", "addons": ["rust"]}, **AT_DOOR
     )
     codes = {}
@@ -354,23 +354,23 @@ async def _codes(platform: Platform, event: str) -> dict[str, Any]:
     await platform.guest(event, "Hal Half", "regular", **AT_DOOR, access_code=codes["half"])
     dinner = {"seat": speaker["seats"][0]["number"], "category": "dinner"}
     await platform.act(speaker["id"], "addons", dinner, who="acme")
-    for guest in (door, waits):
+    for guest in (door, waiting):
         platform.example("", ref=guest["link"])
     return door
 
 
 async def _changes(platform: Platform, event: str, ben: dict[str, Any], door: dict[str, Any]) -> None:
     """Tickets that were offered, taken over, given away and exchanged, notes, and a person who was erased."""
-    seats = [{"seat": each["seats"][0]["number"]} for each in (ben, door)]
+    seats = [{"seat": item["seats"][0]["number"]} for item in (ben, door)]
     offers = [
-        (await platform.act(each["link"], "offers", seat))["offer"]
-        for each, seat in zip((ben, door), seats, strict=True)
+        (await platform.act(item["link"], "offers", seat))["offer"]
+        for item, seat in zip((ben, door), seats, strict=True)
     ]
     nora = {"contact": {"name": "Nora New", "email": "nora@example.org"}, "answers": ANSWERS}
     await platform.api("", "POST", f"/v1/offers/{offers[0]}/accept", nora)
-    given = await platform.guest(event, "Gil Giver", "regular", "regular", **AT_DOOR)
+    giver = await platform.guest(event, "Gil Giver", "regular", "regular", **AT_DOOR)
     tess = {"contact": {"name": "Tess Taker", "email": "tess@example.org"}, "answers": ANSWERS}
-    await platform.act(given["link"], "transfer", tess | {"seat": given["seats"][1]["number"]})
+    await platform.act(giver["link"], "transfer", tess | {"seat": giver["seats"][1]["number"]})
     moved = await platform.guest(event, "Mo Moved", "regular", **AT_DOOR)
     other = {"seat": moved["seats"][0]["number"], "category": "vip"}
     await platform.act(moved["id"], "move", other, who="acme")
@@ -378,8 +378,8 @@ async def _changes(platform: Platform, event: str, ben: dict[str, Any], door: di
     await platform.api("", "PATCH", f"/v1/registrations/{moved['link']}", change)
     note = {"text": "Arrives late.", "add_tags": ["helper", "vip"]}
     await platform.api("acme", "PATCH", f"/v1/registrations/{moved['id']}/note", note)
-    gone = await platform.guest(event, "Erik Erased", "regular", **AT_DOOR)
-    await platform.api("acme", "PATCH", f"/v1/registrations/{gone['id']}/note", {"text": "Erik called."})
+    erased = await platform.guest(event, "Erik Erased", "regular", **AT_DOOR)
+    await platform.api("acme", "PATCH", f"/v1/registrations/{erased['id']}/note", {"text": "Erik called."})
     await platform.api("acme", "POST", f"/v1/events/{event}/erasures", {"email": "erik@example.org"})
     platform.example("", offer=offers[1])
     platform.ask("", f"/o/{offers[1]}", has=["Dev Days"])
@@ -387,52 +387,52 @@ async def _changes(platform: Platform, event: str, ben: dict[str, Any], door: di
 
 async def _at_the_door(platform: Platform, event: str, guest: dict[str, Any]) -> None:
     """Check-ins by a program and on phones, with and without a network, a walk-in, and an undone check-in."""
-    at = f"/v1/events/{event}"
-    rows = await platform.api("acme", "GET", f"{at}/export?by=seat&format=ndjson&status=confirmed")
+    base = f"/v1/events/{event}"
+    rows = await platform.api("acme", "GET", f"{base}/export?by=seat&format=ndjson&status=confirmed")
     seats = [
         row for row in map(json.loads, rows.splitlines()) if row["category"] in ("early", "regular", "vip")
     ]
-    one, two, three = [row["ticket"] for row in seats if row.get("ticket")][:3]
-    platform.example("checker", event=event, ticket=one)
+    first, second, third = [row["ticket"] for row in seats if row.get("ticket")][:3]
+    platform.example("checker", event=event, ticket=first)
     scans = [
-        {"ticket": one},
-        {"ticket": one, "list": "lunch"},
-        {"ticket": one, "list": "lunch"},
-        {"ticket": two, "list": "day-1"},
-        {"ticket": three},
-        {"ticket": three, "undo": True},
+        {"ticket": first},
+        {"ticket": first, "list": "lunch"},
+        {"ticket": first, "list": "lunch"},
+        {"ticket": second, "list": "day-1"},
+        {"ticket": third},
+        {"ticket": third, "undo": True},
     ]
     for number, scan in enumerate(scans):
-        await platform.api("checker", "POST", f"{at}/check-ins", scan | {"scan_id": f"scan-{number}"})
+        await platform.api("checker", "POST", f"{base}/check-ins", scan | {"scan_id": f"scan-{number}"})
     walk_in = {"category": "vip", "scan_id": "walk-1", "name": "Walt Walk", "paid": True}
-    await platform.api("door", "POST", f"{at}/walk-ins", walk_in)
-    link = (await platform.api("acme", "POST", f"{at}/doors", {"label": "North gate"}))["url"]
-    await platform.api("acme", "POST", f"{at}/doors", {"label": "Workshop only", "lists": ["rust"]})
+    await platform.api("door", "POST", f"{base}/walk-ins", walk_in)
+    link = (await platform.api("acme", "POST", f"{base}/doors", {"label": "North gate"}))["url"]
+    await platform.api("acme", "POST", f"{base}/doors", {"label": "Workshop only", "lists": ["rust"]})
     seat = guest["seats"][0]["number"]
-    tickets = (await platform.api("door", "GET", f"{at}/check-ins"))["tickets"]
-    holder = next(each["holder"] for each in tickets if each["seat"] == seat)
+    tickets = (await platform.api("door", "GET", f"{base}/check-ins"))["tickets"]
+    holder = next(item["holder"] for item in tickets if item["seat"] == seat)
     scan = {"seat": seat, "holder": holder, "registration": guest["id"], "offline": True}
     for name, result in {"Tom": "in", "Tina": "used", "Tim": ""}.items():
         phone = platform.browser()
         await phone.open(link[link.index("/door/") :])
         page = await send(phone, {"name": name})
-        shown = json.loads(html.unescape(re.findall(r'data-door="([^"]*)"', page)[0]))
+        config = json.loads(html.unescape(re.findall(r'data-door="([^"]*)"', page)[0]))
         if name == "Tom":
             platform.cookies["phone"] = cookies_of(phone)
             await _box_office(platform, event, phone)
         if result:
             now = datetime.now(UTC).strftime("%Y-%m-%dT%H:%M:%SZ")
             sent = {"scans": [scan | {"scan_id": f"off-{name}", "scanned_at": now}]}
-            answer = await phone.client.post(
-                f"/door/{event}/scans", json=sent, headers={"x-door": shown["csrf"]}
+            response = await phone.client.post(
+                f"/door/{event}/scans", json=sent, headers={"x-door": config["csrf"]}
             )
-            assert answer.json()["results"][0]["result"] == result, answer.text
-    devices = (await platform.api("acme", "GET", f"{at}/doors"))["devices"]
-    (locked,) = [each["id"] for each in devices if each["name"] == "Tim"]
-    await platform.api("acme", "DELETE", f"{at}/doors/{locked}")
+            assert response.json()["results"][0]["result"] == result, response.text
+    devices = (await platform.api("acme", "GET", f"{base}/doors"))["devices"]
+    (locked,) = [item["id"] for item in devices if item["name"] == "Tim"]
+    await platform.api("acme", "DELETE", f"{base}/doors/{locked}")
     platform.ask("phone", f"/door/{event}/tickets", f"/door/{event}/settings")
     platform.ask("phone", f"/door/{event}", has=["Dev Days"])
-    platform.ask("", link[link.index("/door/") :], f"/t/{shown['short']}/{one}", has=["Dev Days"])
+    platform.ask("", link[link.index("/door/") :], f"/t/{config['short']}/{first}", has=["Dev Days"])
 
 
 async def _box_office(platform: Platform, event: str, phone: Browser) -> None:
@@ -458,7 +458,7 @@ async def _invitations(platform: Platform, event: str) -> None:
 
 async def _messages(platform: Platform, event: str) -> None:
     """A message that is a draft, one that was sent, and some that will be."""
-    words = {
+    texts = {
         "en": {"subject": "News of {{ title }}", "text": "Hello {{ name }},\n\n{{ link }}"},
         "de": {"subject": "Neues", "text": "Hallo {{ name }}, {{ link }}"},
     }
@@ -470,34 +470,34 @@ async def _messages(platform: Platform, event: str) -> None:
         {"when": "after_end", "hours": 24},
     ]
     for send_when in sends:
-        message = {"texts": words, "to": {"category": "regular"}, "guests": False, "send": send_when}
+        message = {"texts": texts, "to": {"category": "regular"}, "guests": False, "send": send_when}
         await platform.api("acme", "POST", f"/v1/events/{event}/messages", message)
 
 
 async def _jobs(platform: Platform, event: str) -> None:
     """A job of each kind, one of which waits for somebody to begin it."""
-    at = f"/v1/events/{event}"
+    base = f"/v1/events/{event}"
     people = {"people": {"status": "confirmed"}}
 
-    async def begun(job: dict[str, Any]) -> None:
+    async def run_job(job: dict[str, Any]) -> None:
         await platform.job("acme", job)
         await platform.api("acme", "POST", f"/v1/jobs/{job['id']}/begin")
         ended = await platform.job("acme", job)
         assert ended["status"] == "done", ended
 
     tag = {"action": "add_tag", "tag": "seen", **people}
-    await begun(await platform.api("acme", "POST", f"{at}/actions", tag))
-    again = {"action": "send_tickets", **people}
-    await platform.job("acme", await platform.api("acme", "POST", f"{at}/actions", again))
-    wanted = {"format": "csv", **people}
-    file = await platform.job("acme", await platform.api("acme", "POST", f"{at}/exports", wanted))
+    await run_job(await platform.api("acme", "POST", f"{base}/actions", tag))
+    resend = {"action": "send_tickets", **people}
+    await platform.job("acme", await platform.api("acme", "POST", f"{base}/actions", resend))
+    export = {"format": "csv", **people}
+    file = await platform.job("acme", await platform.api("acme", "POST", f"{base}/exports", export))
     assert file["file"], file
     rows = b"Attendee;E-Mail;Firm;Agreed\nUla Upload;ula@example.org;Upload Ltd;yes\nBroken;nowhere;;\n"
-    upload = await platform.api("acme", "POST", f"{at}/uploads", content=rows, content_type="text/csv")
+    upload = await platform.api("acme", "POST", f"{base}/uploads", content=rows, content_type="text/csv")
     columns = {"A": "name", "B": "email", "C": "answers.firm", "D": "answers.terms"}
-    chosen = {"columns": columns, "category": "vip"}
-    path = f"{at}/uploads/{upload['id']}"
-    await begun(await platform.api("acme", "POST", f"{path}/import", chosen))
+    mapping = {"columns": columns, "category": "vip"}
+    path = f"{base}/uploads/{upload['id']}"
+    await run_job(await platform.api("acme", "POST", f"{path}/import", mapping))
     platform.example("acme", event=event, upload=upload["id"])
     platform.ask("owner", f"/console/events/{event}/lists/{upload['id']}", has=["Ula Upload"])
     unclear, path = b"when,sum one,sum two\n2031-01-04,25,10\n", f"/v1/events/{event}/payments/uploads"

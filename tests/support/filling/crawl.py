@@ -1,4 +1,4 @@
-"""Opens every page that somebody can reach by links, and reads what it says."""
+"""Crawls every page that is reachable by links, and collects its visible text."""
 
 from __future__ import annotations
 
@@ -15,12 +15,12 @@ from veltrix.web.routing import Router
 
 _UNSEEN = {"script", "style", "template"}
 _WRITTEN = {"code", "pre", "textarea"}
-"""What people or programs write, and not we."""
+"""Tags that contain user input or code rather than interface text."""
 _LINKS = ("href", "src", "action", "formaction", "data-path")
 _READ = ("alt", "aria-label", "content", "placeholder", "title")
 """Attributes that people see or hear."""
 NO_PAGE = 405
-"""Forms may be sent to an address that is no page."""
+"""The status of a form target that does not accept GET."""
 SAMPLES = ("/console/templates/{kind}/{locale}/mail",)
 """Routes of pages whose links lead nowhere."""
 _VOID = {"area", "br", "col", "hr", "img", "input", "link", "meta", "source", "wbr"}
@@ -37,39 +37,39 @@ class Page(HTMLParser):
         self.feed(text)
 
     def handle_starttag(self, tag: str, attributes: list[tuple[str, str | None]]) -> None:
-        """An element begins."""
-        given = {name: value or "" for name, value in attributes}
+        values = {name: value or "" for name, value in attributes}
         if tag not in _VOID:
             self._within.append(tag)
-        self.links += [given[name] for name in _LINKS if given.get(name)]
-        self.texts += [given[name] for name in _READ if given.get(name) and tag != "meta"]
+        self.links += [values[name] for name in _LINKS if values.get(name)]
+        self.texts += [values[name] for name in _READ if values.get(name) and tag != "meta"]
 
     def handle_endtag(self, tag: str) -> None:
-        """An element ends, and those within it whose end may be left out."""
+        """Close the element, and any nested elements whose end tags were omitted."""
         while tag in self._within and self._within.pop() != tag:
             pass
 
     def handle_data(self, data: str) -> None:
-        """A text."""
         if data.strip() and not _UNSEEN & {*self._within} and not _WRITTEN & {*self._within}:
             self.texts.append(" ".join(data.split()))
 
 
 @dataclass
 class Seen:
-    """What one reader has opened: routes, pages by their address, and links that lead nowhere."""
+    """The visited routes, the pages by path, and the broken links of one crawl."""
 
     routes: set[str] = field(default_factory=set)
     pages: dict[str, Page] = field(default_factory=dict)
     broken: list[str] = field(default_factory=list)
     public: list[str] = field(default_factory=list)
-    """The addresses whose answers proxies may share."""
+    """The paths whose responses shared caches may store."""
 
 
 @dataclass
 class Crawler:
-    """Opens pages of one site. `within` begins the addresses whose links it follows; of others it only sees
-    that they are there. Files are opened once for each of their routes."""
+    """A crawler that follows links on pages whose path starts with one of `within`.
+
+    Other pages are only requested. Files are requested once per route.
+    """
 
     router: Router
     within: tuple[str, ...]
@@ -78,7 +78,7 @@ class Crawler:
     async def crawl(self, client: httpx.AsyncClient, begin: Iterable[str]) -> Seen:
         """Follow all links from these addresses. Of those that differ only in the values of their query, the
         first one is opened."""
-        seen = Seen()
+        result = Seen()
         known: set[tuple[str, tuple[str, ...]]] = set()
         waiting = deque((path, "") for path in begin)
         while waiting:
@@ -91,31 +91,31 @@ class Crawler:
             if shape in known or endpoint.path in self._files or streams:
                 continue
             known.add(shape)
-            answer = await client.get(path)
-            if "public" in answer.headers.get("cache-control", ""):
-                seen.public.append(path)
-            if answer.is_redirect:
-                waiting += _inside([answer.headers["location"]], path)
-            elif answer.status_code == NO_PAGE:
+            response = await client.get(path)
+            if "public" in response.headers.get("cache-control", ""):
+                result.public.append(path)
+            if response.is_redirect:
+                waiting += _inside([response.headers["location"]], path)
+            elif response.status_code == NO_PAGE:
                 continue
-            elif not answer.is_success:
-                seen.broken.append(f"{path}, linked from {source}: {answer.status_code}")
+            elif not response.is_success:
+                result.broken.append(f"{path}, linked from {source}: {response.status_code}")
                 continue
-            seen.routes.add(endpoint.path)
-            if not answer.headers.get("content-type", "").startswith("text/html"):
+            result.routes.add(endpoint.path)
+            if not response.headers.get("content-type", "").startswith("text/html"):
                 self._files.add(endpoint.path)
             elif path.startswith(self.within) and endpoint.path not in SAMPLES:
-                page = seen.pages[path] = Page(answer.text)
+                page = result.pages[path] = Page(response.text)
                 waiting += _inside(page.links, path)
-        return seen
+        return result
 
 
 def _inside(links: Iterable[str], page: str) -> Iterator[tuple[str, str]]:
-    """The links that stay on the site, with the page that has them. Other languages of it are left out."""
+    """Yield each same-site link with its source page, except links to the page's translations."""
     for link in links:
         parts = urlsplit(urljoin(f"http://localhost:8080{page}", link))
-        same = parts.path == urlsplit(page).path and "lang=" in parts.query
-        if parts.netloc == "localhost:8080" and not same:
+        is_translation = parts.path == urlsplit(page).path and "lang=" in parts.query
+        if parts.netloc == "localhost:8080" and not is_translation:
             yield parts._replace(scheme="", netloc="", fragment="").geturl(), page
 
 
@@ -124,5 +124,5 @@ _KEY = re.compile(r"(?<![\w.])[a-z]+(?:_[a-z]+)+\b")
 
 
 def nonsense(text: str) -> bool:
-    """Whether a text has a placeholder that nobody filled, or the name of a text instead of the text."""
+    """Return whether a text contains an unfilled placeholder or an untranslated message key."""
     return bool(_PLACEHOLDER.search(text) or _KEY.search(text))

@@ -1,4 +1,4 @@
-"""Fills a platform, and says what can be read there."""
+"""Fills a platform with sample data for its features, and lists the requests that read the data back."""
 
 from __future__ import annotations
 
@@ -72,7 +72,7 @@ async def fill(platform: Platform) -> None:
     await _expired(platform, others["short"])
     await _mails(platform)
     quiet = {"kinds": ["event.cancelled"]}, {"enabled": False}
-    for endpoint, change in zip(endpoints, quiet, strict=False):  # opening the data posts nothing
+    for endpoint, change in zip(endpoints, quiet, strict=False):  # no webhooks when the data is loaded
         await platform.api("acme", "PATCH", f"/v1/endpoints/{endpoint}", change)
     _ask_with_filters(platform, event)
     for who, texts in {
@@ -89,10 +89,10 @@ async def fill(platform: Platform) -> None:
 
 
 async def _other_events(platform: Platform) -> dict[str, str]:
-    """Smaller events in every state; their ids."""
+    """Create smaller events in every state, and return their ids by name."""
     closed, cancelled = [await platform.event("acme", slug) for slug in ("closed", "cancelled")]
-    for made in (closed, cancelled):
-        await platform.guest(made, "Quin Guest")
+    for event in (closed, cancelled):
+        await platform.guest(event, "Quin Guest")
     rows = [
         {"contact": {"name": f"Row {n}", "email": f"row{n}@example.org"}, "seats": [{"category": "seat"}]}
         for n in range(3)
@@ -106,7 +106,7 @@ async def _other_events(platform: Platform) -> dict[str, str]:
     link = (await platform.api("acme", "POST", f"/v1/events/{draft}/preview"))["url"]
     platform.ask("", urlsplit(link).path, has=["Not decided"])
     soon = datetime.now(UTC) + timedelta(minutes=1)
-    times = [each.strftime("%Y-%m-%dT%H:%M") for each in (soon, soon + timedelta(minutes=1))]
+    times = [moment.strftime("%Y-%m-%dT%H:%M") for moment in (soon, soon + timedelta(minutes=1))]
     ended = await platform.event("acme", "ended", time_zone="UTC", starts_at=times[0], ends_at=times[1])
     await platform.guest(ended, "Rob Early")
     platform.ask("", await platform.place_in_line(ended, "Robin"), has=["Robin"])
@@ -156,13 +156,13 @@ async def _online(platform: Platform) -> str:
         categories=[{"key": "seat", "title": "Plain seat", "price": {"amount_minor": 1500}}],
         payment={"online": {"minutes": 10_000}},
     )
-    for name, does in (("Olga Paid", "pay"), ("Otto Pays", "look"), ("Oda Waits", "")):
+    for name, action in (("Olga Paid", "pay"), ("Otto Pays", "look"), ("Oda Waits", "")):
         guest = await platform.guest(event, name)
-        if does:
+        if action:
             payment = await platform.act(guest["link"], "online-payments", {})
             path = f"/practice-payments/{payment['id']}"
             platform.ask("", f"/r/{guest['link']}/pay", path)
-        if does == "pay":
+        if action == "pay":
             form = {"content": b"do=pay", "content_type": "application/x-www-form-urlencoded"}
             await platform.api("", "POST", path, status=303, **form)
     return event
@@ -242,7 +242,7 @@ async def _tokyo(platform: Platform) -> None:
 
 
 async def _mails(platform: Platform) -> None:
-    """A mail that came back, and somebody who unsubscribed."""
+    """Record a bounce and an unsubscription."""
 
     def conference_notices() -> list[str]:
         mails = [message_from_string(text, policy=default) for text in platform.mails().values()]

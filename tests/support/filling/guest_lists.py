@@ -1,4 +1,4 @@
-"""Guest lists that change afterwards, and money that was paid elsewhere."""
+"""Creates sample data for guest lists that change later, and for payments made outside the platform."""
 
 from __future__ import annotations
 
@@ -32,7 +32,7 @@ async def _late_companion(platform: Platform) -> None:
 
 
 async def _applications(platform: Platform) -> None:
-    """One is approved after it was declined, and one is withdrawn by an erasure."""
+    """Approve an application that was declined, and erase another applicant."""
     event = await platform.event("acme", "residency", needs_approval=True, one_application=True)
     declined = await platform.guest(event, "Delia Declined")
     for action in ("decline", "approve"):

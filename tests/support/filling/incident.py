@@ -1,4 +1,4 @@
-"""Data that only a bad day leaves: a restore that lost payments, and outages of provider and mail server."""
+"""Creates sample data of an incident: a restore that lost payments, and payment and mail outages."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ HISTORY_MS = 4 * limits.DAY_MS
 QUEUED_MAILS = Counter(
     f"{name}@example.org" for name in ("quentin", "ines", "max", "test", "paula.new", "paula", "bea", "olive")
 )
-"""The least that these people are owed at the end."""
+"""The minimum number of mails that are queued for each address at the end."""
 
 
 async def waiting_mails(platform: Platform) -> list[Json]:
@@ -38,7 +38,7 @@ async def waiting_mails(platform: Platform) -> list[Json]:
 
 @dataclass
 class Incident:
-    """Call the public methods in order, each after a new start of the services."""
+    """The phases of the incident. Call the public methods in order, restarting the services before each."""
 
     platform: Platform
     provider: Provider
@@ -50,7 +50,7 @@ class Incident:
     _payer: Json = field(default_factory=dict)
 
     async def days_earlier(self) -> None:
-        """Mails are only written to files so far. Ends `HISTORY_MS` later."""
+        """Create the earlier history while mails are only spooled, then advance the clock by `HISTORY_MS`."""
         platform = self.platform
         await self._api("PUT", "/v1/payment-account", self.provider.account)
         await self._api("PUT", "/v1/invoice-details", SELLER)
@@ -67,7 +67,10 @@ class Incident:
         await self.clock.later(HISTORY_MS / 1000)
 
     async def before_backup(self) -> None:
-        """A transfer becomes overdue only now, because running services distrust a jump of the clock."""
+        """Create the data that the backup contains.
+
+        The bank transfer becomes overdue only now, because running services distrust a clock jump.
+        """
         platform = self.platform
         await self._wait_for(f"/v1/events/{self._ball}/registrations", step_s=0, status="held", version=2)
         await self._cancel_begun_course(self._course)
@@ -89,13 +92,13 @@ class Incident:
         await platform.event(MERCHANT, "raffle", draw={"closes_at": closes_at, "beacon": False})
 
     async def after_backup(self) -> None:
-        """The restore loses these orders."""
+        """Place the orders that the restore will lose."""
         for name in ("Lena Lost", "Leo Lost"):
             await self._buy_online(name)
         await self._buy_online("Mats Matinee", event=self._paused_event)
 
     async def after_restore(self, mail_server: MailServer) -> None:
-        """Ends during both outages, with the clock stopped."""
+        """Resolve part of the restore, start both outages, and stop the clock."""
         await self._resume_concert()
         *_, lost = (await self._api("GET", "/v1/unaccounted-payments"))["items"]
         await self._api("POST", f"/v1/unaccounted-payments/{lost['id']}/settle", {"action": "handled"})
@@ -127,7 +130,7 @@ class Incident:
         await self.platform.act(late["id"], "money-returns", {"from_day": "day-3"}, who=MERCHANT)
 
     async def _resume_concert(self) -> None:
-        """A lost buyer is added first. The matinee and the draw stay paused."""
+        """Add a lost buyer again and resume the concert's sale. The matinee and the draw stay paused."""
         fields = {"while_closed": True, "arrangement": "paid_elsewhere"}
         await self.platform.guest(self._event, "Lena Lost", who=MERCHANT, **fields)
         restore = await self._api("POST", "/v1/restore/resolve", {"resume_sales": [self._event]})
@@ -165,7 +168,7 @@ class Incident:
         self.platform.example(MERCHANT, email="paula@example.org")
 
     async def _import_long_list(self) -> None:
-        """Its report needs a record of its own. No row is valid, which keeps the data small."""
+        """Import a list whose report needs its own record. No row is valid, which keeps the data small."""
         rows = "Name,Email\n" + "".join(
             f"Row {number},row{number}@\n" for number in range(limits.JOB_REPORT_ROWS + 1)
         )

@@ -1,4 +1,4 @@
-"""Organizers' own mail accounts: with sending limits and an inbox for bounces, and at Microsoft 365."""
+"""Creates sample mail accounts of organizers: one with limits and a bounce inbox, one at Microsoft 365."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ from tests.support.messaging.microsoft import APP, SECRET, Microsoft
 from tests.support.notification.mail_server import MailServer, serving
 
 MICROSOFT_CUSTOMER = "epsilon"
-"""Has no mail to send, so that opening the data requests no token."""
+"""An organizer without queued mail, so that loading the recorded data requests no OAuth token."""
 LOCAL = {"host": "127.0.0.1", "security": "none"}
 IMAP_RESPONSES = {
     b"CAPABILITY": b"* CAPABILITY IMAP4rev1\r\n",
@@ -31,7 +31,7 @@ async def _empty_inbox(reader: asyncio.StreamReader, writer: asyncio.StreamWrite
 
 @asynccontextmanager
 async def own_mail_accounts(platform: Platform, microsoft: Microsoft) -> AsyncIterator[None]:
-    """Their servers answer within the block."""
+    """Create the accounts, and run their SMTP and IMAP servers for the duration of the block."""
     async with (
         serving(MailServer(tokens=microsoft.tokens), login=True) as server,
         await asyncio.start_server(_empty_inbox, "127.0.0.1", 0) as inbox,

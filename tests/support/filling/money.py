@@ -1,4 +1,4 @@
-"""An organizer with an account at a payment provider: payments, refunds, invoices, courses and passes."""
+"""Creates sample data for an organizer who sells online: payments, refunds, invoices, courses and passes."""
 
 from __future__ import annotations
 
@@ -228,7 +228,7 @@ class Merchant:
             await self._platform.act(holder["link"], "visits", {"event": date})
 
     async def _series(self, slug: str, **options: Any) -> tuple[str, list[str]]:
-        """A series of three paid dates; its id and the ids of the dates."""
+        """Create a series of three paid dates, and return its id and theirs."""
         first = await self._platform.event(MERCHANT, slug, **PAID_EVENT)
         body = {"event": first, "rule": "FREQ=WEEKLY;COUNT=3", "open": True, **options}
         series = (await self._api("POST", "/v1/series", body))["id"]

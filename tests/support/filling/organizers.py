@@ -1,4 +1,4 @@
-"""Organizers, their teams, and what concerns all their events."""
+"""Creates sample organizers with their teams, API keys, branding, mail templates and webhooks."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ RICH_MAIL = (
 
 
 async def organize(platform: Platform) -> list[str]:
-    """Two organizers with everything that concerns all events; the ids of the first one's webhooks."""
+    """Set up two organizers, and return the ids of the first one's webhook endpoints."""
     owner = await platform.member(
         "acme", "owner", name="Ada Owner", email="ada.owner@example.org", role="owner"
     )
@@ -38,14 +38,14 @@ async def organize(platform: Platform) -> list[str]:
     await _linked_account(owner)
     logo = await platform.api("acme", "POST", "/v1/images", content=picture("#0a7d5a"), **PICTURE)
     pages = {name: f"https://www.example.org/{name}" for name in ("imprint", "privacy")}
-    look = {"name": "Acme e.V.", "colour": "#0a7d5a", "contact": "events@example.org", "logo": logo["id"]}
-    await platform.api("acme", "PUT", "/v1/branding", look | pages)
+    branding = {"name": "Acme e.V.", "colour": "#0a7d5a", "contact": "events@example.org", "logo": logo["id"]}
+    await platform.api("acme", "PUT", "/v1/branding", branding | pages)
     terms = {"terms": {"text": "# House rules\n\nAsk **us**."}}
     await platform.api("acme", "PATCH", "/v1/legal-texts", terms, idempotency_key=strong_key())
     await platform.api("beta", "PUT", "/v1/branding", {"name": "Beta GmbH", "colour": "#883355"})
     await owner.open("/console/events/new")
-    begun = {"title": "Begun, not created", "venue": "Somewhere", "later": "1"}
-    await send(owner, begun, "/console/drafts")
+    fields = {"title": "Begun, not created", "venue": "Somewhere", "later": "1"}
+    await send(owner, fields, "/console/drafts")
     draft = {"title": "By a program", "fields": {"title": "By a program"}}
     await platform.api("acme", "PUT", f"/v1/drafts/{secrets.token_hex(16)}", draft)
     await _mail_texts(platform)
@@ -53,7 +53,7 @@ async def organize(platform: Platform) -> list[str]:
 
 
 def picture(colour: str) -> bytes:
-    """A logo."""
+    """Return a single-colour PNG to use as a logo."""
     file = io.BytesIO()
     Image.new("RGB", (600, 200), colour).save(file, "PNG")
     return file.getvalue()
@@ -62,8 +62,8 @@ def picture(colour: str) -> bytes:
 async def _keys(platform: Platform) -> None:
     """Keys with single permissions, and one that was revoked."""
     for name, scopes in {"reader": ["read"], "checker": ["check-in"], "door": ["door"]}.items():
-        made = await platform.api("acme", "POST", "/v1/keys", {"scopes": scopes, "label": f"for a {name}"})
-        platform.keys[name] = made["secret"]
+        created = await platform.api("acme", "POST", "/v1/keys", {"scopes": scopes, "label": f"for a {name}"})
+        platform.keys[name] = created["secret"]
     revoked = await platform.api("acme", "POST", "/v1/keys", {"scopes": ["read"], "label": "revoked"})
     await platform.api("acme", "DELETE", f"/v1/keys/{revoked['key']['id']}")
 
@@ -71,7 +71,7 @@ async def _keys(platform: Platform) -> None:
 async def _passkey(browser: Browser, url: str) -> None:
     """Adds a passkey on the account page, as an authenticator does."""
 
-    def packed(content: bytes) -> str:
+    def base64url(content: bytes) -> str:
         return base64.urlsafe_b64encode(content).decode().rstrip("=")
 
     await browser.open("/console/account")
@@ -81,21 +81,21 @@ async def _passkey(browser: Browser, url: str) -> None:
     x, y = (number.to_bytes(32, "big") for number in (point.x, point.y))
     public = cbor2.dumps({1: 2, 3: -7, -1: 1, -2: x, -3: y})
     site, flags = hashlib.sha256(b"localhost").digest(), b"\x45"
-    about = site + flags + struct.pack(">I", 1) + bytes(16) + struct.pack(">H", 16) + credential + public
+    auth_data = site + flags + struct.pack(">I", 1) + bytes(16) + struct.pack(">H", 16) + credential + public
     client = {"type": "webauthn.create", "challenge": options["challenge"], "origin": url}
-    attestation = cbor2.dumps({"fmt": "none", "attStmt": {}, "authData": about})
-    answer = {
-        "id": packed(credential),
-        "rawId": packed(credential),
+    attestation = cbor2.dumps({"fmt": "none", "attStmt": {}, "authData": auth_data})
+    response = {
+        "id": base64url(credential),
+        "rawId": base64url(credential),
         "type": "public-key",
         "response": {
-            "clientDataJSON": packed(json.dumps(client).encode()),
-            "attestationObject": packed(attestation),
+            "clientDataJSON": base64url(json.dumps(client).encode()),
+            "attestationObject": base64url(attestation),
         },
         "clientExtensionResults": {},
     }
     text = await send(
-        browser, {"name": "Laptop", "credential": json.dumps(answer)}, "/console/account/passkey"
+        browser, {"name": "Laptop", "credential": json.dumps(response)}, "/console/account/passkey"
     )
     assert "Laptop" in text
 
@@ -103,11 +103,11 @@ async def _passkey(browser: Browser, url: str) -> None:
 async def _linked_account(browser: Browser) -> None:
     """Links an account at the identity provider."""
     await browser.open("/console/account")
-    leading = await send(browser, {}, "/console/account/openid")
-    address = html.unescape(re.findall(r'href="(http[^"]+/authorize[^"]+)"', leading)[0])
+    page = await send(browser, {}, "/console/account/openid")
+    address = html.unescape(re.findall(r'href="(http[^"]+/authorize[^"]+)"', page)[0])
     async with httpx.AsyncClient(trust_env=False) as client:
-        back = httpx.URL((await client.get(address)).headers["location"])
-    assert "Example ID" in await browser.open(back.raw_path.decode())
+        callback = httpx.URL((await client.get(address)).headers["location"])
+    assert "Example ID" in await browser.open(callback.raw_path.decode())
 
 
 async def _mail_texts(platform: Platform) -> None:
@@ -122,21 +122,21 @@ async def _mail_texts(platform: Platform) -> None:
 
 
 async def _webhooks(platform: Platform) -> list[str]:
-    """One that works, one with all options, and one whose receiver wants nothing."""
+    """Create a plain endpoint, one with all options, and one that responds with 410 Gone."""
     outside = platform.outside
-    some = ["registration.confirmed", "registration.cancelled"]
-    options = {"ordered": True, "on_unknown": "hold", "rate_per_s": 50, "scheme": "v2a", "kinds": some}
+    kinds = ["registration.confirmed", "registration.cancelled"]
+    options = {"ordered": True, "on_unknown": "hold", "rate_per_s": 50, "scheme": "v2a", "kinds": kinds}
     endpoints = [
         {"url": f"{outside}/hooks", "description": "The CRM"},
         {"url": f"{outside}/hooks", **options},
         {"url": f"{outside}/gone", "kinds": ["event.opened"], "scheme": "v1a"},
     ]
-    made = [
-        (await platform.api("acme", "POST", "/v1/endpoints", each))["endpoint"]["id"] for each in endpoints
+    ids = [
+        (await platform.api("acme", "POST", "/v1/endpoints", body))["endpoint"]["id"] for body in endpoints
     ]
-    await platform.api("acme", "POST", f"/v1/endpoints/{made[0]}/secrets", {"overlap_s": 2_592_000})
-    await platform.api("acme", "POST", f"/v1/endpoints/{made[0]}/ping")
-    return made
+    await platform.api("acme", "POST", f"/v1/endpoints/{ids[0]}/secrets", {"overlap_s": 2_592_000})
+    await platform.api("acme", "POST", f"/v1/endpoints/{ids[0]}/ping")
+    return ids
 
 
 async def team(platform: Platform, event: str) -> None:

@@ -1,4 +1,6 @@
-"""What a platform talks to: a receiver of webhooks, providers of identities, and a beacon."""
+"""Local fakes of a platform's external services: webhook receiver, identity providers and randomness
+beacon.
+"""
 
 from __future__ import annotations
 
@@ -35,7 +37,7 @@ def beacon_settings(beacon: DrandDouble, key: str | None = PUBLIC_KEY) -> str:
 
 
 class Outside(Provider):
-    """Takes webhooks at /hooks, wants none at /gone, and has accounts."""
+    """An identity provider that also receives webhooks at /hooks, /gone and /broken."""
 
     def __init__(self, beacon: DrandDouble, microsoft: Microsoft) -> None:
         super().__init__()
@@ -46,24 +48,24 @@ class Outside(Provider):
 
     @property
     def settings(self) -> str:
-        """What a platform's configuration says about it."""
-        own = SETTINGS.format(url=self.url, client=CLIENT, secret=SECRET)
-        return f'{own}{beacon_settings(self.beacon)}[smtp]\nmicrosoft_url = "{self.microsoft.url}"\n'
+        """The TOML configuration that points a platform at these services."""
+        base = SETTINGS.format(url=self.url, client=CLIENT, secret=SECRET)
+        return f'{base}{beacon_settings(self.beacon)}[smtp]\nmicrosoft_url = "{self.microsoft.url}"\n'
 
 
 def _always(status: int):
-    async def answer(_: Request) -> Response:
+    async def respond(_: Request) -> Response:
         return Response(status_code=status)
 
-    return answer
+    return respond
 
 
 @asynccontextmanager
 async def outside():
-    """It answers on this machine."""
+    """Serve the fakes on the loopback interface."""
     with drand_double(lambda: SystemClock().now_ms()) as beacon:  # follows `moved_clock`
         async with a_microsoft() as microsoft:
-            made = Outside(beacon, microsoft)
-            async with served_app(made.app) as url:
-                made.url = url
-                yield made
+            services = Outside(beacon, microsoft)
+            async with served_app(services.app) as url:
+                services.url = url
+                yield services

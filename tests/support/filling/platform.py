@@ -1,4 +1,7 @@
-"""A running platform as its users reach it: with API keys, private links, and browsers."""
+"""A client for filling a running platform with sample data, using API keys, private links and browsers.
+
+It also collects the requests with which tests later read the data back.
+"""
 
 from __future__ import annotations
 
@@ -15,12 +18,12 @@ from tests.support.console.browsing import Browser
 from tests.support.house import strong_key
 
 ENDED = ("preview", "done", "stopped", "failed")
-"""States of a job that wait for somebody, or stay."""
+"""The job states that do not change without a user's action."""
 
 
 @dataclass
 class Question:
-    """Something that may be read, and by whom. Of a page, only whether it has certain texts."""
+    """A GET request to make later as the user `who`. `has` lists texts that the page must contain."""
 
     who: str
     path: str
@@ -41,11 +44,11 @@ class Example:
 
 @dataclass
 class Platform:
-    """Where it is, and who uses it.
+    """A connection to a platform, with its users' credentials.
 
     - `connect` makes a client that sends these headers.
     - `public_url` is its address in links.
-    - `outside` is the address of `Outside`.
+    - `outside` is the address of `ExternalServices`.
     - `later` lets that many seconds pass.
     - `mails` are the texts of the mails that were sent, by the id of their notice.
     - `keys` are API keys by their user's name. It begins with those of `acme` and `beta`, which may do
@@ -65,7 +68,7 @@ class Platform:
 
     @property
     def users(self) -> dict[str, dict[str, str]]:
-        """The headers with which everybody is known, by name."""
+        """The authentication headers of each user, by name."""
         keys = {name: {"authorization": f"Bearer {key}"} for name, key in self.keys.items()}
         return keys | {name: {"cookie": cookie} for name, cookie in self.cookies.items()}
 
@@ -76,26 +79,26 @@ class Platform:
     async def api(
         self, who: str, method: str, path: str, body: Any = None, *, status: int = 0, **options: Any
     ) -> Any:
-        """The answer to a request, which must be accepted or have this status. `who` is empty for the public.
+        """Send a request, assert success or `status`, and return the body. An empty `who` is anonymous.
 
-        `content` is sent instead of JSON; other options are headers.
+        The option `content` is sent instead of JSON. Other options are headers.
         """
         if self._client is None:
             self._client = self.connect()
-        sent = {"content": options.pop("content")} if "content" in options else {"json": body}
+        payload = {"content": options.pop("content")} if "content" in options else {"json": body}
         headers = {name.replace("_", "-"): value for name, value in options.items()}
         if who:
             headers["authorization"] = f"Bearer {self.keys[who]}"
         if method == "POST" and path.endswith("/registrations"):
             headers.setdefault("idempotency-key", strong_key())
-        answer = await self._client.request(method, path, headers=headers, **sent)
-        right = answer.status_code == status if status else answer.is_success
-        assert right, f"{method} {path} {body}: {answer.status_code} {answer.text}"
-        is_json = answer.headers.get("content-type", "").startswith("application/json")
-        return answer.json() if answer.content and is_json else answer.text
+        response = await self._client.request(method, path, headers=headers, **payload)
+        is_expected = response.status_code == status if status else response.is_success
+        assert is_expected, f"{method} {path} {body}: {response.status_code} {response.text}"
+        is_json = response.headers.get("content-type", "").startswith("application/json")
+        return response.json() if response.content and is_json else response.text
 
     async def event(self, who: str, slug: str, *, opened: bool = True, **fields: Any) -> str:
-        """A new event; its id."""
+        """Create an event and return its id."""
         base = {
             "slug": slug,
             "title": f"{slug.title()} evening",
@@ -105,22 +108,24 @@ class Platform:
             "pools": [{"key": "room", "capacity": 20}],
             "categories": [{"key": "seat"}],
         }
-        made: str = (await self.api(who, "POST", "/v1/events", base | fields))["id"]
+        event_id: str = (await self.api(who, "POST", "/v1/events", base | fields))["id"]
         if opened:
-            await self.api(who, "POST", f"/v1/events/{made}/open")
-        return made
+            await self.api(who, "POST", f"/v1/events/{event_id}/open")
+        return event_id
 
     async def guest(self, event: str, name: str, *seats: Any, who: str = "", **fields: Any) -> dict[str, Any]:
-        """Registers somebody; the registration with its link. Seats are categories, or bodies of seats."""
-        bodies = [{"category": each} if isinstance(each, str) else each for each in seats or ("seat",)]
+        """Register a person, and return the registration with its link. `seats` are type keys or bodies."""
+        bodies = [
+            {"category": ticket} if isinstance(ticket, str) else ticket for ticket in seats or ("seat",)
+        ]
         email = f"{name.partition(' ')[0].lower()}@example.org"
         contact = {"name": name, "email": email, "locale": fields.pop("locale", "en")}
         body = {"contact": contact, "seats": bodies, **fields}
-        made = await self.api(who, "POST", f"/v1/events/{event}/registrations", body)
-        return made["registration"] | {"link": made["link"]}
+        created = await self.api(who, "POST", f"/v1/events/{event}/registrations", body)
+        return created["registration"] | {"link": created["link"]}
 
     async def place_in_line(self, event: str, name: str) -> str:
-        """Registers somebody who does not wait for the decision; where they see their place."""
+        """Register a person asynchronously, and return the path of their queue page."""
         contact = {"name": name, "email": f"{name.lower()}@example.org"}
         body = {"contact": contact, "seats": [{"category": "seat"}]}
         path = f"/v1/events/{event}/registrations"
@@ -130,35 +135,35 @@ class Platform:
         return f"/d/{token}"
 
     async def act(self, ref: str, action: str, body: Any = None, *, who: str = "") -> Any:
-        """Does something with a registration, by its link or by its id and a key."""
+        """Post an action to a registration, identified by its link, or by its id if `who` is given."""
         return await self.api(who, "POST", f"/v1/registrations/{ref}/{action}", body or {})
 
-    async def job(self, who: str, made: dict[str, Any]) -> dict[str, Any]:
-        """A job, once it waits for somebody or has ended."""
-        found: dict[str, Any] = {}
+    async def job(self, who: str, created: dict[str, Any]) -> dict[str, Any]:
+        """Wait until a job has ended or needs a user's action, and return it."""
+        current: dict[str, Any] = {}
 
         async def ended() -> bool:
-            found.update(await self.api(who, "GET", f"/v1/jobs/{made['id']}"))
-            return found["status"] in ENDED
+            current.update(await self.api(who, "GET", f"/v1/jobs/{created['id']}"))
+            return current["status"] in ENDED
 
         await self.until(ended)
-        return found
+        return current
 
     @staticmethod
-    async def until(holds: Callable[[], Awaitable[bool]]) -> None:
-        """Ask again and again until it holds."""
+    async def until(condition: Callable[[], Awaitable[bool]]) -> None:
+        """Poll until the condition is true."""
         async with asyncio.timeout(60):
-            while not await holds():  # noqa: ASYNC110 - what is waited for has no event of its own
+            while not await condition():  # noqa: ASYNC110 - there is no event to wait for
                 await asyncio.sleep(0.05)
 
     def browser(self) -> Browser:
-        """A browser of somebody new."""
+        """Return a browser without cookies."""
         return Browser(self.connect(**{"user-agent": "Mozilla/5.0 (X11; Linux) Firefox/140.0"}))
 
     async def member(self, organizer: str, who: str, **profile: Any) -> Browser:
         """A new member, who has signed in."""
-        made = (await self.api(organizer, "POST", "/v1/members", profile))["member"]
-        link = (await self.api(organizer, "POST", f"/v1/members/{made['id']}/links"))["url"]
+        created = (await self.api(organizer, "POST", "/v1/members", profile))["member"]
+        link = (await self.api(organizer, "POST", f"/v1/members/{created['id']}/links"))["url"]
         browser = self.browser()
         await browser.open(urlsplit(link).path)
         await send(browser, {})
@@ -167,7 +172,7 @@ class Platform:
         return browser
 
     def ask(self, who: str, *paths: str, has: list[str] | None = None) -> None:
-        """Remember what may be read later."""
+        """Add GET requests to `questions`."""
         self.questions += [Question(who, path, has or []) for path in paths]
 
     def example(self, who: str, **values: str) -> None:
@@ -181,8 +186,8 @@ def cookies_of(browser: Browser) -> str:
 
 
 async def send(browser: Browser, fields: dict[str, str], path: str = "") -> str:
-    """Send a form, which must be accepted; the page that follows."""
+    """Submit a form, assert success, and return the next page."""
     text = await browser.send(fields, path)
-    shown = re.sub(r"<[^>]+>|\s+", " ", text)[:1500]
-    assert browser.page.is_success, (path, fields, browser.page.status_code, shown)
+    excerpt = re.sub(r"<[^>]+>|\s+", " ", text)[:1500]
+    assert browser.page.is_success, (path, fields, browser.page.status_code, excerpt)
     return text

@@ -1,4 +1,4 @@
-"""The payment provider of a filled platform, whose state can be saved with the platform's data."""
+"""A Stripe double whose state can be saved and restored together with a platform's sample data."""
 
 from __future__ import annotations
 
@@ -29,15 +29,15 @@ class Provider(StripeDouble):
         """The section of a platform's configuration that sends all providers' requests here."""
         return f'[payments]\nstripe_url = "{self.url}"\nmollie_url = "{self.url}"\n'
 
-    def answer(self, asked: Asked) -> Any:
+    def answer(self, request: Asked) -> Any:
         """Status and body of the response."""
-        if self.read_only and asked.method != "GET":
+        if self.read_only and request.method != "GET":
             self.refused_changes += 1
             return 429, {}
-        return super().answer(asked)
+        return super().answer(request)
 
     def has_expired(self, page: Payment) -> bool:
-        """A saved state is read long after it was made."""
+        """Never expire a session, because a saved state is loaded long after it was recorded."""
         return False
 
     def session_of(self, payment: str) -> Payment:
@@ -48,8 +48,8 @@ class Provider(StripeDouble):
     def state(self) -> dict[str, Any]:
         """Payments, movements and payouts, as JSON."""
         movements = [
-            vars(moved) | {"page": moved.page and moved.page.id, "refund": moved.refund and moved.refund.id}
-            for moved in self.moved
+            vars(entry) | {"page": entry.page and entry.page.id, "refund": entry.refund and entry.refund.id}
+            for entry in self.moved
         ]
         return {
             "payments": [asdict(payment) for payment in self.payments.values()],
@@ -58,7 +58,7 @@ class Provider(StripeDouble):
         }
 
     def restore(self, state: dict[str, Any]) -> None:
-        """Take over what `state` returned."""
+        """Load a snapshot that `state` returned."""
         if any(saved["id"].startswith("cs_test_") for saved in state["payments"]):
             self.secret = "rk_test_1"
         for saved in state["payments"]:

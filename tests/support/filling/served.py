@@ -1,4 +1,4 @@
-"""A platform in this process, on a data directory, to be filled or read."""
+"""Runs a platform on a data directory within this process, to create or read sample data."""
 
 from __future__ import annotations
 
@@ -35,16 +35,16 @@ EVERYTHING = (Scope.ADMIN, Scope.WRITE, Scope.DOOR)
 
 @dataclass
 class Connect:
-    """Makes clients of one site that send certain headers."""
+    """A factory of HTTP clients for one site."""
 
     stack: AsyncExitStack
     options: dict[str, Any]
 
     def __call__(self, **headers: str) -> httpx.AsyncClient:
         """A client, open until the site is closed."""
-        made = httpx.AsyncClient(headers=headers, **self.options)
-        self.stack.push_async_callback(made.aclose)
-        return made
+        client = httpx.AsyncClient(headers=headers, **self.options)
+        self.stack.push_async_callback(client.aclose)
+        return client
 
     @property
     def router(self) -> Router:
@@ -64,7 +64,7 @@ class MovedClock:
         return self._stopped_ms or time.time_ns() // 1_000_000 + self.ahead_ms
 
     def set(self, now_ms: int) -> None:
-        """Make it this time now, and run on from there."""
+        """Set the clock and let it run."""
         self._stopped_ms = None
         self.ahead_ms = now_ms - time.time_ns() // 1_000_000
 
@@ -79,7 +79,7 @@ class MovedClock:
 
 @asynccontextmanager
 async def moved_clock() -> AsyncIterator[MovedClock]:
-    """Platforms within the block have this clock."""
+    """Replace the clock of all platforms in this process for the duration of the block."""
     clock = MovedClock()
     with (
         patch.object(SystemClock, "now_ms", lambda _: clock.now_ms()),
@@ -114,7 +114,7 @@ async def clients(**options: Any) -> AsyncIterator[Connect]:
 
 @asynccontextmanager
 async def served(config: Config, *, decides: bool = True) -> AsyncIterator[Connect]:
-    """The platform on a data directory. Unless it decides, nothing changes there."""
+    """Serve a platform. If `decides` is false, only the registration service runs."""
     async with embedded(config, 8080) as platform:
         service = platform if decides else platform.registration
         await service.start()
@@ -128,7 +128,7 @@ async def served(config: Config, *, decides: bool = True) -> AsyncIterator[Conne
 
 @asynccontextmanager
 async def run_in_cluster(config: Config, *kinds: Kind) -> AsyncIterator[Connect]:
-    """Services of a cluster, each started when the one before it runs. Clients are those of the last one."""
+    """Start cluster services one after another, and yield a client factory for the last one."""
     tasks: list[asyncio.Task[None]] = []
     try:
         for kind in kinds:
@@ -154,8 +154,8 @@ def spooled(config: Config) -> dict[str, str]:
 @asynccontextmanager
 async def to_fill(directory: Path) -> AsyncIterator[tuple[Platform, MovedClock]]:
     """An empty platform, whose clock can be moved."""
-    async with outside() as others, moved_clock() as clock:
-        config = config_of(directory, others.settings)
+    async with outside() as external, moved_clock() as clock:
+        config = config_of(directory, external.settings)
         keys = {organizer: await new_key(config, organizer, EVERYTHING) for organizer in ("acme", "beta")}
         async with served(config) as connect:
-            yield Platform(connect, URL, others.url, clock.later, partial(spooled, config), keys), clock
+            yield Platform(connect, URL, external.url, clock.later, partial(spooled, config), keys), clock

@@ -1,4 +1,4 @@
-"""Numbered seats, time slots and day tickets, sold in advance and at the box office."""
+"""Creates sample data for numbered seats, time slots and day tickets, sold online and at the box office."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ async def fill_venues(platform: Platform) -> None:
 
 
 async def _opera(platform: Platform) -> str:
-    """One wish for a seat is replaced. A party with a quantity discount sits apart, and then shrinks."""
+    """Sell numbered seats: two buyers request the same seat, and a discounted group returns a ticket."""
     event = await platform.event(
         "acme",
         "opera",

@@ -1,4 +1,4 @@
-"""One list of people, written as the programs of organizers write it."""
+"""Builds CSV, XLSX and ODS files for import tests, including oversized ones."""
 
 from __future__ import annotations
 
@@ -83,14 +83,14 @@ def sparse_xlsx(last: str = "XFD1048576") -> bytes:
 
 
 def bomb_xlsx(unpacked_bytes: int, *, declared: bool = True) -> bytes:
-    """A workbook that is a thousand times larger once it is unpacked; without `declared` it hides that."""
+    """Return a zip bomb workbook. If `declared` is false, its headers understate the unpacked size."""
     row = b'<row><c t="inlineStr"><is><t>' + b"a" * 1_000 + b"</t></is></c></row>"
-    made = _workbook(b"<sheetData>" + row * (unpacked_bytes // len(row)) + b"</sheetData>")
+    content = _workbook(b"<sheetData>" + row * (unpacked_bytes // len(row)) + b"</sheetData>")
     if declared:
-        return made
-    with zipfile.ZipFile(io.BytesIO(made)) as archive:
+        return content
+    with zipfile.ZipFile(io.BytesIO(content)) as archive:
         size = archive.getinfo("xl/worksheets/sheet1.xml").file_size
-    return made.replace(size.to_bytes(4, "little"), (1_000).to_bytes(4, "little"))
+    return content.replace(size.to_bytes(4, "little"), (1_000).to_bytes(4, "little"))
 
 
 def _workbook(sheet: bytes) -> bytes:

@@ -1,4 +1,4 @@
-"""Histories with money, for tests of the invariants."""
+"""Builds histories of registrations and payments, for tests of the money invariants."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ from veltrix.lab.invariants.money import check_money
 
 
 class Books:
-    """An event for 100 by bank transfer: what its facts say, and what was recorded."""
+    """The facts and recorded payments of an event whose ticket costs 100 minor units by bank transfer."""
 
     def __init__(self, rules: int = MONEY_SOURCES) -> None:
         self.partition = under_rules(rules)
@@ -28,30 +28,30 @@ class Books:
         self.event = self.asks(ask.CreateEvent(spec, "key")).event
         self.asks(ask.OpenEvent())
 
-    def asks(self, body: ask.Command, **rest: Any) -> Fact:
-        """A command and its facts; the last one."""
-        return self.add(self.partition.ask(body, getattr(self, "event", ""), **rest))
+    def asks(self, body: ask.Command, **options: Any) -> Fact:
+        """Decide a command and return its last fact."""
+        return self.add(self.partition.ask(body, getattr(self, "event", ""), **options))
 
     def add(self, judgement: Any) -> Fact:
         """Keep the facts of a decision."""
         offset, now_ms = judgement.decision.offset, judgement.decision.log_time_ms
         self.facts += [
-            NumberedFact(0, len(self.facts), offset, "", now_ms, "", each) for each in judgement.facts
+            NumberedFact(0, len(self.facts), offset, "", now_ms, "", fact) for fact in judgement.facts
         ]
         return judgement.facts[-1]
 
     def comes(self, *tickets: str) -> Registration:
-        """Somebody registers."""
-        made = self.add(self.partition.register(self.event, *tickets)).registration
-        assert made is not None
-        return made
+        registration = self.add(self.partition.register(self.event, *tickets)).registration
+        assert registration is not None
+        return registration
 
-    def pays(self, found: Registration, amount_minor: int) -> None:
-        """Money arrives."""
-        self.asks(ask.RecordPayment(found.id, found.person, amount_minor, source=MoneySource.TRANSFER))
+    def pays(self, registration: Registration, amount_minor: int) -> None:
+        self.asks(
+            ask.RecordPayment(registration.id, registration.person, amount_minor, source=MoneySource.TRANSFER)
+        )
         self.recorded[self.facts[-1].offset] = amount_minor
 
     def complaints(self, change: Callable[[Fact], Fact] = lambda fact: fact) -> str:
-        """What is wrong, after a change of the last fact."""
+        """Apply `change` to the last fact, and return the violations that `check_money` reports."""
         *facts, last = self.facts
         return "\n".join(check_money([*facts, replace(last, fact=change(last.fact))], self.recorded))

@@ -1,23 +1,23 @@
-"""Invoices as attachments of mails."""
+"""Helpers for tests of invoices that are attached to mails."""
 
 from tests.support.payments.shop import eventually
 from veltrix.invoices.attachments import InvoiceAttachments
 
 
 async def found(files, *notice):
-    """What a mail gets in the end."""
-    answers = []
+    """Poll until `files.find` returns a result instead of a retry delay, and return it."""
+    results = []
 
     async def ready():
-        answers.append(files.find(*notice))
-        return not isinstance(answers[-1], float)
+        results.append(files.find(*notice))
+        return not isinstance(results[-1], float)
 
     await eventually(ready)
-    return answers[-1]
+    return results[-1]
 
 
 async def files_of(house, isolation):
-    """The port, with the house's stores."""
+    """Return an `InvoiceAttachments` that uses the platform's stores."""
     base = house.service.base
     ports = base.ports
     return InvoiceAttachments(

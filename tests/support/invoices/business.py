@@ -1,4 +1,4 @@
-"""An organizer who issues invoices, and readers of the documents."""
+"""Sets up an organizer who issues invoices, and reads the resulting PDFs and workbooks."""
 
 import io
 from contextlib import asynccontextmanager
@@ -38,51 +38,50 @@ ADDRESS = COMPANY | {"street": "1 Example Road", "postal_code": "N1 1AA"}
 
 @asynccontextmanager
 async def a_business(details=SELLER, rules_version=NEWEST_RULES, **changes):
-    """A house whose organizer writes invoices, and an event that costs 119 euros with 19 % VAT."""
+    """Yield a platform with invoice details, and an event that costs 119 euros including 19% VAT."""
     async with a_house(rules_version=rules_version) as house:
         await house.adopted()
         if details:
-            answer = await house.organizer.put("/v1/invoice-details", json=details)
-            assert answer.status_code == 200, answer.text
+            response = await house.organizer.put("/v1/invoice-details", json=details)
+            assert response.status_code == 200, response.text
         yield house, await house.open_event(**(TAXED | changes))
 
 
 async def invoiced(house, ref, buyer=COMPANY, status=200):
-    """Somebody asks for an invoice; the answer."""
+    """Request an invoice, assert the status, and return the response body."""
     client = house.organizer if ref.startswith("reg_") else house.public
-    answer = await client.post(
+    response = await client.post(
         f"/v1/registrations/{ref}/invoices",
         json={"buyer": buyer},
         headers={"idempotency-key": strong_key()},
     )
-    assert answer.status_code == status, answer.text
-    return answer.json()
+    assert response.status_code == status, response.text
+    return response.json()
 
 
 async def registered(house, event, name="Ada", seats=1):
-    """The id and the link of a new registration."""
-    made = (await house.register(event, person(name, seats))).json()
-    return made["registration"]["id"], made["link"]
+    """Register a person, and return the registration's id and link."""
+    created = (await house.register(event, person(name, seats))).json()
+    return created["registration"]["id"], created["link"]
 
 
 async def paid(house, registration, amount_minor):
-    """Money arrives, or goes back."""
-    answer = await house.organizer.post(
+    """Record a payment, or a refund if the amount is negative."""
+    response = await house.organizer.post(
         f"/v1/registrations/{registration}/payments",
         json={"amount_minor": amount_minor},
         headers={"idempotency-key": strong_key()},
     )
-    assert answer.status_code == 200, answer.text
+    assert response.status_code == 200, response.text
 
 
 def words(pdf):
-    """The text of a PDF."""
     pages = pypdfium2.PdfDocument(pdf)
     return "\n".join(page.get_textpage().get_text_range() for page in pages).replace("\u00a0", " ")
 
 
 async def books(house, month, *, files=True):
-    """The archive of a month; without `files`, its workbook."""
+    """Export a month's accounting archive, or only its workbook if `files` is false."""
     started = await house.organizer.post("/v1/invoice-books", json={"month": month, "files": files})
     assert started.status_code == 201, started.text
 

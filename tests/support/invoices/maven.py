@@ -1,4 +1,4 @@
-"""Validators that come from Maven, once for each version, into .engines."""
+"""Downloads the Java validators for electronic invoices with Maven, and caches them in .engines."""
 
 import shutil
 import subprocess

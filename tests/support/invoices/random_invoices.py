@@ -18,7 +18,7 @@ ACCOUNT = InvoiceBankAccount("Harbour", "DE02 1203 0000 0000 2020 51", "BYLADEM1
 
 
 def any_line(random, number, rate):
-    """Some tickets at one price, perhaps free, perhaps what was kept of one that was given back."""
+    """Return a random invoice line: tickets at one price, or their cancellation fee."""
     seats = tuple(range(number * 50, number * 50 + random.choice([1, 1, 2, 5, 50])))
     price_minor = random.choice([0, 1, 333, 9_999, 14_900, random.randrange(10**7)])
     return InvoiceLine(f"Ticket {number}", "std", seats, price_minor, rate, kept=random.choice([True, UNSET]))
@@ -28,7 +28,7 @@ def any_invoice(random, currency=""):
     """An invoice or a cancellation, paid or not, in any currency that has an electronic form."""
     rates = random.choice(RATES)
     lines = tuple(any_line(random, number, random.choice(rates)) for number in range(random.randint(1, 8)))
-    cancels, total_minor = random.random() < 0.3, sum(each.price_minor * len(each.seats) for each in lines)
+    cancels, total_minor = random.random() < 0.3, sum(line.price_minor * len(line.seats) for line in lines)
     invoice = Invoice(
         random.randint(1, 10_000),
         "HC27-",

@@ -1,6 +1,6 @@
-"""Brokers inside of librdkafka, which fail when they are told to: real clients, no Kafka.
+"""Wraps librdkafka's mock brokers, to inject errors into real Kafka clients without a Kafka server.
 
-Python's client does not offer them, so that they are reached through the C interface.
+The Python client does not expose them, so they are called through ctypes.
 """
 
 from __future__ import annotations
@@ -10,9 +10,9 @@ import ctypes
 from confluent_kafka import Producer, cimpl
 
 OUT_OF_ORDER_SEQUENCE_NUMBER = 45
-"""What a broker answers that lost the end of its log: it ends an idempotent producer for good."""
+"""The error from a broker that lost the end of its log. It is fatal to an idempotent producer."""
 DUPLICATE_SEQUENCE_NUMBER = 46
-"""What a broker answers that has the records already: they are acknowledged, without an offset."""
+"""The error from a broker that already has the records. They are acknowledged without an offset."""
 _PRODUCE = 0
 
 _library = ctypes.CDLL(cimpl.__file__)
@@ -31,20 +31,20 @@ _library.rd_kafka_test_fatal_error.argtypes = [ctypes.c_void_p, ctypes.c_int, ct
 
 
 def _handle(producer: Producer) -> ctypes.c_void_p:
-    """librdkafka's own client: the first member of Python's."""
+    """Return the librdkafka handle, which is the first field of the Python producer's C struct."""
     return ctypes.c_void_p.from_address(id(producer) + object.__basicsize__)
 
 
 def end_for_good(producer: Producer) -> None:
-    """Let an idempotent producer meet a fatal error, whatever brokers it has."""
+    """Put an idempotent producer into the fatal error state."""
     _library.rd_kafka_test_fatal_error(_handle(producer), OUT_OF_ORDER_SEQUENCE_NUMBER, b"the test says so")
 
 
 class MockBrokers:
-    """One broker; it ends with this object."""
+    """A mock cluster of one broker, which lives as long as this object."""
 
     def __init__(self, partitions: dict[str, int]) -> None:
-        """With these topics, each of so many partitions."""
+        """Create the topics. `partitions` maps each topic name to its number of partitions."""
         self._owner = Producer({"bootstrap.servers": "none", "test.mock.num.brokers": 1, "log_level": 2})
         self._cluster = _library.rd_kafka_handle_mock_cluster(_handle(self._owner))
         self.address: str = _library.rd_kafka_mock_cluster_bootstraps(self._cluster).decode()
@@ -52,12 +52,12 @@ class MockBrokers:
             _library.rd_kafka_mock_topic_create(self._cluster, name.encode(), count, 1)
 
     def refuse_produce(self, *codes: int) -> None:
-        """Answer the next requests that bring records with these errors, one each."""
+        """Fail the next produce requests with these error codes, one per request."""
         array = (ctypes.c_int * len(codes))(*codes)
         _library.rd_kafka_mock_push_request_errors_array(self._cluster, _PRODUCE, len(codes), array)
 
     def fill(self, topic: str, partition: int, count: int) -> None:
-        """Put so many records of a hundred bytes into a partition."""
+        """Produce `count` records of 100 bytes to a partition."""
         producer = Producer({"bootstrap.servers": self.address})
         for _ in range(count):
             producer.produce(topic, b"x" * 100, partition=partition)

@@ -1,4 +1,6 @@
-"""Runs simulated browsers against a house whose requests are recorded, or whose answers are bent."""
+"""Runs the load generator's simulated browsers against a platform, recording requests or altering
+responses.
+"""
 
 from __future__ import annotations
 
@@ -20,8 +22,6 @@ _OF_BROWSERS = ("payment", "events", "over_s", "typing_s", "reloads", "proxy")
 
 @dataclass
 class Seen:
-    """A request as the server sees it."""
-
     method: str
     path: str
     query: str
@@ -33,8 +33,10 @@ class Seen:
 
 @dataclass
 class Shop:
-    """A served house. `instead` may answer a request with a status, a page and headers; `bend` changes
-    pages."""
+    """An ASGI wrapper around a platform that records unauthenticated requests.
+
+    `intercept` may return a status, body and headers to send instead. `rewrite_body` alters response bodies.
+    """
 
     house: House
     url: str = ""
@@ -45,33 +47,33 @@ class Shop:
     async def __call__(self, scope: Any, receive: Any, send: Any) -> None:
         headers = {name.decode(): value.decode() for name, value in scope["headers"]}
         query, address = scope["query_string"].decode(), scope["client"][0]
-        seen = Seen(scope["method"], scope["path"], query, headers, address, time.monotonic())
+        request = Seen(scope["method"], scope["path"], query, headers, address, time.monotonic())
         if "authorization" in headers:
             return await self.house.service.app(scope, receive, send)
-        self.seen.append(seen)
-        if (answer := self.instead(seen)) is not None:
-            await send({"type": "http.response.start", "status": answer[0], "headers": answer[2:]})
-            return await send({"type": "http.response.body", "body": answer[1]})
+        self.seen.append(request)
+        if (response := self.instead(request)) is not None:
+            await send({"type": "http.response.start", "status": response[0], "headers": response[2:]})
+            return await send({"type": "http.response.body", "body": response[1]})
 
         async def record() -> Any:
             message = await receive()
-            seen.body += message.get("body", b"")
+            request.body += message.get("body", b"")
             return message
 
-        async def send_bent(message: Any) -> None:
+        async def send_rewritten(message: Any) -> None:
             if "headers" in message:
                 message["headers"] = [pair for pair in message["headers"] if pair[0] != b"content-length"]
             await send(message | ({"body": self.bend(message["body"])} if "body" in message else {}))
 
         if self.bend is not None:
             scope["headers"] = [pair for pair in scope["headers"] if pair[0] != b"accept-encoding"]
-        return await self.house.service.app(scope, record, send if self.bend is None else send_bent)
+        return await self.house.service.app(scope, record, send if self.bend is None else send_rewritten)
 
     async def browse(self, people: int, event: str = "", **changes: Any) -> BrowserReport:
-        """Let so many people buy one ticket each, for this event or a new one."""
-        of_browsers = {"reloads": 0.0} | {name: changes.pop(name) for name in _OF_BROWSERS if name in changes}
+        """Let `people` browsers buy one ticket each, for this event or a new one."""
+        options = {"reloads": 0.0} | {name: changes.pop(name) for name in _OF_BROWSERS if name in changes}
         url = f"{self.url}/e/{event}" if event else self.url
-        usual = {
+        defaults = {
             "url": url,
             "capacity": 3,
             "waitlist": None,
@@ -79,8 +81,8 @@ class Shop:
             "mix": SINGLES_ONLY,
             "timeout_s": 120,
         }
-        load = LoadOptions(api_key=self.house.key, registrants=people, **usual | changes)
-        return await execute(BrowserOptions(load=load, **of_browsers))
+        load = LoadOptions(api_key=self.house.key, registrants=people, **defaults | changes)
+        return await execute(BrowserOptions(load=load, **options))
 
 
 @asynccontextmanager

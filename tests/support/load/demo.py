@@ -7,7 +7,7 @@ from rich.console import Console
 from veltrix.lab import demo
 
 LIMIT_S = 240.0
-"""For a platform to start or stop on a busy machine."""
+"""The timeout for a platform to start or stop on a busy machine."""
 
 
 def run(tmp_path, **options) -> tuple[int, str]:

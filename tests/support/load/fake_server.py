@@ -1,6 +1,6 @@
-"""A small server that keeps the API's contract in memory, with a switch for each way to break it.
+"""An in-memory fake of the registration API with injectable faults, for testing the load generator.
 
-It decides at once, in the order in which requests are read, and forgets everything at the end.
+It decides requests immediately, in the order in which it reads them.
 """
 
 import asyncio
@@ -18,7 +18,7 @@ Json = dict[str, Any]
 
 @dataclass
 class Faults:
-    """Each number n breaks the promise at every n-th occasion; 0 keeps it."""
+    """The faults to inject. An integer n triggers the fault every n-th time, and 0 disables it."""
 
     oversell: bool = False
     oversell_quietly: bool = False  # the pools' numbers look right
@@ -63,7 +63,7 @@ class Party:
 
 @dataclass
 class FakeServer:
-    """The state of the one event, and what was asked."""
+    """The state and the request handlers of a server with a single event."""
 
     faults: Faults = field(default_factory=Faults)
     one_per_email: bool = True
@@ -80,7 +80,7 @@ class FakeServer:
     listener: asyncio.Server | None = None
 
     def nth(self, name: str) -> bool:
-        """Whether the fault of that name strikes now."""
+        """Count an opportunity for the named fault, and return whether it occurs now."""
         n: int = getattr(self.faults, name)
         if not n:
             return False
@@ -89,7 +89,7 @@ class FakeServer:
 
     def capacity(self, pool: str) -> int:
         """A pool's capacity, as the decisions see it."""
-        real: int = next(each["capacity"] for each in self.spec["pools"] if each["key"] == pool)
+        real: int = next(spec["capacity"] for spec in self.spec["pools"] if spec["key"] == pool)
         return real * 2 if self.faults.oversell or self.faults.oversell_quietly else real
 
     def taken(self) -> Counter[str]:
@@ -105,18 +105,18 @@ class FakeServer:
         taken = self.taken()
         return all(taken[pool] + seats <= self.capacity(pool) for pool, seats in need.items())
 
-    def is_short(self, waits: Counter[str], need: Counter[str]) -> bool:
+    def is_short(self, demand: Counter[str], need: Counter[str]) -> bool:
         """Whether a pool that both need has too few seats for the one who waits."""
         taken = self.taken()
-        return any(taken[pool] + waits[pool] > self.capacity(pool) for pool in need if pool in waits)
+        return any(taken[pool] + demand[pool] > self.capacity(pool) for pool in need if pool in demand)
 
     def waiting(self) -> list[Party]:
         """The waitlist in order of arrival."""
-        waits = [party for party in self.parties.values() if party.status == "waitlisted"]
-        return sorted(waits, key=lambda party: party.offset)
+        parties = [party for party in self.parties.values() if party.status == "waitlisted"]
+        return sorted(parties, key=lambda party: party.offset)
 
     def offset(self) -> int:
-        """The next command's place."""
+        """Return the log offset of the next command."""
         self.next_offset += 1
         if self.faults.offsets_fall:
             return 1_000_000 - self.next_offset
@@ -133,12 +133,12 @@ class FakeServer:
         contact, email = body["contact"], body["contact"]["email"]
         need: Counter[str] = Counter()
         for seat in body["seats"]:
-            category = next(each for each in self.spec["categories"] if each["key"] == seat["category"])
+            category = next(spec for spec in self.spec["categories"] if spec["key"] == seat["category"])
             need.update(category["pools"])
         active = [p for p in self.parties.values() if p.email == email and p.status != "cancelled"]
         if self.one_per_email and active and not self.faults.double_person:
             return self.refused("already_registered", offset)
-        queue = self.strict and any(self.is_short(each.need, need) for each in self.waiting())
+        queue = self.strict and any(self.is_short(waiting.need, need) for waiting in self.waiting())
         if self.nth("refuse_with_room"):
             return self.refused("full", offset)
         if (self.fits(need) and not queue) or self.nth("overtake"):
@@ -155,15 +155,15 @@ class FakeServer:
             seats.append({"number": number, "category": seat["category"], "status": "active"})
             self.next_seat += 1
         party = Party(f"reg_{offset:032x}", offset, status, email, contact["name"], seats, need)
-        answer = self.accepted(party, offset)
+        response = self.accepted(party, offset)
         if not self.nth("lose"):
             self.parties[party.id] = party
         if self.nth("swap_name"):
             party.name = "Somebody Else"
-        return 201, answer
+        return 201, response
 
     def accepted(self, party: Party, offset: int) -> Json:
-        """An answer that names a registration."""
+        """Return the response body for an accepted command."""
         return {
             "registration": {
                 "id": party.id,
@@ -184,47 +184,47 @@ class FakeServer:
         return 409, {**problem, "refusal": refusal, "decision": {"partition": 0, "offset": offset}}
 
     def cancel(self, link: str) -> tuple[int, Json]:
-        """Cancel, and promote who waits."""
+        """Cancel a registration and promote from the waitlist."""
         offset = self.offset()
         party = self.parties.get("reg_" + link[2:])
         if party is None:
             return self.refused("unknown_registration", offset)
-        answer = self.accepted(
+        response = self.accepted(
             Party(party.id, party.offset, "cancelled", "", "", party.seats, party.need), offset
         )
         if not self.faults.forget_cancel:
             party.status = "cancelled"
         self.promote()
-        return 200, answer
+        return 200, response
 
     def promote(self) -> None:
-        """Something was given back: offer what is free to who waits."""
+        """Confirm the waitlisted registrations that fit."""
         waiting = self.waiting()
-        for waits in reversed(waiting) if self.faults.wrong_promotion else waiting:
-            if self.fits(waits.need):
-                waits.status = "confirmed"
+        for party in reversed(waiting) if self.faults.wrong_promotion else waiting:
+            if self.fits(party.need):
+                party.status = "confirmed"
 
     def post(self, path: str, headers: Json, body: Json) -> tuple[int, Json]:
-        """A command under its key."""
-        key, said = headers.get("idempotency-key", ""), json.dumps(body)
+        """Handle a command, or replay the stored response for its idempotency key."""
+        key, fingerprint = headers.get("idempotency-key", ""), json.dumps(body)
         if "contact" in body:
             self.locales.add(body["contact"]["locale"])
         if key in self.answers and not (path.endswith("registrations") and self.nth("double_duplicate")):
-            before, status, answer = self.answers[key]
-            if before != said and not self.faults.accept_other_body:
+            before, status, response = self.answers[key]
+            if before != fingerprint and not self.faults.accept_other_body:
                 return 422, {"type": "urn:veltrix:problem:key_reused", "title": "key reused", "status": 422}
-            if self.faults.other_answer_on_retry and "registration" in answer:
-                answer = {**answer, "registration": {**answer["registration"], "status": "held"}}
-            return status, answer
+            if self.faults.other_answer_on_retry and "registration" in response:
+                response = {**response, "registration": {**response["registration"], "status": "held"}}
+            return status, response
         if path.endswith("/cancel"):
-            status, answer = self.cancel(path.split("/")[3])
+            status, response = self.cancel(path.split("/")[3])
         else:
-            status, answer = self.register(body)
-        self.answers[key] = (said, status, answer)
-        return status, answer
+            status, response = self.register(body)
+        self.answers[key] = (fingerprint, status, response)
+        return status, response
 
     def export(self) -> bytes:
-        """Every registration, one a line."""
+        """Return all registrations as newline-delimited JSON."""
         rows = [
             {
                 "id": party.id,
@@ -283,17 +283,15 @@ class FakeServer:
                 return status, {"title": name, "status": status}, {"Retry-After": "1"}
         if self.nth("garbage"):
             return 201, b"<html>", {}
-        status, answer = self.post(path, headers, json.loads(body))
+        status, response = self.post(path, headers, json.loads(body))
         if self.nth("undecided"):
             location = f"/v1/decisions/d1{len(self.later)}"
-            self.later[location] = (200 if status == 201 else status, answer)
+            self.later[location] = (200 if status == 201 else status, response)
             return 202, {"status": "undecided", "location": location}, {"Location": location}
-        return status, answer, {}
+        return status, response, {}
 
 
 class Speaker(asyncio.Protocol):
-    """One connection of the server."""
-
     def __init__(self, server: FakeServer) -> None:
         self.server = server
         self.parser = httptools.HttpRequestParser(self)
@@ -316,31 +314,31 @@ class Speaker(asyncio.Protocol):
 
     def on_message_complete(self):
         method = self.parser.get_method().decode()
-        status, answer, extra = self.server.answer(method, self.path, self.headers, self.body)
+        status, response, extra = self.server.answer(method, self.path, self.headers, self.body)
         if status == 0:
             self.transport.abort()
         if status <= 0:
             return
         close = method == "POST" and self.server.nth("close_after")
-        body = answer if isinstance(answer, bytes) else json.dumps(answer).encode()
+        body = response if isinstance(response, bytes) else json.dumps(response).encode()
         head = f"HTTP/1.1 {status} X\r\nContent-Type: application/json\r\n"
         head += "".join(f"{name}: {value}\r\n" for name, value in extra.items())
         head += "Connection: close\r\n" if close else ""
         if self.server.faults.in_small_pieces:
-            pieces = [body[at : at + 50] for at in range(0, len(body), 50)]
+            pieces = [body[start : start + 50] for start in range(0, len(body), 50)]
             chunks = b"".join(f"{len(piece):x}\r\n".encode() + piece + b"\r\n" for piece in pieces)
-            whole = (head + "Transfer-Encoding: chunked\r\n\r\n").encode() + chunks + b"0\r\n\r\n"
-            self.write_slowly(whole)
+            data = (head + "Transfer-Encoding: chunked\r\n\r\n").encode() + chunks + b"0\r\n\r\n"
+            self.write_slowly(data)
         else:
             self.transport.write((head + f"Content-Length: {len(body)}\r\n\r\n").encode() + body)
         if close:
             self.transport.close()
 
-    def write_slowly(self, whole):
-        """Seven bytes at a time for the head, then the rest: no part of an answer ends where a read does."""
-        self.transport.write(whole[:7])
-        self.transport.write(whole[7:60])
-        asyncio.get_running_loop().call_soon(self.transport.write, whole[60:])
+    def write_slowly(self, data):
+        """Write a response in three pieces, so that the client must reassemble it."""
+        self.transport.write(data[:7])
+        self.transport.write(data[7:60])
+        asyncio.get_running_loop().call_soon(self.transport.write, data[60:])
 
     def data_received(self, data):
         self.parser.feed_data(data)

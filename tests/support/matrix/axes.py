@@ -1,4 +1,8 @@
-"""The three lists from which the matrix is generated. They are plain data, and need no running platform."""
+"""The three axes of the combinatorial sales tests, as plain data.
+
+A way is how a person gets a ticket. A feature is an event setting, such as numbered seats. An interlude is
+something that happens between the start and the end of the way, such as a price rise.
+"""
 
 from __future__ import annotations
 
@@ -67,11 +71,11 @@ DRAWS = (Way.DRAW, Way.DRAW_CONFIRMED_LATE)
 DATE_CHANGES = (Way.CHANGE_OF_DATE, Way.CHANGE_OF_DATE_BY_STAFF)
 SERIES_WAYS = (Way.SEVERAL_DATES, Way.PASS, *DATE_CHANGES)
 WAITING_WAYS = (*APPROVALS, Way.WAITLIST, *DRAWS, Way.LATE_PAYMENT)
-"""The order is placed before the interlude, and gets its places afterwards."""
+"""Ways in which the order is placed before the interlude, and is admitted after it."""
 AMENDING_WAYS = (Way.ADDED_GUEST, Way.COMPANION, Way.CHANGE_OF_TYPE)
-"""A paid order for an ordinary ticket gains a tested one."""
+"""Ways that add a ticket of the tested type to a paid order for an ordinary ticket."""
 HOLDING_WAYS = (Way.ADDED_EXTRA, Way.TICKET_TRANSFER)
-"""The tickets are paid before the interlude, and keep their places."""
+"""Ways in which the tickets are paid before the interlude, and keep their seats."""
 
 
 def _extra(key: str, price_minor: int) -> Json:

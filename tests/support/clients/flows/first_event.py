@@ -1,4 +1,4 @@
-"""The first event of a stream, as httpx-sse yields it."""
+"""Prints the first server-sent event of the given URL as JSON, using httpx-sse."""
 
 import json
 import sys

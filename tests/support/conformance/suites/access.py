@@ -10,12 +10,10 @@ from veltrix.ports.errors import Rejected, Unavailable
 
 
 def api_key(name: str, organizer: str = "org_1", created_ms: int = 1) -> ApiKey:
-    """A key of that id."""
     return ApiKey(name, organizer, frozenset({Scope.WRITE, Scope.CHECK_IN}), "hash", created_ms, "label")
 
 
-async def test_a_key_is_found_as_it_was_added(access: Subject[Access]):
-    """Every field comes back, with no scope, one or all; unknown ids find nothing."""
+async def test_added_api_key_is_found_with_all_fields(access: Subject[Access]):
     keys = [
         api_key("a"),
         ApiKey("b", "org_1", frozenset(), "hash-b", 2),
@@ -27,24 +25,21 @@ async def test_a_key_is_found_as_it_was_added(access: Subject[Access]):
     assert await access.it.find("none") is None
 
 
-async def test_an_id_is_taken_once(access: Subject[Access]):
-    """Adding an id that exists is rejected, and the key that was there stays."""
+async def test_duplicate_api_key_id_is_rejected(access: Subject[Access]):
     await access.it.add(api_key("a"))
     with pytest.raises(Rejected):
         await access.it.add(api_key("a", "org_2"))
-    found = await access.it.find("a")
-    assert found is not None and found.organizer == "org_1"
+    stored = await access.it.find("a")
+    assert stored is not None and stored.organizer == "org_1"
 
 
-async def test_keys_are_listed_by_organizer_and_time(access: Subject[Access]):
-    """All of them, in that order."""
+async def test_api_keys_are_listed_by_organizer_and_creation_time(access: Subject[Access]):
     for key in (api_key("d", "org_2", 1), api_key("c", "org_1", 5), api_key("b", "org_1", 2)):
         await access.it.add(key)
     assert [key.id for key in await access.it.keys()] == ["b", "c", "d"]
 
 
-async def test_a_revoked_key_opens_nothing(access: Subject[Access]):
-    """After a revocation it is not found; revoking what is not there says so."""
+async def test_revoked_api_key_is_not_found(access: Subject[Access]):
     await access.it.add(api_key("a"))
     await access.it.add(api_key("b"))
     assert await access.it.revoke("a")
@@ -53,17 +48,15 @@ async def test_a_revoked_key_opens_nothing(access: Subject[Access]):
     assert [key.id for key in await access.it.keys()] == ["b"]
 
 
-async def test_a_closed_store_says_so(access: Subject[Access]):
-    """Closing twice is harmless; whoever asks gets `Unavailable`."""
+async def test_closed_api_key_store_raises_unavailable(access: Subject[Access]):
     await access.it.close()
     await access.it.close()
-    for asking in (access.it.add(api_key("a")), access.it.find("a"), access.it.keys(), access.it.revoke("a")):
+    for call in (access.it.add(api_key("a")), access.it.find("a"), access.it.keys(), access.it.revoke("a")):
         with pytest.raises(Unavailable):
-            await asking
+            await call
 
 
-async def test_keys_survive_a_reopening(lasting_access: Subject[Access]):
-    """What was added is there again, what was revoked is not."""
+async def test_api_keys_and_revocations_survive_reopening(lasting_access: Subject[Access]):
     await lasting_access.it.add(api_key("a"))
     await lasting_access.it.add(api_key("b"))
     await lasting_access.it.revoke("a")
@@ -71,10 +64,10 @@ async def test_keys_survive_a_reopening(lasting_access: Subject[Access]):
     assert await access.keys() == [api_key("b")]
 
 
-async def test_a_key_made_elsewhere_is_seen(lasting_access: Subject[Access]):
-    """The command line adds and revokes keys while the platform runs: it sees both at once."""
-    elsewhere = await lasting_access.another()
-    await elsewhere.add(api_key("a"))
+async def test_api_key_changes_by_another_process_are_visible_immediately(lasting_access: Subject[Access]):
+    """The command line adds and revokes keys while the platform runs."""
+    other_instance = await lasting_access.another()
+    await other_instance.add(api_key("a"))
     assert await lasting_access.it.find("a") == api_key("a")
-    await elsewhere.revoke("a")
+    await other_instance.revoke("a")
     assert await lasting_access.it.find("a") is None

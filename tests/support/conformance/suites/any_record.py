@@ -1,4 +1,7 @@
-"""No record of a foreign client stops a partition, whatever it contains, and the audit agrees afterwards."""
+"""Tests that arbitrary log records, as a third-party client might write them, never halt a partition.
+
+Replaying the log afterwards must give the same ledger rows.
+"""
 
 from __future__ import annotations
 
@@ -39,7 +42,7 @@ from veltrix.processing.processor import Processor
 from veltrix.processing.relay import Relay
 
 REAL = [name for name in LEDGERS if name != "simulated"]
-FAST = {"sqlite": {"synchronous": "OFF"}}  # these tests cut no power
+FAST = {"sqlite": {"synchronous": "OFF"}}  # these tests do not need durability
 Opener = Callable[..., Awaitable[WholeLedger]]
 
 
@@ -86,39 +89,39 @@ class Scene:
 
     def envelope(self, body: Command, name: str, event: str | None = None) -> Envelope:
         """An organizer's command."""
-        about = "" if isinstance(body, ask.CreateEvent | ask.AdoptRules) else event or self.event
+        event_id = "" if isinstance(body, ask.CreateEvent | ask.AdoptRules) else event or self.event
         now_ms = self.partition.now_ms
-        return Envelope(command_id([name]), ORGANIZER, about, body, Actor.ORGANIZER, now_ms, "f")
+        return Envelope(command_id([name]), ORGANIZER, event_id, body, Actor.ORGANIZER, now_ms, "f")
 
     def last(self) -> list[bytes]:
-        """Somebody registers for another event, which must work whatever came before."""
+        """Return records that create another event and register for it, which must always succeed."""
         created = self.envelope(ask.CreateEvent(event_spec(slug="afterwards"), "key_hash"), "created")
         event = entity_id(EVENT, self.partition.now_ms, 0, created.id)
         registered = self.envelope(ask.OpenEvent(), "registered", event)
         registered.body = ask.Register("eve", sealed(registered.id), ("std",), 1)
         opened = self.envelope(ask.OpenEvent(), "opened", event)
-        return [encode_command(each) for each in (created, opened, registered)]
+        return [encode_command(envelope) for envelope in (created, opened, registered)]
 
 
 def paths_of(value: Any, path: tuple[Any, ...] = ()) -> Iterator[tuple[Any, ...]]:
-    """The place of every value in JSON."""
+    """Yield the path of every value in a JSON document."""
     if path:
         yield path
-    inner: Any = ()
+    children: Any = ()
     if isinstance(value, dict):
-        inner = value.items()
+        children = value.items()
     elif isinstance(value, list):
-        inner = enumerate(value)
-    for key, each in inner:
-        yield from paths_of(each, (*path, key))
+        children = enumerate(value)
+    for key, child in children:
+        yield from paths_of(child, (*path, key))
 
 
 def with_all(value: Any, kinds: type, new: Any) -> Any:
-    """A command in which every value of this type is another one. The ids that find things stay."""
+    """Replace every value of type `kinds` in a command, except under `PRESERVED_KEYS`."""
     if isinstance(value, dict):
-        return {key: each if key in KEPT else with_all(each, kinds, new) for key, each in value.items()}
+        return {key: child if key in KEPT else with_all(child, kinds, new) for key, child in value.items()}
     if isinstance(value, list):
-        return [with_all(each, kinds, new) for each in value]
+        return [with_all(child, kinds, new) for child in value]
     return new if type(value) is kinds else value
 
 
@@ -146,14 +149,13 @@ class Committed(NullMetrics):
         self.all = asyncio.Event()
 
     def batch(self, partition: int, size: int, load_s: float, decide_s: float, commit_s: float) -> None:
-        """A batch was committed."""
         self.left -= size
         if not self.left:
             self.all.set()
 
 
 async def decide(ledger: WholeLedger, clock: ManualClock, values: Sequence[bytes]) -> None:
-    """Decide records as processing does, and publish their facts; it must reach the end."""
+    """Process the records, and assert that all are decided and published and that a replay agrees."""
     log, coordinator, metrics = MemoryLog(clock=clock), MemoryCoordinator(), Committed(len(values))
     for value in values:
         await log.append(0, Record(value))
@@ -180,14 +182,14 @@ async def decide(ledger: WholeLedger, clock: ManualClock, values: Sequence[bytes
 
 @pytest.fixture(scope="module", params=REAL)
 def open_ledger(request) -> Opener:
-    """How to open one of the ledgers."""
+    """Return a function that opens the ledger under test."""
     entry = LEDGERS[request.param]
     return partial(entry.open, **entry.options(request), **FAST.get(request.param, {}))
 
 
 @pytest.fixture(autouse=True, scope="module")
 def short_reads() -> Iterator[None]:
-    """A processor looks whether it is to stop after each read."""
+    """Shorten log reads, because a processor checks for a stop request only between reads."""
     with pytest.MonkeyPatch.context() as patch:
         patch.setattr(limits, "READ_WAIT_S", 0.01)
         yield
@@ -195,8 +197,9 @@ def short_reads() -> Iterator[None]:
 
 @settings(suppress_health_check=[HealthCheck.too_slow])
 @given(rules=st.sampled_from(sorted(RULES)), data=st.data())
-def test_any_value_in_any_field_is_decided(open_ledger: Opener, rules: int, data: st.DataObject):
-    """Records with arbitrary values, between valid ones: all are decided, and a replay makes the same."""
+def test_records_with_arbitrary_field_values_are_decided(
+    open_ledger: Opener, rules: int, data: st.DataObject
+):
     scene = Scene(rules)
     values = scene.values
     for number in range(data.draw(st.integers(1, 4))):
@@ -230,8 +233,7 @@ NUMBERS = (0, -1, 2**31, 10**13, 253_402_300_799_999, 253_402_300_800_000, 2**48
 async def test_extreme_values_in_all_fields_are_decided(
     open_ledger: Opener, tmp_path: Path, rules: int, kinds: type, values: tuple[Any, ...]
 ):
-    """Each kind of command with the same number, or the same text, in all its fields. A foreign command may
-    move log time, until the ticker sets it right."""
+    """An extreme value may move log time, so a `CorrectTime` command follows, as the ticker would send it."""
     scene = Scene(rules)
     records = scene.values
     for number, value in enumerate(values):
@@ -240,8 +242,8 @@ async def test_extreme_values_in_all_fields_are_decided(
     clock = ManualClock()
     ledger = await open_ledger(tmp_path, clock=clock)
     try:
-        right = encode_command(scene.envelope(ask.CorrectTime(clock.ms), "right"))
-        await decide(ledger, clock, [*records, right, *scene.last()])
+        correction = encode_command(scene.envelope(ask.CorrectTime(clock.ms), "right"))
+        await decide(ledger, clock, [*records, correction, *scene.last()])
         decision, _ = await ledger.decision(command_id(["registered"])) or (None, None)
         assert decision is not None
         assert decision.outcome is Outcome.ACCEPTED, decision.detail
@@ -249,8 +251,7 @@ async def test_extreme_values_in_all_fields_are_decided(
         await ledger.close()
 
 
-async def test_an_operator_skips_the_next_record(open_ledger: Opener, tmp_path: Path):
-    """The owner is fenced, the next one continues after the record, and a replay makes the same decision."""
+async def test_skipping_a_record_quarantines_it_and_fences_the_owner(open_ledger: Opener, tmp_path: Path):
     clock, values = ManualClock(), Scene(1).values
     log = MemoryLog(clock=clock)
     for value in values:
@@ -288,9 +289,10 @@ async def test_an_operator_skips_the_next_record(open_ledger: Opener, tmp_path: 
 
 
 @pytest.mark.parametrize("rules", [1, NEWEST_RULES])
-async def test_a_person_of_6000_letters_stops_nobody(open_ledger: Opener, tmp_path: Path, rules: int):
-    """PostgreSQL cannot index such a text. The newest rules refuse it everywhere. Under older ones it is set
-    aside where it cannot be stored."""
+async def test_oversized_person_id_does_not_halt_the_partition(
+    open_ledger: Opener, tmp_path: Path, rules: int
+):
+    """PostgreSQL cannot index 6,000 letters. The newest rules refuse them; older ones may quarantine."""
     scene = Scene(rules)
     record = json.dumps(with_value(scene.command("register"), ("body", "person"), letters(6_000))).encode()
     clock = ManualClock()

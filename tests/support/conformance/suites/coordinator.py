@@ -1,4 +1,7 @@
-"""The port `Coordinator`: one owner for each resource, under terms that only rise."""
+"""Conformance tests for `Coordinator`, which grants each resource to one owner at a time.
+
+Every grant has a term: an increasing number that serves as a fencing token.
+"""
 
 from __future__ import annotations
 
@@ -14,34 +17,30 @@ from veltrix.ports.errors import TermsBehind, Unavailable
 from veltrix.ports.ledger import Term
 
 
-async def test_what_is_free_is_granted_at_once(coordinator: Subject[Coordinator]):
-    """A grant names the resource and this member, and is not lost; members have names of their own."""
+async def test_free_resource_is_granted_immediately(coordinator: Subject[Coordinator]):
     grant = await coordinator.it.acquire("partition/3")
     assert (grant.resource, grant.owner) == ("partition/3", coordinator.it.member)
     assert not grant.lost.is_set()
     assert (await coordinator.another()).member != coordinator.it.member
 
 
-async def test_rules_are_known_that_every_process_knows(coordinator: Subject[Coordinator]):
-    """Where all are of this release, that is the newest version."""
+async def test_members_of_this_release_report_the_newest_rules_version(coordinator: Subject[Coordinator]):
     await coordinator.another()
     assert await coordinator.it.rules_known() == NEWEST_RULES
 
 
-async def test_terms_only_rise(coordinator: Subject[Coordinator]):
-    """Each grant's term is greater than all before, of the same resource and of others."""
+async def test_terms_increase_across_all_resources(coordinator: Subject[Coordinator]):
     terms = []
     for number in range(6):
         grant = await coordinator.it.acquire(f"partition/{number % 3}")
         terms.append(grant.term)
         await coordinator.it.release(grant)
-    several = await asyncio.gather(*(coordinator.it.acquire(f"partition/{number}") for number in range(5)))
-    terms += sorted(grant.term for grant in several)
+    grants = await asyncio.gather(*(coordinator.it.acquire(f"partition/{number}") for number in range(5)))
+    terms += sorted(grant.term for grant in grants)
     assert terms == sorted(set(terms))
 
 
-async def test_the_next_waits_for_the_release(coordinator: Subject[Coordinator]):
-    """A resource has one owner: who asks meanwhile waits, and gets it in turn under a greater term."""
+async def test_waiters_acquire_a_released_resource_in_order(coordinator: Subject[Coordinator]):
     first = await coordinator.it.acquire("ticker")
     waiting = [asyncio.create_task(coordinator.it.acquire("ticker")) for _ in range(2)]
     await asyncio.sleep(0)
@@ -50,7 +49,7 @@ async def test_the_next_waits_for_the_release(coordinator: Subject[Coordinator])
     assert first.lost.is_set()
     second = await waiting[0]
     assert second.term > first.term
-    await coordinator.it.release(first)  # safe to call twice, and no longer about the resource
+    await coordinator.it.release(first)  # a second release must not affect the new owner
     await asyncio.sleep(0)
     assert not waiting[1].done()
     assert not second.lost.is_set()
@@ -58,21 +57,19 @@ async def test_the_next_waits_for_the_release(coordinator: Subject[Coordinator])
     assert (await waiting[1]).term > second.term
 
 
-async def test_who_gives_up_waiting_blocks_nobody(coordinator: Subject[Coordinator]):
-    """A cancelled waiter is passed over, also when it is cancelled in the moment of the release."""
+async def test_cancelled_waiter_does_not_block_other_waiters(coordinator: Subject[Coordinator]):
     first = await coordinator.it.acquire("ticker")
     waiting = [asyncio.create_task(coordinator.it.acquire("ticker")) for _ in range(3)]
     await asyncio.sleep(0)
     waiting[0].cancel()
     await coordinator.it.release(first)
-    if not waiting[1].cancel():  # its grant came faster than the answer to the release
+    if not waiting[1].cancel():  # it got the grant before `release` returned
         await coordinator.it.release(waiting[1].result())
     grant = await waiting[2]
     assert not grant.lost.is_set()
 
 
-async def test_any_of_several_is_the_first_that_is_free(coordinator: Subject[Coordinator]):
-    """Who needs one of several gets the first that nobody has; when all are taken, the first released."""
+async def test_acquire_any_grants_the_first_free_resource(coordinator: Subject[Coordinator]):
     slots = [f"reply/{number}" for number in range(3)]
     grants = [await coordinator.it.acquire_any(slots) for _ in slots]
     assert [grant.resource for grant in grants] == slots
@@ -87,9 +84,8 @@ async def test_any_of_several_is_the_first_that_is_free(coordinator: Subject[Coo
     assert (await coordinator.it.acquire("reply/2")).term > grants[2].term
 
 
-async def test_a_term_that_was_never_granted_is_noticed(coordinator: Subject[Coordinator]):
-    """Whatever was granted can be verified; a greater term means that the coordinator went back in time: that
-    is refused, or the next grant is greater still."""
+async def test_term_that_was_never_granted_is_refused_or_exceeded(coordinator: Subject[Coordinator]):
+    """An unknown higher term means that the coordinator's state was rolled back."""
     grant = await coordinator.it.acquire("partition/0")
     await coordinator.it.verify(grant.term)
     for number, term in enumerate((Term(grant.term.epoch, 2**60), Term(grant.term.epoch + 1, 1))):
@@ -100,8 +96,7 @@ async def test_a_term_that_was_never_granted_is_noticed(coordinator: Subject[Coo
         assert (await coordinator.it.acquire(f"slot/{number}")).term > term
 
 
-async def test_closing_gives_everything_up(coordinator: Subject[Coordinator]):
-    """Grants are lost, who waits is told, and nothing is granted any more; closing twice is harmless."""
+async def test_closing_coordinator_loses_grants_and_fails_waiters(coordinator: Subject[Coordinator]):
     grant = await coordinator.it.acquire("ticker")
     waiting = asyncio.create_task(coordinator.it.acquire("ticker"))
     await asyncio.sleep(0)
@@ -114,8 +109,7 @@ async def test_closing_gives_everything_up(coordinator: Subject[Coordinator]):
         await coordinator.it.acquire("partition/0")
 
 
-async def test_terms_rise_across_restarts(lasting_coordinator: Subject[Coordinator]):
-    """A restarted process never uses a term again, whether or not the last one closed in order."""
+async def test_terms_increase_across_restarts(lasting_coordinator: Subject[Coordinator]):
     terms = [(await lasting_coordinator.it.acquire(f"partition/{number}")).term for number in range(3)]
     successor = await lasting_coordinator.another()
     terms.append((await successor.acquire("partition/3")).term)
@@ -124,15 +118,14 @@ async def test_terms_rise_across_restarts(lasting_coordinator: Subject[Coordinat
     assert terms == sorted(set(terms))
 
 
-async def test_members_of_a_memory_cluster_compete():
-    """Members that share a cluster own a resource one after the other; closing one hands its grants on."""
+async def test_closing_a_memory_cluster_member_hands_over_its_grants():
     cluster = MemoryCluster(epoch=3)
-    one, two = MemoryCoordinator(cluster, "one"), MemoryCoordinator(cluster, "two")
-    first = await one.acquire("partition/0")
-    waiting = asyncio.create_task(two.acquire("partition/0"))
+    holder, successor = MemoryCoordinator(cluster, "one"), MemoryCoordinator(cluster, "two")
+    first = await holder.acquire("partition/0")
+    waiting = asyncio.create_task(successor.acquire("partition/0"))
     await asyncio.sleep(0)
     assert not waiting.done()
-    await one.close()
+    await holder.close()
     second = await waiting
     assert (second.owner, second.term.epoch) == ("two", 3)
     assert first.lost.is_set()

@@ -21,8 +21,7 @@ async def filled(documents):
     return documents.it
 
 
-async def test_a_document_is_added_once(filled):
-    """A second one with the same identity is refused; the others of its batch are stored."""
+async def test_duplicate_document_is_refused_and_the_rest_of_its_batch_is_stored(filled):
     new = replace(FIRST, id="n9")
     assert await filled.add([replace(FIRST, content=b"no"), new]) == [False, True]
     assert await filled.document("acme", "note", "n1") == FIRST
@@ -31,8 +30,7 @@ async def test_a_document_is_added_once(filled):
     assert await filled.add([]) == []
 
 
-async def test_of_two_who_change_the_same_version_one_succeeds(filled):
-    """The other must read again. What identifies a document, its time and its subject stay."""
+async def test_document_update_needs_current_version_and_keeps_immutable_fields(filled):
     changed = replace(FIRST, content=b"new", due_ms=7, expires_ms=8, created_ms=99, event="x", about="y")
     assert [await filled.change(changed) for _ in range(2)] == [True, False]
     expected = replace(FIRST, content=b"new", due_ms=7, expires_ms=8, version=2)
@@ -41,11 +39,10 @@ async def test_of_two_who_change_the_same_version_one_succeeds(filled):
 
 
 async def test_documents_are_listed_in_pages_newest_first(filled):
-    """By organizer and kind, and by event or subject if asked."""
 
-    async def ids(limit=9, **wanted):
-        found = await filled.documents(Selection("acme", "note", **wanted), limit)
-        return [each.id for each in found]
+    async def ids(limit=9, **filters):
+        stored = await filled.documents(Selection("acme", "note", **filters), limit)
+        return [document.id for document in stored]
 
     assert await ids() == ["n3", "n2", "n1"]
     assert await ids(limit=1) == ["n3"]
@@ -55,25 +52,22 @@ async def test_documents_are_listed_in_pages_newest_first(filled):
     assert await ids(event="evt_1", about="reg_1", before=(20, "")) == ["n1"]
 
 
-async def test_the_newest_document_about_each_thing_is_found(filled):
-    """Things without a document of this kind are left out."""
+async def test_latest_returns_the_newest_document_of_each_subject(filled):
     newer = replace(SECOND, id="n4")
     await filled.add([newer])
-    found = await filled.latest("acme", "note", ["reg_1", "reg_2", "reg_2", "reg_3", ""])
-    assert sorted(found, key=lambda each: each.id) == [THIRD, newer]
+    stored = await filled.latest("acme", "note", ["reg_1", "reg_2", "reg_2", "reg_3", ""])
+    assert sorted(stored, key=lambda document: document.id) == [THIRD, newer]
     assert await filled.latest("acme", "job", ["reg_1"]) == await filled.latest("acme", "note", []) == []
 
 
-async def test_due_documents_of_all_organizers_are_found(filled):
-    """The longest due first, until their time is changed."""
+async def test_due_documents_of_all_organizers_are_listed_earliest_first(filled):
     assert await filled.due("note", 40, 9) == [THIRD, SECOND, OTHER]
     assert await filled.due("note", 30, 1) == [THIRD]
     assert await filled.change(replace(THIRD, due_ms=0))
     assert await filled.due("note", 30, 9) == [SECOND]
 
 
-async def test_documents_are_deleted_one_by_one_by_subject_and_by_time(filled):
-    """Each way deletes what it names and nothing else."""
+async def test_documents_are_deleted_by_id_subject_or_expiry(filled):
     assert [await filled.remove("acme", "job", "n1") for _ in range(2)] == [True, False]
     assert await filled.forget("acme", "") == 0
     assert await filled.forget("acme", "reg_1") == 2
@@ -85,14 +79,13 @@ async def test_documents_are_deleted_one_by_one_by_subject_and_by_time(filled):
     assert await filled.document("acme", "note", "n2") == SECOND
 
 
-async def test_a_closed_store_of_documents_says_so(documents):
-    """Closing twice is harmless; whoever asks gets `Unavailable`."""
+async def test_closed_document_store_raises_unavailable(documents):
     await documents.it.close()
     await documents.it.close()
-    for asking in (
+    for call in (
         documents.it.document("a", "b", "c"),
         documents.it.add([FIRST]),
         documents.it.expire(1, 1),
     ):
         with pytest.raises(Unavailable):
-            await asking
+            await call

@@ -1,4 +1,4 @@
-"""All ledgers are equivalent: after the same log they have the same rows and give the same answers."""
+"""Tests that all ledger adapters have the same rows and query results after the same random log."""
 
 from __future__ import annotations
 
@@ -28,24 +28,24 @@ from veltrix.ports.queries import Filter
 from veltrix.processing.batch import decide_batch, forget_touched, read_entries
 from veltrix.processing.loading import load_state
 
-OTHERS = [name for name in LEDGERS if name not in ("memory", "simulated")]  # which keeps the former's rows
-FAST = {"sqlite": {"synchronous": "OFF"}}  # these tests cut no power
+OTHERS = [name for name in LEDGERS if name not in ("memory", "simulated")]  # both store rows in memory
+FAST = {"sqlite": {"synchronous": "OFF"}}  # these tests do not need durability
 
 
 def played(random: Random, length: int) -> Partition:
-    """A partition after two events were published and so much was asked."""
+    """Return a partition with two open events and up to `length` random commands."""
     partition = Partition()
-    asker = Asker(partition, [])
+    generator = Asker(partition, [])
     partition.ask(AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
     for slug in ("first", "second"):
         judgement = partition.judge(
             partition.envelope(CreateEvent(any_spec(random, slug, partition.state.rules_version), "key_hash"))
         )
         assert judgement.decision.refusal is None, judgement.decision.detail
-        asker.events.append(judgement.decision.event)
+        generator.events.append(judgement.decision.event)
         partition.judge(partition.envelope(OpenEvent(), judgement.decision.event))
     for _ in range(length):
-        envelope = asker.envelope(any_intent(random, partition.state.rules_version))
+        envelope = generator.envelope(any_intent(random, partition.state.rules_version))
         if envelope is not None:
             partition.judge(envelope)
     return partition
@@ -56,23 +56,23 @@ async def replay(ledger: WholeLedger, batches: list[list[LogRecord]], events_cac
     head = await ledger.take_over(0, TERM, "me", LOG)
     state = PartitionState(0, next_offset=head.next_offset, next_seq=head.next_seq)
     for batch in batches:
-        left = batch
-        while left:
-            entries = read_entries(left)
+        remaining = batch
+        while remaining:
+            entries = read_entries(remaining)
             await load_state(state, entries, ledger)
             outcome = decide_batch(state, entries, TERM, {})
             await ledger.commit(outcome.changes)
             forget_touched(state, events_cached)
-            left = left[len(entries) :]
+            remaining = remaining[len(entries) :]
 
 
 async def answers(ledger: WholeLedger, log: list[tuple[Envelope, int]]) -> list[object]:
-    """What the ledger says about everything that the log names."""
+    """Query the ledger about everything that the log mentions."""
     needs = Needs()
     for envelope, _ in log:
         collect_needs(envelope, needs)
     loaded = await ledger.load(0, needs)
-    said: list[object] = [
+    results: list[object] = [
         sorted(loaded.decided.items()),
         sorted(loaded.slugs.items()),
         loaded.registrations,
@@ -85,29 +85,29 @@ async def answers(ledger: WholeLedger, log: list[tuple[Envelope, int]]) -> list[
     ]
     for event in sorted(needs.events):
         view, state = await ledger.event(event), loaded.events[event]
-        said += [view, state and (state.pools, state.next_seat, state.code_uses, state.registrations)]
-        said += [state and sorted(state.waiting.lines())]
-        said += [await ledger.registrations(Filter(event), -1, 1_000)]
+        results += [view, state and (state.pools, state.next_seat, state.code_uses, state.registrations)]
+        results += [state and sorted(state.waiting.lines())]
+        results += [await ledger.registrations(Filter(event), -1, 1_000)]
         for status in RegistrationStatus:
-            said.append(await ledger.registrations(Filter(event, frozenset({status})), -1, 3))
+            results.append(await ledger.registrations(Filter(event, frozenset({status})), -1, 3))
         for payment in PaymentState:
-            said.append(await ledger.registrations(Filter(event, payments=frozenset({payment})), -1, 3))
-        said.append(await ledger.registrations(Filter(event, waiting_addons=True), -1, 1_000))
+            results.append(await ledger.registrations(Filter(event, payments=frozenset({payment})), -1, 3))
+        results.append(await ledger.registrations(Filter(event, waiting_addons=True), -1, 1_000))
         for category in () if view is None else view.event.spec.categories:
-            said.append(await ledger.registrations(Filter(event, category=category.key), -1, 3))
+            results.append(await ledger.registrations(Filter(event, category=category.key), -1, 3))
         for number in range(10):
             person = f"person-{number}"
-            said.append(await ledger.registrations(Filter(event, guest=person), -1, 1_000))
-            said.append(await ledger.registrations(Filter(event, person=person), -1, 1_000))
-            said.append(await ledger.keys_of(event, person, len(log) // 2))
+            results.append(await ledger.registrations(Filter(event, guest=person), -1, 1_000))
+            results.append(await ledger.registrations(Filter(event, person=person), -1, 1_000))
+            results.append(await ledger.keys_of(event, person, len(log) // 2))
     for command in sorted(needs.commands):
-        said.append(await ledger.decision(command))
-    return said
+        results.append(await ledger.decision(command))
+    return results
 
 
 @pytest.fixture(scope="module", params=OTHERS)
 def open_other(request) -> Callable[..., Awaitable[WholeLedger]]:
-    """How to open one of the other ledgers."""
+    """Return a function that opens the ledger to compare with the in-memory one."""
     entry = LEDGERS[request.param]
     return partial(entry.open, **entry.options(request), **FAST.get(request.param, {}))
 
@@ -119,14 +119,13 @@ def open_other(request) -> Callable[..., Awaitable[WholeLedger]]:
     sizes=st.lists(st.integers(1, 20), min_size=1, max_size=4),
     events_cached=st.sampled_from([0, 1, limits.EVENTS_CACHED]),
 )
-def test_all_adapters_hold_the_same(
+def test_ledger_matches_memory_ledger_for_any_log_and_batching(
     open_other: Callable[..., Awaitable[WholeLedger]],
     random: Random,
     length: int,
     sizes: list[int],
     events_cached: int,
 ):
-    """Rows are equal to the byte and answers equal, whatever was asked, however it was cut into batches."""
     partition = played(random, length)
 
     async def compare(directory: Path) -> None:
@@ -140,9 +139,9 @@ def test_all_adapters_hold_the_same(
             clock.ms *= 2  # how long a hold still lasts by the ledger's clock depends on the batches
             for due_ms in (partition.now_ms, 10**15):
                 assert await other.due(0, due_ms, 5) == await memory.due(0, due_ms, 5)
-            said, expected = await answers(other, partition.log), await answers(memory, partition.log)
-            for theirs, ours in zip(said, expected, strict=True):
-                assert theirs == ours
+            results, expected = await answers(other, partition.log), await answers(memory, partition.log)
+            for result, expected_result in zip(results, expected, strict=True):
+                assert result == expected_result
         finally:
             await other.close()
             await memory.close()

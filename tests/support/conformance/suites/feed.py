@@ -1,4 +1,7 @@
-"""The ports `Feed` and `Replies`: best-effort messages, in order, that never block anyone."""
+"""Conformance tests for `Feed`, which broadcasts committed facts, and `Replies`, which returns decisions.
+
+Both deliver in order, on a best-effort basis, and never block the sender.
+"""
 
 from __future__ import annotations
 
@@ -10,8 +13,7 @@ from veltrix.adapters.memory import MemoryFeed, MemoryReplies
 from veltrix.ports.feed import Feed, Replies, Reply
 
 
-async def test_subscribers_get_what_is_published_from_now_on(feed: Feed):
-    """Each gets every batch after its subscription, whole, with how far is decided; none before."""
+async def test_subscriber_receives_only_batches_published_after_subscribing(feed: Feed):
     await feed.publish(0, [fact(1)], 1)
     early = feed.subscribe()
     await feed.publish(0, [fact(2), fact(3)], 3)
@@ -24,18 +26,16 @@ async def test_subscribers_get_what_is_published_from_now_on(feed: Feed):
 
 
 async def test_the_batches_of_a_partition_come_in_order(feed: Feed):
-    """A subscriber gets every batch of a partition in the order in which they were published."""
     batches = feed.subscribe()
     for number in range(50):
-        await feed.publish(0, [fact(3 * number + at) for at in (1, 2, 3)] if number % 3 else [], number)
-    found = await take(batches, 50)
-    assert [batch.next_offset for batch in found] == list(range(50))
-    assert [len(batch.facts) for batch in found] == [3 if number % 3 else 0 for number in range(50)]
-    assert [each.seq for each in found[49].facts] == [148, 149, 150]
+        await feed.publish(0, [fact(3 * number + index) for index in (1, 2, 3)] if number % 3 else [], number)
+    received = await take(batches, 50)
+    assert [batch.next_offset for batch in received] == list(range(50))
+    assert [len(batch.facts) for batch in received] == [3 if number % 3 else 0 for number in range(50)]
+    assert [numbered.seq for numbered in received[49].facts] == [148, 149, 150]
 
 
-async def test_a_subscriber_waits_for_the_next_batch(feed: Feed):
-    """Whoever waits is woken by what is published, also after it was cancelled once."""
+async def test_waiting_subscriber_wakes_on_publish_even_after_a_cancellation(feed: Feed):
     batches = feed.subscribe()
     waiting = asyncio.create_task(take(batches, 1))
     await asyncio.sleep(0)
@@ -47,21 +47,19 @@ async def test_a_subscriber_waits_for_the_next_batch(feed: Feed):
     assert (await waiting)[0].next_offset == 1
 
 
-async def test_a_slow_subscriber_loses_the_oldest_and_holds_nobody_up(feed: Feed):
-    """Publishing never waits for a reader; one who sleeps finds the newest batches, in order, and a gap."""
+async def test_slow_subscriber_loses_oldest_batches_without_blocking_others(feed: Feed):
     slow, quick = feed.subscribe(), feed.subscribe()
     for seq in range(1, 1_001):
         await feed.publish(0, [fact(seq)], seq)
         assert (await take(quick, 1))[0].next_offset == seq
-    found = [(await take(slow, 1))[0].next_offset]
-    while found[-1] < 1_000:
-        found.append((await take(slow, 1))[0].next_offset)
-    assert 1 < found[0] < 1_000
-    assert found == list(range(found[0], 1_001))
+    received = [(await take(slow, 1))[0].next_offset]
+    while received[-1] < 1_000:
+        received.append((await take(slow, 1))[0].next_offset)
+    assert 1 < received[0] < 1_000
+    assert received == list(range(received[0], 1_001))
 
 
-async def test_a_feed_knows_how_far_its_slowest_subscriber_is_behind():
-    """In batches; no more than are kept, and nothing once that subscriber is gone."""
+async def test_feed_reports_the_backlog_of_its_slowest_subscriber():
     feed = MemoryFeed(queue_max=3)
     assert feed.waiting == 0
     slow, quick = feed.subscribe(), feed.subscribe()
@@ -76,16 +74,14 @@ async def test_a_feed_knows_how_far_its_slowest_subscriber_is_behind():
     assert feed.waiting == 2
 
 
-async def test_a_dropped_subscriber_costs_nothing_more(feed: Feed):
-    """Publishing goes on after a subscriber has gone away, for those who are left."""
-    gone, there = feed.subscribe(), feed.subscribe()
-    del gone
+async def test_publishing_continues_after_a_subscriber_is_dropped(feed: Feed):
+    dropped, remaining = feed.subscribe(), feed.subscribe()
+    del dropped
     await feed.publish(0, [fact(1)], 1)
-    assert len(await take(there, 1)) == 1
+    assert len(await take(remaining, 1)) == 1
 
 
-async def test_replies_reach_who_listens_at_the_address(replies: Replies):
-    """What is sent to this process's address comes to its listener, whole and in order."""
+async def test_replies_reach_the_listener_in_order(replies: Replies):
     listener = Listener()
     replies.listen(listener)
     replies.send(replies.address, [reply(1), Reply(reply(2).decision, fact(2))])
@@ -93,10 +89,9 @@ async def test_replies_reach_who_listens_at_the_address(replies: Replies):
     assert await listener.has(3) == [reply(1), Reply(reply(2).decision, fact(2)), reply(3)]
 
 
-async def test_sending_replies_never_raises(replies: Replies):
-    """To an unknown address, before anyone listens, to a listener that fails: dropped, and that is all."""
-    for nobody in ("nobody", "", "99999.x", "1.", "-1.x", "\ud800.\ud800"):
-        replies.send(nobody, [reply(1)])
+async def test_sending_replies_to_bad_address_or_failing_listener_does_not_raise(replies: Replies):
+    for address in ("nobody", "", "99999.x", "1.", "-1.x", "\ud800.\ud800"):
+        replies.send(address, [reply(1)])
     replies.send(replies.address, [reply(1)])
     failed = asyncio.Event()
 
@@ -115,18 +110,16 @@ async def test_sending_replies_never_raises(replies: Replies):
         await listener.has(len(listener.got) + 1)
 
 
-async def test_memory_replies_cross_a_switchboard():
-    """Processes of a simulation that share a switchboard reach each other by address."""
+async def test_memory_replies_reach_instances_that_share_a_switchboard():
     switchboard: dict[str, MemoryReplies] = {}
-    one, two = (MemoryReplies(name, switchboard) for name in ("one", "two"))
-    got: list[Sequence[Reply]] = []
-    two.listen(got.append)
-    one.send("two", [reply(1)])
-    assert got == [[reply(1)]]
+    sender, receiver = (MemoryReplies(name, switchboard) for name in ("one", "two"))
+    received: list[Sequence[Reply]] = []
+    receiver.listen(received.append)
+    sender.send("two", [reply(1)])
+    assert received == [[reply(1)]]
 
 
-async def test_the_last_published_fact_is_known(feed: Feed):
-    """Of each partition apart; word of progress without a fact changes nothing."""
+async def test_last_seq_is_per_partition_and_ignores_empty_batches(feed: Feed):
     assert await feed.last_seq(0) == 0
     await feed.publish(0, [fact(1), fact(2)], 2)
     await feed.publish(0, [], 9)

@@ -1,4 +1,7 @@
-"""The port `JournalStore`: the rows of all facts, with a cursor for each partition."""
+"""Conformance tests for `JournalStore`, which holds the accounting rows derived from the ledger's facts.
+
+A cursor per partition marks the last fact that was processed.
+"""
 
 import asyncio
 from dataclasses import replace
@@ -44,7 +47,6 @@ async def filled(journal_store):
 
 
 async def test_rows_are_listed_by_time_across_partitions(filled):
-    """A page continues after a position, also within one fact."""
     assert await filled.rows(ACME, None, 10) == [CHARGED, PAID, ELSEWHERE, PAID_FOR]
     assert await filled.rows(ACME, CHARGED.position, 2) == [PAID, ELSEWHERE]
     assert await filled.rows(ACME, PAID_FOR.position, 2) == []
@@ -60,13 +62,11 @@ async def test_rows_are_listed_by_time_across_partitions(filled):
         ({"order": "ord_a", "events": frozenset({"evt_1"}), "last_day": "2031-01-30"}, [PAID]),
     ],
 )
-async def test_rows_meet_all_conditions(filled, conditions, expected):
-    """Days are those of the rows, and both limits are included."""
+async def test_row_filters_combine_and_day_ranges_are_inclusive(filled, conditions, expected):
     assert await filled.rows(replace(ACME, **conditions), None, 10) == expected
 
 
-async def test_cash_rows_are_listed_by_the_day_on_which_money_moved(filled):
-    """The newest first, also if one was recorded later. Charges and allocations are not among them."""
+async def test_cash_rows_are_listed_newest_day_first_without_charges_or_allocations(filled):
     late = replace(PAID, seq=4, at_ms=400, row=entry("ord_a", "ord_a", "2031-01-31"))
     allocated = replace(late, index=2, row=structs.replace(late.row, kind=EntryKind.ALLOCATION))
     assert await filled.append(0, CURSORS[0], Cursor(4, "d"), JournalBatch([late, allocated]))
@@ -76,8 +76,8 @@ async def test_cash_rows_are_listed_by_the_day_on_which_money_moved(filled):
     assert await filled.cash_rows(MonthFilter("acme", frozenset({"evt_2"})), None, 10) == []
 
 
-async def test_totals_follow_the_rows(filled):
-    """A month limits only what was received and returned. A reset takes its partition's share away."""
+async def test_totals_reflect_appended_rows_and_resets(filled):
+    """The month filter applies only to money received and returned, not to the amount due."""
     assert await filled.append(0, CURSORS[0], Cursor(4, "d"), JournalBatch([replace(PAID, seq=4)]))
     elsewhere = {("evt_2", "EUR"): Totals(due_minor=2**40)}
     for month, received_minor in (("", 15), ("2031-01", 10), ("2031-03", 0)):
@@ -88,8 +88,7 @@ async def test_totals_follow_the_rows(filled):
     assert await filled.totals(MonthFilter("acme")) == elsewhere
 
 
-async def test_an_order_has_the_registrations_of_its_rows_and_of_its_money(filled):
-    """Each comes once, the oldest first, and none of another organizer."""
+async def test_registrations_of_an_order_include_those_it_paid_for(filled):
     assert await filled.registrations_of("acme", "ord_a", 10) == ["reg_9", "reg_5", "reg_1"]
     assert await filled.registrations_of("acme", "ord_a", 1) == ["reg_9"]
     assert await filled.registrations_of("acme", "ord_b", 10) == ["reg_1"]
@@ -97,8 +96,7 @@ async def test_an_order_has_the_registrations_of_its_rows_and_of_its_money(fille
 
 
 @pytest.mark.parametrize("stale", [Cursor(), Cursor(2, "c"), Cursor(3, "another fact")])
-async def test_a_stale_cursor_changes_nothing(filled, stale):
-    """Neither by appending nor by resetting."""
+async def test_append_and_reset_with_a_stale_cursor_change_nothing(filled, stale):
     batch = JournalBatch([replace(CHARGED, seq=4)], {"reg_9": None})
     assert not await filled.append(0, stale, Cursor(4, "d"), batch)
     assert not await filled.reset(0, stale)
@@ -107,8 +105,7 @@ async def test_a_stale_cursor_changes_nothing(filled, stale):
     assert await filled.states(0, ["reg_9"]) == {"reg_9": b"account"}
 
 
-async def test_of_several_writers_one_wins(journal_store):
-    """For the first batch of a partition, and for a later one."""
+async def test_only_one_concurrent_journal_append_succeeds(journal_store):
     store = journal_store.it
     for before, after in ((Cursor(), Cursor(1, "a")), (Cursor(1, "a"), Cursor(2, "b"))):
         batch = JournalBatch([replace(CHARGED, seq=after.seq)])
@@ -117,8 +114,7 @@ async def test_of_several_writers_one_wins(journal_store):
     assert [row.seq for row in await store.rows(ACME, None, 10)] == [1, 2]
 
 
-async def test_states_are_replaced_and_deleted(filled):
-    """However many there are."""
+async def test_large_batch_replaces_and_deletes_states(filled):
     many = {f"reg_{number}0": b"new" for number in range(120)}
     rows = [replace(CHARGED, seq=4, index=index) for index in range(120)]
     batch = JournalBatch(rows, many | {"evt_1": b"changed", "reg_9": None, "reg_8": None})
@@ -129,7 +125,6 @@ async def test_states_are_replaced_and_deleted(filled):
 
 
 async def test_a_reset_empties_one_partition(filled):
-    """It can be filled again."""
     assert await filled.reset(0, CURSORS[0])
     assert await filled.cursors() == {1: CURSORS[1]}
     assert await filled.rows(ACME, None, 10) == [ELSEWHERE]
@@ -137,8 +132,7 @@ async def test_a_reset_empties_one_partition(filled):
     assert await filled.append(0, Cursor(), Cursor(1, "a"), JournalBatch([CHARGED]))
 
 
-async def test_a_closed_store_is_unavailable(journal_store):
-    """Closing twice does no harm."""
+async def test_closed_journal_store_raises_unavailable(journal_store):
     await journal_store.it.close()
     await journal_store.it.close()
     with pytest.raises(Unavailable):

@@ -1,4 +1,7 @@
-"""The port `Log`: offsets without gaps; records are durable before they are acknowledged or read."""
+"""Conformance tests for `Log`, the partitioned, append-only log of commands.
+
+Offsets have no gaps, and records are durable before they are acknowledged or read.
+"""
 
 from __future__ import annotations
 
@@ -15,8 +18,7 @@ from veltrix.ports.errors import LogBehind, Mismatch, Rejected, Unavailable
 from veltrix.ports.log import Log, Record
 
 
-async def test_records_come_back_as_they_were_appended(log: Subject[Log], clock: ManualClock):
-    """Offsets start at 0 and rise by one; value, trace, reply address and append time come back."""
+async def test_appended_records_are_read_back_unchanged(log: Subject[Log], clock: ManualClock):
     first = await log.it.append(0, Record(b"\x00one", "trace", "somebody"))
     clock.ms += 5
     second = await log.it.append(0, Record(b""))
@@ -27,14 +29,23 @@ async def test_records_come_back_as_they_were_appended(log: Subject[Log], clock:
         assert first.append_ms <= second.append_ms
     else:
         assert (first.append_ms, second.append_ms) == (clock.ms - 5, clock.ms)
-    one, two = await log.it.read(0, 0, 10, 0)
-    assert (one.offset, one.value, one.trace, one.reply_to) == (0, b"\x00one", "trace", "somebody")
-    assert (one.append_ms, two.append_ms) == (first.append_ms, second.append_ms)
-    assert (two.offset, two.value, two.trace, two.reply_to) == (1, b"", "", "")
+    first_read, second_read = await log.it.read(0, 0, 10, 0)
+    assert (first_read.offset, first_read.value, first_read.trace, first_read.reply_to) == (
+        0,
+        b"\x00one",
+        "trace",
+        "somebody",
+    )
+    assert (first_read.append_ms, second_read.append_ms) == (first.append_ms, second.append_ms)
+    assert (second_read.offset, second_read.value, second_read.trace, second_read.reply_to) == (
+        1,
+        b"",
+        "",
+        "",
+    )
 
 
-async def test_partitions_are_numbered_apart(log: Subject[Log]):
-    """Each partition has offsets of its own and shows only its own records."""
+async def test_each_partition_has_its_own_offsets(log: Subject[Log]):
     for number in range(3):
         await log.it.append(number % 2, Record(b"%d" % number))
     assert await values(log.it, 0) == [b"0", b"2"]
@@ -43,20 +54,18 @@ async def test_partitions_are_numbered_apart(log: Subject[Log]):
 
 
 async def test_concurrent_appends_get_gapless_offsets(log: Subject[Log]):
-    """Many appends at once: each is acknowledged with an offset of its own, and stands there."""
     sent = records(3 * limits.APPEND_BATCH_MAX)
     appended = await asyncio.gather(*(log.it.append(0, record) for record in sent))
-    assert sorted(each.offset for each in appended) == list(range(len(sent)))
+    assert sorted(ack.offset for ack in appended) == list(range(len(sent)))
     by_offset: dict[int, bytes] = {}
     offset = 0
     while page := await log.it.read(0, offset, 500, 0):
         by_offset |= {record.offset: record.value for record in page}
         offset = page[-1].offset + 1
-    assert [by_offset[each.offset] for each in appended] == [record.value for record in sent]
+    assert [by_offset[ack.offset] for ack in appended] == [record.value for record in sent]
 
 
-async def test_one_after_the_other_is_in_order(log: Subject[Log]):
-    """A caller who awaits each append gets rising offsets, whatever others do meanwhile."""
+async def test_sequential_appends_of_each_caller_get_increasing_offsets(log: Subject[Log]):
 
     async def caller(name: int) -> list[int]:
         return [(await log.it.append(0, Record(b"%d" % name))).offset for _ in range(20)]
@@ -65,8 +74,7 @@ async def test_one_after_the_other_is_in_order(log: Subject[Log]):
         assert offsets == sorted(offsets)
 
 
-async def test_a_page_is_bounded_in_number_and_bytes(log: Subject[Log]):
-    """At most so many records and so many bytes, but always one when there is one."""
+async def test_read_is_limited_by_count_and_bytes_but_returns_at_least_one_record(log: Subject[Log]):
     large = b"x" * limits.RECORD_MAX_BYTES
     count = limits.READ_BATCH_MAX_BYTES // len(large) + 2
     await asyncio.gather(*(log.it.append(0, Record(large)) for _ in range(count)))
@@ -78,30 +86,27 @@ async def test_a_page_is_bounded_in_number_and_bytes(log: Subject[Log]):
     assert len(await log.it.read(1, 0, 10, 0)) == 1
 
 
-async def test_reading_waits_for_the_first_record(log: Subject[Log]):
-    """A reader at the end is woken by the next append; without one it gets nothing when the time is over."""
+async def test_read_at_the_end_waits_for_an_append_or_times_out(log: Subject[Log]):
     assert await log.it.read(0, 0, 10, 0.01) == []
     reading = asyncio.create_task(log.it.read(0, 0, 10, 60))
-    elsewhere = asyncio.create_task(log.it.read(1, 0, 10, 60))
+    other_partition = asyncio.create_task(log.it.read(1, 0, 10, 60))
     await asyncio.sleep(0)
     await log.it.append(0, Record(b"now"))
     assert [record.value for record in await reading] == [b"now"]
-    assert not elsewhere.done()
-    elsewhere.cancel()
+    assert not other_partition.done()
+    other_partition.cancel()
 
 
-async def test_offsets_outside_the_log_are_a_mismatch(log: Subject[Log]):
-    """Below the first and beyond the end: log and reader do not belong together, and it says so."""
+async def test_reading_outside_the_log_raises_mismatch(log: Subject[Log]):
     await log.it.append(0, Record(b"only"))
     assert await log.it.read(0, 1, 10, 0) == []
     for offset in (-1, 2, 100):
         with pytest.raises(Mismatch, match="restore") as raised:
             await log.it.read(0, offset, 10, 0)
-        assert isinstance(raised.value, LogBehind) is (offset > 0), "what ends too soon may be seen too soon"
+        assert isinstance(raised.value, LogBehind) is (offset > 0), "a short log may only be lagging"
 
 
-async def test_what_can_never_be_appended_is_rejected(log: Subject[Log]):
-    """A record that no read could return, and a partition that is not there, leave no trace."""
+async def test_invalid_record_or_partition_is_rejected(log: Subject[Log]):
     with pytest.raises(Rejected, match="too large"):
         await log.it.append(0, Record(b"x" * (limits.READ_BATCH_MAX_BYTES + 1)))
     with pytest.raises(Rejected, match="not valid text"):
@@ -112,24 +117,22 @@ async def test_what_can_never_be_appended_is_rejected(log: Subject[Log]):
     assert [await log.it.bounds(partition) for partition in (0, 1)] == [(0, 0), (0, 0)]
 
 
-async def test_a_cancelled_append_harms_nobody_else(log: Subject[Log]):
-    """Callers give up; the others' appends are acknowledged, and offsets stay gapless."""
+async def test_cancelled_append_does_not_affect_other_appends(log: Subject[Log]):
     appends = [asyncio.create_task(log.it.append(0, record)) for record in records(50)]
     await asyncio.sleep(0)
     for append in appends[::3]:
         append.cancel()
-    done = await asyncio.gather(*appends, return_exceptions=True)
+    results = await asyncio.gather(*appends, return_exceptions=True)
     last = await log.it.append(0, Record(b"last"))
-    found = await log.it.read(0, 0, 1_000, 0)
-    assert [record.offset for record in found] == list(range(len(found)))
-    assert found[-1].offset == last.offset
-    for number, result in enumerate(done):
+    stored = await log.it.read(0, 0, 1_000, 0)
+    assert [record.offset for record in stored] == list(range(len(stored)))
+    assert stored[-1].offset == last.offset
+    for number, result in enumerate(results):
         if not isinstance(result, BaseException):
-            assert found[result.offset].value == b"record %d" % number
+            assert stored[result.offset].value == b"record %d" % number
 
 
-async def test_a_cancelled_read_harms_nobody_else(log: Subject[Log]):
-    """One of two waiting readers gives up; the other is woken."""
+async def test_cancelled_read_does_not_affect_other_readers(log: Subject[Log]):
     reads = [asyncio.create_task(log.it.read(0, 0, 10, 60)) for _ in range(2)]
     await asyncio.sleep(0)
     reads[0].cancel()
@@ -137,8 +140,7 @@ async def test_a_cancelled_read_harms_nobody_else(log: Subject[Log]):
     assert len(await reads[1]) == 1
 
 
-async def test_closing_finishes_what_was_appended(lasting_log: Subject[Log]):
-    """Appends under way when it is closed are acknowledged and there afterwards; later ones are refused."""
+async def test_closing_completes_pending_appends(lasting_log: Subject[Log]):
     appends = [asyncio.create_task(lasting_log.it.append(0, record)) for record in records(20)]
     await asyncio.sleep(0)
     await lasting_log.it.close()
@@ -148,8 +150,7 @@ async def test_closing_finishes_what_was_appended(lasting_log: Subject[Log]):
     assert await values(await lasting_log.reopen()) == [record.value for record in records(20)]
 
 
-async def test_a_closed_log_says_so(log: Subject[Log]):
-    """Closing twice is harmless; whoever reads, waits or appends gets `Unavailable`."""
+async def test_closed_log_raises_unavailable(log: Subject[Log]):
     waiting = asyncio.create_task(log.it.read(0, 0, 10, 60))
     await asyncio.sleep(0)
     await log.it.close()
@@ -163,7 +164,6 @@ async def test_a_closed_log_says_so(log: Subject[Log]):
 
 
 async def test_acknowledged_records_survive_a_reopening(lasting_log: Subject[Log]):
-    """Everything acknowledged is there again, offsets go on, and the log is still the same log."""
     identity = lasting_log.it.identity
     for record in records(5):
         await lasting_log.it.append(1, record)
@@ -175,7 +175,6 @@ async def test_acknowledged_records_survive_a_reopening(lasting_log: Subject[Log
 
 
 async def test_partitions_can_be_added_but_not_removed(lasting_log: Subject[Log]):
-    """More partitions than before are there after reopening; fewer are a mismatch with its remedy."""
     await lasting_log.it.append(1, Record(b"old"))
     log = await lasting_log.reopen(partitions=3)
     assert log.identity.partitions == 3

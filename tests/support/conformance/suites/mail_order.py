@@ -1,4 +1,7 @@
-"""The port `Notices`: the mails of one order are claimed in the order of what happened."""
+"""Tests that notice stores hand out the mails about one purchase in chronological order.
+
+Also covers the mail budget (a sending quota) and bounces. A notice is a queued mail or webhook.
+"""
 
 from __future__ import annotations
 
@@ -17,7 +20,7 @@ from veltrix.ports.notification.notices import OVER_BUDGET, Notice, Notices, Not
 
 
 def notice(seq: int, recipient: str = "anna", created_ms: int = 100, event: str = "evt") -> Notice:
-    """Each recipient has one registration."""
+    """Return a mail notice. All notices to one recipient are about the same registration."""
     return replace(notice_examples.notice(seq, recipient, created_ms, event), registration=f"reg_{recipient}")
 
 
@@ -33,8 +36,7 @@ async def sent_in_rounds(store: Notices, now_ms: int) -> list[list[Notice]]:
     return rounds
 
 
-async def test_a_mail_waits_for_the_one_in_flight_and_delays_nobody_else(notices: Subject[Notices]):
-    """Not even a guest of the same registration. A refusal ends the wait."""
+async def test_mail_in_flight_blocks_only_later_mails_to_the_same_recipient(notices: Subject[Notices]):
     first, second, third = notice(1), notice(2), notice(3)
     guest = replace(notice(4, "guest"), registration=first.registration)
     await plan(notices.it, first, second, third, guest, notice(5, "ben"))
@@ -45,15 +47,13 @@ async def test_a_mail_waits_for_the_one_in_flight_and_delays_nobody_else(notices
     assert await sent_in_rounds(notices.it, 600) == [[second], [third]]
 
 
-async def test_concurrent_dispatchers_get_one_mail_of_an_order(notices: Subject[Notices]):
-    """The first."""
+async def test_concurrent_dispatchers_claim_only_the_first_mail_of_an_order(notices: Subject[Notices]):
     await plan(notices.it, *(notice(seq) for seq in range(1, 9)))
     claims = await asyncio.gather(*(claimed_at(notices.it, 200, 1) for _ in range(4)))
     assert [mail for mails in claims for mail in mails] == [notice(1)]
 
 
-async def test_a_mail_that_is_retried_soon_is_not_overtaken(notices: Subject[Notices]):
-    """Up to the limit."""
+async def test_mail_retried_within_the_wait_limit_is_not_overtaken(notices: Subject[Notices]):
     await plan(notices.it, notice(1), notice(2))
     (claim,) = await notices.it.claim(200, 10, LEASE_MS)
     await notices.it.finish([result(claim, NoticeStatus.PENDING, limits.MAIL_ORDER_WAIT_MS + 600)])
@@ -61,16 +61,15 @@ async def test_a_mail_that_is_retried_soon_is_not_overtaken(notices: Subject[Not
     assert await sent_in_rounds(notices.it, limits.MAIL_ORDER_WAIT_MS + 600) == [[notice(1)], [notice(2)]]
 
 
-async def test_a_mail_whose_next_attempt_is_far_off_is_overtaken(notices: Subject[Notices]):
-    """From just beyond the limit."""
+async def test_mail_retried_beyond_the_wait_limit_is_overtaken(notices: Subject[Notices]):
     await plan(notices.it, notice(1), notice(2))
     (claim,) = await notices.it.claim(200, 10, LEASE_MS)
     await notices.it.finish([result(claim, NoticeStatus.PENDING, limits.MAIL_ORDER_WAIT_MS + 601)])
     assert await claimed_at(notices.it, 600) == [notice(2)]
 
 
-async def test_a_mail_that_is_always_put_back_is_overtaken_in_the_end(notices: Subject[Notices]):
-    """It spends no attempts, so it would never end."""
+async def test_repeatedly_requeued_mail_is_eventually_overtaken(notices: Subject[Notices]):
+    """Requeuing uses up no attempts, so the mail could otherwise block later ones forever."""
     await plan(notices.it, notice(1), notice(2))
     for _ in range(limits.MAIL_ORDER_CLAIMS_MAX):
         (claim,) = await notices.it.claim(200, 10, LEASE_MS)
@@ -79,14 +78,13 @@ async def test_a_mail_that_is_always_put_back_is_overtaken_in_the_end(notices: S
 
 
 async def test_held_mails_and_future_reminders_block_nothing(notices: Subject[Notices]):
-    """Nobody knows when they will be sent, or if."""
     await plan(notices.it, notice(1), notice(2, created_ms=5_000), notice(3, created_ms=150))
     await notices.it.hold(0, 1)
     assert await claimed_at(notices.it, 200) == [notice(3, created_ms=150)]
 
 
 async def test_a_thread_orders_direct_mails_and_notices_of_all_partitions(deliveries: Subject[WholeNotices]):
-    """They are recorded in the wrong order, and the direct mail has a head start."""
+    """The mails are stored out of order, with the direct mail first."""
     bought = notice(1, created_ms=100)
     rebooked = replace(notice(1, "anna2", 110, "evt2"), partition=1, thread=bought.registration)
     direct = replace(
@@ -104,8 +102,7 @@ async def test_a_thread_orders_direct_mails_and_notices_of_all_partitions(delive
     assert await sent_in_rounds(store, 200) == [[bought], [rebooked], [direct], [refunded]]
 
 
-async def test_webhooks_and_mails_about_no_order_do_not_wait(notices: Subject[Notices]):
-    """Nor does a mail wait for webhooks of its registration."""
+async def test_webhooks_and_mails_without_a_registration_are_not_ordered(notices: Subject[Notices]):
     webhooks = [replace(notice(seq), channel="webhook") for seq in (1, 2)]
     sign_ins = [replace(notice(seq, "test"), registration="") for seq in (3, 4)]
     await plan(notices.it, *webhooks, *sign_ins, notice(5))
@@ -115,7 +112,7 @@ async def test_webhooks_and_mails_about_no_order_do_not_wait(notices: Subject[No
 async def test_only_announcements_are_overtaken_while_they_wait_for_the_budget(
     deliveries: Subject[WholeNotices],
 ):
-    """And not by each other. Resuming makes all of them due, in their order."""
+    """Announcements do not overtake each other. Resuming makes all mails due, in their original order."""
     store, kinds = deliveries.it, [*ANNOUNCEMENTS, "held"]
     first, offers, last = (
         [replace(notice(10 * turn + seq, kind), kind=later or kind) for seq, kind in enumerate(kinds, 1)]
@@ -137,8 +134,7 @@ async def test_only_announcements_are_overtaken_while_they_wait_for_the_budget(
     assert await sent_in_rounds(store, 700) == [first, [offers[-1], *last[:-1]], last[-1:]]
 
 
-async def test_one_of_concurrent_changes_to_the_usage_succeeds(deliveries: Subject[WholeNotices]):
-    """The first one too."""
+async def test_only_one_concurrent_mail_usage_update_succeeds(deliveries: Subject[WholeNotices]):
     store = deliveries.it
     assert await store.mail_usage("email") == ([], 0)
     for version in (0, 1):
@@ -149,8 +145,7 @@ async def test_one_of_concurrent_changes_to_the_usage_succeeds(deliveries: Subje
         assert await store.mail_usage("email") == ([(5, stored.index(True))], version + 1)
 
 
-async def test_only_a_sent_mail_can_come_back(deliveries: Subject[WholeNotices]):
-    """It is counted once."""
+async def test_bounce_counts_once_and_only_for_a_sent_mail(deliveries: Subject[WholeNotices]):
     store = deliveries.it
     await plan(store, notice(1), notice(2))
     (claim,) = await store.claim(200, 1, LEASE_MS)
@@ -163,8 +158,7 @@ async def test_only_a_sent_mail_can_come_back(deliveries: Subject[WholeNotices])
     }
 
 
-async def test_a_mail_can_come_back_before_its_acceptance_is_stored(deliveries: Subject[WholeNotices]):
-    """Neither the late result nor the end of the lease undoes that."""
+async def test_early_bounce_is_not_undone_by_late_result_or_lease_expiry(deliveries: Subject[WholeNotices]):
     store = deliveries.it
     await plan(store, notice(1))
     (claim,) = await store.claim(200, 1, LEASE_MS)
@@ -174,8 +168,7 @@ async def test_a_mail_can_come_back_before_its_acceptance_is_stored(deliveries: 
     assert {status: count for status, count in (await store.counts()).items() if count} == {"refused": 1}
 
 
-async def test_a_mail_that_came_back_can_wait_for_a_retry(deliveries: Subject[WholeNotices]):
-    """The late result of an attempt does not cancel the retry."""
+async def test_retry_after_a_bounce_is_not_cancelled_by_a_late_result(deliveries: Subject[WholeNotices]):
     store = deliveries.it
     await plan(store, notice(1), notice(2, "ben"))
     accepted, attempting = await store.claim(200, 2, LEASE_MS)
@@ -188,8 +181,10 @@ async def test_a_mail_that_came_back_can_wait_for_a_retry(deliveries: Subject[Wh
     assert len(await store.claim(900, 2, LEASE_MS)) == 2
 
 
-async def test_waiting_for_an_organizers_budget_alerts_no_operator(deliveries: Subject[WholeNotices]):
-    """Waiting for the deployment's budget does."""
+async def test_backlog_age_ignores_mails_waiting_for_an_organizers_own_budget(
+    deliveries: Subject[WholeNotices],
+):
+    """The age triggers an operator alert, which is only wanted for the deployment's budget."""
     store = deliveries.it
     await plan(store, notice(1), replace(notice(2, "ben"), own_account=True))
     for claim in await store.claim(200, 10, LEASE_MS):

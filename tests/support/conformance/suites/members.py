@@ -11,24 +11,22 @@ BO = Member("mem_2", "acme", Role.DOOR, 2, "b1", b"\x00", ("evt_1", "evt_2"))
 ADA_ELSEWHERE = Member("mem_3", "other", Role.VIEWER, 3, "a1")
 
 
-async def test_members_are_found_as_they_were_saved(members):
-    """By id, organizer and address; saving again replaces."""
-    it = members.it
-    assert not await it.has_any()
-    for each in (BO, ADA_ELSEWHERE, ADA):
-        await it.save(each)
-    assert await it.has_any()
-    assert await it.member(BO.id) == BO
-    assert await it.member("mem_9") is None
-    assert await it.members("acme") == [ADA, BO]
-    assert await it.by_address("a1") == [ADA, ADA_ELSEWHERE]
-    await it.save(Member("mem_2", "acme", Role.MANAGER, 2))
-    assert (await it.member("mem_2")).role is Role.MANAGER
-    assert await it.by_address("") == [], "members without an address have none in common"
+async def test_saved_members_are_found_by_id_organizer_and_address(members):
+    store = members.it
+    assert not await store.has_any()
+    for member in (BO, ADA_ELSEWHERE, ADA):
+        await store.save(member)
+    assert await store.has_any()
+    assert await store.member(BO.id) == BO
+    assert await store.member("mem_9") is None
+    assert await store.members("acme") == [ADA, BO]
+    assert await store.by_address("a1") == [ADA, ADA_ELSEWHERE]
+    await store.save(Member("mem_2", "acme", Role.MANAGER, 2))
+    assert (await store.member("mem_2")).role is Role.MANAGER
+    assert await store.by_address("") == [], "members without an address have none in common"
 
 
 async def test_a_sign_in_link_works_once(members):
-    """Of two who use it, one gets in."""
     link = SignIn("hash", ADA.id, 99)
     await members.it.add_sign_in(link)
     assert await members.it.sign_in("hash") == link
@@ -36,36 +34,33 @@ async def test_a_sign_in_link_works_once(members):
     assert await members.it.sign_in("hash") is None
 
 
-async def test_links_that_expired_long_ago_are_deleted(members):
-    """A new link deletes them, so that they do not pile up."""
+async def test_adding_a_sign_in_link_deletes_long_expired_links(members):
     kept_ms = limits.SIGN_INS_KEPT_S * 1000
     for link in (SignIn("old", ADA.id, 1), SignIn("kept", ADA.id, 2), SignIn("new", ADA.id, kept_ms + 2)):
         await members.it.add_sign_in(link)
-    assert [await members.it.sign_in(each) is not None for each in ("old", "kept", "new")] == [0, 1, 1]
+    assert [await members.it.sign_in(token) is not None for token in ("old", "kept", "new")] == [0, 1, 1]
 
 
-async def test_sessions_end_alone_or_with_their_member(members):
-    """Removing a member ends all their sessions and links."""
-    it = members.it
-    for each in (ADA, BO):
-        await it.save(each)
+async def test_sessions_end_individually_or_when_their_member_is_removed(members):
+    store = members.it
+    for record in (ADA, BO):
+        await store.save(record)
     sessions = [Session(f"s{number}", ADA.id, number, number, "Firefox") for number in range(3)]
-    for each in (*sessions, Session("other", BO.id, 1, 1)):
-        await it.add_session(each)
-    await it.add_sign_in(SignIn("link", ADA.id, 99))
-    await it.seen("s0", 50)
-    assert [each.token for each in await it.sessions(ADA.id)] == ["s0", "s2", "s1"]
-    assert [await it.end_session("s1") for _ in range(2)] == [True, False]
-    assert [await it.remove(ADA.id) for _ in range(2)] == [True, False]
-    assert await it.session("s0") is None
-    assert await it.sign_in("link") is None
-    assert await it.session("other") == Session("other", BO.id, 1, 1)
+    for record in (*sessions, Session("other", BO.id, 1, 1)):
+        await store.add_session(record)
+    await store.add_sign_in(SignIn("link", ADA.id, 99))
+    await store.seen("s0", 50)
+    assert [session.token for session in await store.sessions(ADA.id)] == ["s0", "s2", "s1"]
+    assert [await store.end_session("s1") for _ in range(2)] == [True, False]
+    assert [await store.remove(ADA.id) for _ in range(2)] == [True, False]
+    assert await store.session("s0") is None
+    assert await store.sign_in("link") is None
+    assert await store.session("other") == Session("other", BO.id, 1, 1)
 
 
-async def test_a_closed_store_of_members_says_so(members):
-    """Closing twice is harmless; whoever asks gets `Unavailable`."""
+async def test_closed_member_store_raises_unavailable(members):
     await members.it.close()
     await members.it.close()
-    for asking in (members.it.member("a"), members.it.save(ADA), members.it.end_session("a")):
+    for call in (members.it.member("a"), members.it.save(ADA), members.it.end_session("a")):
         with pytest.raises(Unavailable):
-            await asking
+            await call

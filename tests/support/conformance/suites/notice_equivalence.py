@@ -1,7 +1,7 @@
-"""Every store of notices is the same: whatever happens, all adapters claim, end and count alike.
+"""Tests that all stores of notices (queued mails and webhooks) behave alike under random operations.
 
-The rules of claims stand three times, each in what its store executes: `adapters/memory/notices.py`,
-`adapters/sqlite/claims.py` and `adapters/postgres/sql/platform/functions/notification_claims.sql`.
+Claiming is implemented three times: in `adapters/memory/notices.py`, `adapters/sqlite/claims.py` and
+`adapters/postgres/sql/platform/functions/notification_claims.sql`.
 """
 
 from __future__ import annotations
@@ -38,7 +38,7 @@ from veltrix.ports.notification.notices import (
     Wanted,
 )
 
-FAST = {"sqlite": {"synchronous": "OFF"}}  # these tests cut no power
+FAST = {"sqlite": {"synchronous": "OFF"}}  # these tests do not need durability
 LEASE_MS = 1_000
 EVENTS = ("evt_1", "evt_2")
 PEOPLE = ("anna", "berta")
@@ -55,10 +55,10 @@ ENDS = {
 
 @dataclass
 class Play:
-    """The same operations on several stores, chosen at random.
+    """A driver that applies the same random operations to several stores.
 
-    With `lines`, notices to `hook_1` are ordered. When one that waits behind another becomes due depends on
-    when a store found it waiting; so nothing then bounds how many are claimed, which would choose by that.
+    If `ordered` is true, notices to `hook_1` are delivered in order. The due time of a queued notice then
+    differs between stores, so claims are unlimited: a limit would select by that time.
     """
 
     stores: Sequence[WholeNotices]
@@ -68,15 +68,15 @@ class Play:
     seq: int = 0
     claims: list[Claimed] = field(default_factory=list)
 
-    async def same(self, ask: Callable[[WholeNotices], Awaitable[Any]]) -> Any:
-        """What all of them answer."""
-        first, *others = [await ask(store) for store in self.stores]
+    async def same(self, operation: Callable[[WholeNotices], Awaitable[Any]]) -> Any:
+        """Run an operation on every store, assert that the results are equal, and return the result."""
+        first, *others = [await operation(store) for store in self.stores]
         for other in others:
             assert other == first
         return first
 
     async def step(self) -> None:
-        """Something happens, and all stores stand the same afterwards."""
+        """Run one random operation and compare the stores' states."""
         steps = (
             *(self.record, self.record, self.claim, self.claim, self.finish, self.finish, self.change_target),
             *(self.hold, self.release, self.carry_out, self.advance),
@@ -86,12 +86,12 @@ class Play:
         await self.same(_standing)
 
     async def record(self) -> None:
-        """New notices, and sometimes a person is erased."""
+        """Record new notices, and sometimes an erasure."""
         self.seq += 1
         planned = [self._notice() for _ in range(self.random.randrange(4))]
         erased = [(self.random.choice(EVENTS), self.random.choice(PEOPLE))] if self._seldom() else []
-        at = self.seq
-        await self.same(lambda store: store.record(0, at - 1, at, Planned(planned, erased=erased)))
+        seq = self.seq
+        await self.same(lambda store: store.record(0, seq - 1, seq, Planned(planned, erased=erased)))
 
     def _notice(self) -> Notice:
         hook = self.random.random() < 0.6
@@ -107,15 +107,15 @@ class Play:
         )
 
     async def claim(self) -> None:
-        """A dispatcher takes what its shares allow."""
+        """Claim notices under random concurrency limits."""
         allowed = ConcurrencyLimits(
             self._limit_row(), {name: self._limit_row() for name in NAMES if self.random.random() < 0.5}
         )
         limit = 100 if self.lines else self.random.randrange(1, 6)
 
         async def claimed(store: WholeNotices) -> list[Claimed]:
-            found = await store.claim(self.now_ms, limit, LEASE_MS, allowed)
-            return sorted(found, key=lambda each: each.notice.id) if self.lines else found
+            claims = await store.claim(self.now_ms, limit, LEASE_MS, allowed)
+            return sorted(claims, key=lambda claim: claim.notice.id) if self.lines else claims
 
         self.claims += await self.same(claimed)
 
@@ -128,9 +128,9 @@ class Play:
         )
 
     async def finish(self) -> None:
-        """Results come back: of the last claims, of lost ones, and some twice."""
+        """Report results for recent claims, including expired and repeated ones."""
         chosen = self.random.choices(self.claims[-8:], k=self.random.randrange(4)) if self.claims else []
-        results = [self._result(each) for each in chosen]
+        results = [self._result(claim) for claim in chosen]
         await self.same(lambda store: store.finish(results))
 
     def _result(self, claimed: Claimed) -> Result:
@@ -144,24 +144,24 @@ class Play:
         return Result(*head, self.now_ms - 5, 200, "hello", bounced)
 
     async def change_target(self) -> None:
-        """A breaker counts, opens, closes, or a destination is disabled."""
+        """Apply a random circuit breaker transition to a target."""
         name, change = self.random.choice(NAMES), self.random.choice(CHANGES[2 * self.lines :])
-        await self.same(lambda store: _change(store, name, lambda known: change(known, self.now_ms)))
+        await self.same(lambda store: _change(store, name, lambda target: change(target, self.now_ms)))
 
     async def hold(self) -> None:
-        """What was planned up to a fact waits for an operator."""
+        """Occasionally hold the notices up to a random fact."""
         upto = self.random.randrange(self.seq + 1)
         if self._seldom():
             await self.same(lambda store: store.hold(0, upto))
 
     async def release(self) -> None:
-        """All that waits for an operator is sent or dropped."""
+        """Send or drop all held notices."""
         send = self.random.random() < 0.5
         await self.same(lambda store: store.release(send=send))
 
     async def carry_out(self) -> None:
-        """An operator's action on some notices."""
-        at = await self.same(lambda store: store.progress())
+        """Execute a random admin action."""
+        progress = await self.same(lambda store: store.progress())
         kinds = (
             *(AdminActionKind.REPLAY, AdminActionKind.RELEASE, AdminActionKind.DROP),
             AdminActionKind.ENABLE,
@@ -170,58 +170,67 @@ class Play:
         wanted = Wanted(
             event=self.random.choice((None, *EVENTS)), target=self.random.choice((None, None, *NAMES))
         )
-        action = AdminAction(self.random.choice(kinds), "org", self.now_ms, wanted, seq=at.seq + 1)
+        action = AdminAction(self.random.choice(kinds), "org", self.now_ms, wanted, seq=progress.seq + 1)
         action = replace(action, target=self.random.choice(NAMES), addresses=("hash",))
-        await self.same(lambda store: store.carry_out(action, at, self.now_ms))
+        await self.same(lambda store: store.carry_out(action, progress, self.now_ms))
 
     async def advance(self) -> None:
-        """Time passes."""
         self.now_ms += self.random.randrange(5 * LEASE_MS)
 
     def _seldom(self) -> bool:
         return self.random.random() < 0.2
 
 
-def _opened(known: Target, now_ms: int) -> Target:
-    return replace(known, state=TargetState.OPEN, since_ms=now_ms, opened=1, blocked_until_ms=now_ms + 500)
+def _opened(target: Target, now_ms: int) -> Target:
+    return replace(target, state=TargetState.OPEN, since_ms=now_ms, opened=1, blocked_until_ms=now_ms + 500)
 
 
 CHANGES: tuple[Callable[[Target, int], Target], ...] = (
     _opened,
-    lambda known, now_ms: circuit_breakers.failed(known, now_ms, "503"),
+    lambda target, now_ms: circuit_breakers.failed(target, now_ms, "503"),
     circuit_breakers.succeeded,
-    lambda known, now_ms: circuit_breakers.throttled(known, now_ms + 500),
-    lambda known, now_ms: circuit_breakers.disabled(known, now_ms, "410"),
+    lambda target, now_ms: circuit_breakers.throttled(target, now_ms + 500),
+    lambda target, now_ms: circuit_breakers.disabled(target, now_ms, "410"),
     circuit_breakers.enabled,
 )
 
 
 async def _change(store: WholeNotices, name: str, change: Callable[[Target], Target]) -> bool:
-    known = await store.targets([name])
-    return await store.change_target(change(known[0] if known else Target(name)))
+    targets = await store.targets([name])
+    return await store.change_target(change(targets[0] if targets else Target(name)))
 
 
-def _due(each: Delivery) -> int | None:
-    """When it is due; of a line this depends on when a store looked at it."""
-    in_line = each.notice.ordered and each.status is NoticeStatus.PENDING
-    return None if in_line else each.due_ms
+def _due(delivery: Delivery) -> int | None:
+    """Return the due time, or None for a pending ordered notice, whose due time differs between stores."""
+    is_queued = delivery.notice.ordered and delivery.status is NoticeStatus.PENDING
+    return None if is_queued else delivery.due_ms
 
 
-def _told(known: Target) -> Target:
-    """Without what only a store itself looks at."""
-    return replace(known, version=0, since_ms=0 if known.state is TargetState.CLOSED else known.since_ms)
+def _told(target: Target) -> Target:
+    """Return the target with its store-internal fields reset."""
+    return replace(target, version=0, since_ms=0 if target.state is TargetState.CLOSED else target.since_ms)
 
 
 async def _standing(store: WholeNotices) -> list[Any]:
-    """All that a store tells of its notices; when they were planned is by its own clock."""
-    found = await store.search(Wanted(), None, 10_000)
-    known = [_told(each) for each in await store.targets()]
+    """Return a store's observable state, without planning times, which come from its own clock."""
+    stored = await store.search(Wanted(), None, 10_000)
+    targets = [_told(target) for target in await store.targets()]
     return [
-        [(each.notice, each.status, each.attempts, each.detail, _due(each), each.tried_ms) for each in found],
-        [await store.attempts(each.notice.id) for each in found],
-        [each for each in known if each != Target(each.name)],
+        [
+            (
+                delivery.notice,
+                delivery.status,
+                delivery.attempts,
+                delivery.detail,
+                _due(delivery),
+                delivery.tried_ms,
+            )
+            for delivery in stored
+        ],
+        [await store.attempts(delivery.notice.id) for delivery in stored],
+        [target for target in targets if target != Target(target.name)],
         await store.counts(),
-        [(each.target, each.channel, each.waiting) for each in await store.backlog()],
+        [(queue.target, queue.channel, queue.waiting) for queue in await store.backlog()],
         await store.bounces("org", "", 10),
         await store.unknown_attempts(),
         await store.held(),
@@ -230,25 +239,24 @@ async def _standing(store: WholeNotices) -> list[Any]:
 
 @pytest.fixture(scope="module", params=[name for name in DELIVERIES if name != "memory"])
 def open_other(request) -> Callable[..., Awaitable[WholeNotices]]:
-    """How to open one of the other stores."""
+    """Return a function that opens the store to compare with the in-memory one."""
     entry = DELIVERIES[request.param]
     return partial(entry.open, **entry.options(request), **FAST.get(request.param, {}))
 
 
 @settings(suppress_health_check=[HealthCheck.too_slow])
 @given(random=st.randoms(use_true_random=False), lines=st.booleans(), length=st.integers(5, 60))
-def test_all_stores_of_notices_do_the_same(
+def test_notice_store_matches_memory_store_after_every_random_operation(
     open_other: Callable[..., Awaitable[WholeNotices]], random: Random, lines: bool, length: int
 ):
-    """After every step the answers are equal, and so is all that a store tells of its notices."""
 
     async def compare(directory: Path) -> None:
         memory = await DELIVERIES["memory"].open(directory, clock=ManualClock())
         other = await open_other(directory)
         try:
-            play = Play((memory, other), random, lines)
+            operations = Play((memory, other), random, lines)
             for _ in range(length):
-                await play.step()
+                await operations.step()
         finally:
             await other.close()
             await memory.close()

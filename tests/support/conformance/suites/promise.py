@@ -1,7 +1,7 @@
-"""What notification promises, with workers that are killed at the worst moments.
+"""Tests at-least-once delivery of mails and webhooks when a notification worker is killed.
 
-Each test has a store of its own kind, real SQLite and real PostgreSQL among them. A worker that is killed is
-one that never gets to record what it knows; the next one begins from the store alone.
+A killed worker never records its results, and the next worker starts from the store alone. A message may
+arrive twice only if an attempt was recorded with an unknown outcome.
 """
 
 from __future__ import annotations
@@ -35,8 +35,10 @@ PEOPLE = ("Ada", "Bob", "Cleo")
 
 @dataclass
 class Sink:
-    """Where mails and webhooks arrive. `dies_after` lets the other side take that many and say nothing more:
-    the worker is killed then. `answers` are given before everything is accepted."""
+    """A receiver of mails and webhooks. It returns `responses` first, and then accepts everything.
+
+    Once `dies_after` messages have arrived, it stops responding, so that the test can kill the worker.
+    """
 
     arrived: list[tuple[str, str]] = field(default_factory=list)
     dies_after: int | None = None
@@ -44,18 +46,18 @@ class Sink:
     silent: asyncio.Event = field(default_factory=asyncio.Event)
 
     async def take(self, channel: str, notice: str) -> Attempt:
-        """One message arrives as a whole; whether the answer is heard is another matter."""
-        answer = self.answers.pop(0) if self.answers else Attempt(Sent.ACCEPTED, code=200)
-        if answer.sent is not Sent.NOT_SENT:
+        """Record a message, then respond or hang."""
+        response = self.answers.pop(0) if self.answers else Attempt(Sent.ACCEPTED, code=200)
+        if response.sent is not Sent.NOT_SENT:
             self.arrived.append((channel, notice))
         if self.dies_after is not None and len(self.arrived) >= self.dies_after:
             self.silent.set()
             await asyncio.Event().wait()
-        return answer
+        return response
 
     @property
     def duplicates(self) -> int:
-        """Messages that had arrived before."""
+        """The number of repeated deliveries."""
         return len(self.arrived) - len(set(self.arrived))
 
 
@@ -67,18 +69,16 @@ class SinkMail:
 
     @property
     def name(self) -> str:
-        """It carries mail."""
         return "email"
 
     async def send(self, mail: Mail) -> Attempt:
-        """The final dot arrives."""
         return await self._sink.take("email", mail.notice)
 
     async def forget(self, notices: list[str]) -> None:
-        """It cannot."""
+        """Do nothing: delivered mail cannot be deleted."""
 
     async def close(self) -> None:
-        """Nothing is kept."""
+        """Do nothing: there is no connection."""
 
 
 class SinkPoster:
@@ -88,17 +88,16 @@ class SinkPoster:
         self._sink = sink
 
     async def post(self, post: Post) -> Attempt:
-        """The POST's body arrives."""
         assert post.secrets == ("whsec_c2VjcmV0",)
         return await self._sink.take("webhook", post.notice)
 
     async def close(self) -> None:
-        """Nothing is kept."""
+        """Do nothing: there is no connection."""
 
 
 @dataclass
 class House:
-    """A stage with an endpoint, a sink for everything, and workers that come and go."""
+    """The stores and the sink that successive workers share."""
 
     stage: Stage
     store: WholeNotices
@@ -107,7 +106,7 @@ class House:
 
     @classmethod
     async def build(cls, store: WholeNotices, endpoint: Endpoint = ENDPOINT) -> House:
-        """With an event and one endpoint, and nothing told yet."""
+        """Create an event, an endpoint and three registrations, with no notices planned yet."""
         notification_settings, sink = MemoryNotificationSettings(), Sink()
         stage = Stage(notices=store, mailbox=SinkMail(sink))
         await stage.begin()
@@ -117,16 +116,16 @@ class House:
         await notification_settings.put_endpoint(Endpoint(**{**_fields(endpoint), "organizer": organizer}))
         sealed = encrypt_secret(b"whsec_c2VjcmV0", KEY, b"n" * 12, endpoint.id, "sec_1")
         await notification_settings.add_secret(SigningSecret("sec_1", endpoint.id, Scheme.V1, sealed, 1))
-        house = cls(stage, store, notification_settings, sink)
-        at = stage.state.next_seq - 1
-        await store.record(0, 0, at, Planned())
+        scenario = cls(stage, store, notification_settings, sink)
+        position = stage.state.next_seq - 1
+        await store.record(0, 0, position, Planned())
         for name in PEOPLE:
             await stage.register(event, name)
         await stage.publish()
-        return house
+        return scenario
 
     def worker(self, **changes: Any) -> Parts:
-        """A process that knows nothing but what is stored."""
+        """Return a new worker that has only the stored state."""
         poster = SinkPoster(self.sink)
         notification_stores = NotificationStores(
             self.notification_settings, self.store, self.store, poster, KEY
@@ -134,38 +133,38 @@ class House:
         return self.stage.parts(stores=notification_stores, **changes)
 
     async def notices(self) -> list[Delivery]:
-        """All notices."""
         return await self.store.search(Wanted(), None, 1_000)
 
     async def unknown(self) -> int:
-        """Attempts whose outcome is unknown, of all notices."""
-        rows = [await self.store.attempts(each.notice.id) for each in await self.notices()]
+        """Count the attempts whose outcome is unknown."""
+        rows = [await self.store.attempts(delivery.notice.id) for delivery in await self.notices()]
         return sum(row.outcome == Sent.UNKNOWN for attempts in rows for row in attempts)
 
     async def until_over(self) -> None:
-        """Let workers go on, each for a while, until nothing is left to be done."""
+        """Run new workers until no notice is left to deliver."""
         for _ in range(60):
             self.stage.clock.ms += LEASE_MS + 1
             await self.worker().run()
             counts = await self.store.counts()
-            if not any(counts[each] for each in OPEN):
+            if not any(counts[status] for status in OPEN):
                 return
         raise AssertionError(f"still to be done: {await self.store.counts()}")
 
     async def check(self) -> None:
-        """One notice for each change, recipient and channel; each is over; each arrived, always under its own
-        id; and twice no more often than an outcome was unknown."""
-        found = await self.notices()
+        """Assert that every notice exists once and arrived, with no more duplicates than unknown attempts."""
+        stored = await self.notices()
         expected = {
             (fact.seq, channel)
             for fact in self.stage.facts
             if fact.fact.kind is FactKind.REGISTRATION_CONFIRMED
             for channel in ("email", "webhook")
         }
-        keys = Counter((each.notice.seq, each.notice.channel) for each in found)
+        keys = Counter((delivery.notice.seq, delivery.notice.channel) for delivery in stored)
         assert keys == Counter(dict.fromkeys(expected, 1))
-        assert {each.status for each in found} == {NoticeStatus.ACCEPTED}
-        assert set(self.sink.arrived) == {(each.notice.channel, each.notice.id) for each in found}
+        assert {delivery.status for delivery in stored} == {NoticeStatus.ACCEPTED}
+        assert set(self.sink.arrived) == {
+            (delivery.notice.channel, delivery.notice.id) for delivery in stored
+        }
         assert self.sink.duplicates <= await self.unknown()
 
 
@@ -174,12 +173,12 @@ def _fields(endpoint: Endpoint) -> dict[str, Any]:
 
 
 async def survivor(subject: Subject[WholeNotices]) -> WholeNotices:
-    """The store as the next process finds it; what is in memory alone outlives nothing but the worker."""
+    """Reopen a persistent store, or return an in-memory store as it is."""
     return await subject.reopen() if subject.entry.lasting else subject.it
 
 
 async def kill(worker: Parts) -> None:
-    """Nothing that it knows, and nothing that it still does, is recorded."""
+    """Cancel the worker's sends without recording their results."""
     tasks = [task for task in worker.dispatcher._sending.values() if task is not None]
     for task in tasks:
         task.cancel()
@@ -187,150 +186,149 @@ async def kill(worker: Parts) -> None:
 
 
 async def answered(worker: Parts) -> None:
-    """Let what is being sent be answered; nothing of it is recorded yet."""
+    """Wait for the worker's sends without recording their results."""
     await asyncio.gather(*(task for task in worker.dispatcher._sending.values() if task is not None))
 
 
-async def test_killed_between_claim_and_send(deliveries: Subject[WholeNotices]):
-    """What was claimed is ATTEMPTING before anything is sent; the next worker finds it there."""
-    house = await House.build(deliveries.it)
-    worker = house.worker()
+async def test_kill_between_claim_and_send_delivers_without_duplicates(deliveries: Subject[WholeNotices]):
+    scenario = await House.build(deliveries.it)
+    worker = scenario.worker()
     await worker.plan()
-    claimed = await house.store.claim(house.stage.clock.ms, 100, LEASE_MS)
+    claimed = await scenario.store.claim(scenario.stage.clock.ms, 100, LEASE_MS)
     assert len(claimed) == 6
-    house.store = house.stage.notices = await survivor(deliveries)
-    assert (await house.store.counts())[NoticeStatus.ATTEMPTING] == 6
-    await house.until_over()
-    await house.check()
-    assert (house.sink.duplicates, await house.unknown()) == (0, 6)
+    scenario.store = scenario.stage.notices = await survivor(deliveries)
+    assert (await scenario.store.counts())[NoticeStatus.ATTEMPTING] == 6
+    await scenario.until_over()
+    await scenario.check()
+    assert (scenario.sink.duplicates, await scenario.unknown()) == (0, 6)
 
 
 @pytest.mark.parametrize("dies_after", [1, 2, 4, 6])
-async def test_killed_after_transmitting(deliveries: Subject[WholeNotices], dies_after: int):
-    """After the final dot of a mail, or the last byte of a POST: what was not answered counts as unknown."""
-    house = await House.build(deliveries.it)
-    house.sink.dies_after = dies_after
-    worker = house.worker()
+async def test_kill_after_transmitting_counts_as_unknown_and_redelivers(
+    deliveries: Subject[WholeNotices], dies_after: int
+):
+    scenario = await House.build(deliveries.it)
+    scenario.sink.dies_after = dies_after
+    worker = scenario.worker()
     await worker.plan()
     await worker.dispatcher.step()
-    await house.sink.silent.wait()
+    await scenario.sink.silent.wait()
     await kill(worker)
-    house.store = house.stage.notices = await survivor(deliveries)
-    house.sink.dies_after = None
-    await house.until_over()
-    await house.check()
-    assert house.sink.duplicates >= 1, "what arrived was not recorded"
+    scenario.store = scenario.stage.notices = await survivor(deliveries)
+    scenario.sink.dies_after = None
+    await scenario.until_over()
+    await scenario.check()
+    assert scenario.sink.duplicates >= 1, "what arrived was not recorded"
 
 
-async def test_killed_before_the_answer_is_recorded(deliveries: Subject[WholeNotices]):
-    """Everything was accepted and nobody wrote it down: everything comes twice, and every one is counted."""
-    house = await House.build(deliveries.it)
-    worker = house.worker()
+async def test_kill_before_recording_responses_delivers_twice(deliveries: Subject[WholeNotices]):
+    scenario = await House.build(deliveries.it)
+    worker = scenario.worker()
     await worker.plan()
     await worker.dispatcher.step()
     await answered(worker)
-    assert len(house.sink.arrived) == 6
-    house.store = house.stage.notices = await survivor(deliveries)
-    await house.until_over()
-    await house.check()
-    assert (house.sink.duplicates, await house.unknown()) == (6, 6)
+    assert len(scenario.sink.arrived) == 6
+    scenario.store = scenario.stage.notices = await survivor(deliveries)
+    await scenario.until_over()
+    await scenario.check()
+    assert (scenario.sink.duplicates, await scenario.unknown()) == (6, 6)
 
 
-async def test_killed_while_planning(deliveries: Subject[WholeNotices], monkeypatch):
-    """Before the inbox moved, or after it did and nobody heard: never none, and never two."""
-    house = await House.build(deliveries.it)
-    worker = house.worker()
-    record = house.store.record
+async def test_lost_response_while_planning_creates_each_notice_once(
+    deliveries: Subject[WholeNotices], monkeypatch
+):
+    scenario = await House.build(deliveries.it)
+    worker = scenario.worker()
+    record = scenario.store.record
 
     async def lost(*arguments: Any) -> Any:
         await record(*arguments)
         raise Unavailable("the answer was lost")
 
-    monkeypatch.setattr(house.store, "record", lost)
+    monkeypatch.setattr(scenario.store, "record", lost)
     worker.planner.sweep()
     with suppress(Unavailable):
         while await worker.planner.step():
             pass
     monkeypatch.undo()
-    again = [house.worker(), house.worker()]
-    for each in again:
-        await each.plan()
-    await house.until_over()
-    await house.check()
-    assert house.sink.duplicates == 0
+    successors = [scenario.worker(), scenario.worker()]
+    for successor in successors:
+        await successor.plan()
+    await scenario.until_over()
+    await scenario.check()
+    assert scenario.sink.duplicates == 0
 
 
-async def test_a_worker_that_was_taken_for_dead_records_nothing(deliveries: Subject[WholeNotices]):
-    """Its lease ran out and another one went on: what it was answered is fenced, and counts as unknown."""
-    house = await House.build(deliveries.it)
-    slow = house.worker()
+async def test_results_of_a_worker_with_an_expired_lease_are_ignored(deliveries: Subject[WholeNotices]):
+    scenario = await House.build(deliveries.it)
+    slow = scenario.worker()
     await slow.plan()
     await slow.dispatcher.step()
     await answered(slow)
-    house.stage.clock.ms += LEASE_MS + 1
-    house.sink.answers = [Attempt(Sent.NOT_SENT, "answered 503", code=503)] * 6
-    await house.worker().run()
-    waiting = await house.store.search(Wanted(statuses=frozenset({NoticeStatus.PENDING})), None, 10)
+    scenario.stage.clock.ms += LEASE_MS + 1
+    scenario.sink.answers = [Attempt(Sent.NOT_SENT, "answered 503", code=503)] * 6
+    await scenario.worker().run()
+    waiting = await scenario.store.search(Wanted(statuses=frozenset({NoticeStatus.PENDING})), None, 10)
     assert len(waiting) == 6
     await slow.dispatcher.flush()
-    assert await house.store.search(Wanted(), None, 10) == waiting, "its results are of claims that are over"
-    await house.until_over()
-    await house.check()
-    assert (house.sink.duplicates, await house.unknown()) == (6, 6)
+    assert await scenario.store.search(Wanted(), None, 10) == waiting, "results of expired claims are ignored"
+    await scenario.until_over()
+    await scenario.check()
+    assert (scenario.sink.duplicates, await scenario.unknown()) == (6, 6)
 
 
-async def test_unknown_is_held_where_that_is_chosen(deliveries: Subject[WholeNotices]):
-    """With `hold` nothing comes twice: what may have arrived waits for an operator, who sends or drops it."""
-    house = await House.build(deliveries.it, Endpoint("ep_1", "org", "https://x", on_unknown=OnUnknown.HOLD))
-    house.sink.dies_after = 6
-    worker = house.worker(hold=True)
+async def test_hold_policy_leaves_unknown_outcomes_to_an_operator(deliveries: Subject[WholeNotices]):
+    scenario = await House.build(
+        deliveries.it, Endpoint("ep_1", "org", "https://x", on_unknown=OnUnknown.HOLD)
+    )
+    scenario.sink.dies_after = 6
+    worker = scenario.worker(hold=True)
     await worker.plan()
     await worker.dispatcher.step()
-    await house.sink.silent.wait()
+    await scenario.sink.silent.wait()
     await kill(worker)
-    house.sink.dies_after = None
-    house.stage.clock.ms += LEASE_MS + 1
-    await house.worker(hold=True).run()
-    held = await house.store.search(Wanted(held=True), None, 10)
+    scenario.sink.dies_after = None
+    scenario.stage.clock.ms += LEASE_MS + 1
+    await scenario.worker(hold=True).run()
+    held = await scenario.store.search(Wanted(held=True), None, 10)
     assert len(held) == 6
-    assert house.sink.duplicates == 0
+    assert scenario.sink.duplicates == 0
     organizer = held[0].notice.organizer
     webhooks = Wanted(channel="webhook")
-    await house.notification_settings.add_action(
-        AdminAction(AdminActionKind.RELEASE, organizer, house.stage.clock.ms, webhooks)
+    await scenario.notification_settings.add_action(
+        AdminAction(AdminActionKind.RELEASE, organizer, scenario.stage.clock.ms, webhooks)
     )
-    await house.notification_settings.add_action(
-        AdminAction(AdminActionKind.DROP, organizer, house.stage.clock.ms, Wanted(channel="email"))
+    await scenario.notification_settings.add_action(
+        AdminAction(AdminActionKind.DROP, organizer, scenario.stage.clock.ms, Wanted(channel="email"))
     )
-    at = await house.store.progress()
-    for action in await house.notification_settings.actions(0, 5):
-        at = await house.store.carry_out(action, at, house.stage.clock.ms)
-    await house.worker(hold=True).run()
-    counts = await house.store.counts()
+    progress = await scenario.store.progress()
+    for action in await scenario.notification_settings.actions(0, 5):
+        progress = await scenario.store.carry_out(action, progress, scenario.stage.clock.ms)
+    await scenario.worker(hold=True).run()
+    counts = await scenario.store.counts()
     assert (counts[NoticeStatus.ACCEPTED], counts[NoticeStatus.SUPPRESSED]) == (3, 3)
 
 
-async def test_attempts_end_in_a_dead_letter_that_can_be_replayed(deliveries: Subject[WholeNotices]):
-    """Refused for now, as often as the schedule says: dead, listed, and once ordered sent under its id."""
-    house = await House.build(deliveries.it)
-    house.sink.answers = [Attempt(Sent.NOT_SENT, "answered 500", code=500)] * 1_000
-    worker = house.worker()
+async def test_exhausted_retries_become_dead_letters_that_can_be_replayed(deliveries: Subject[WholeNotices]):
+    scenario = await House.build(deliveries.it)
+    scenario.sink.answers = [Attempt(Sent.NOT_SENT, "answered 500", code=500)] * 1_000
+    worker = scenario.worker()
     await worker.plan()
     for _ in range(300):
-        house.stage.clock.ms += 3_600_000
+        scenario.stage.clock.ms += 3_600_000
         await worker.dispatch()
-        counts = await house.store.counts()
+        counts = await scenario.store.counts()
         if counts[NoticeStatus.DEAD] == 6:
             break
-    dead = await house.store.search(Wanted(statuses=frozenset({NoticeStatus.DEAD})), None, 10)
-    most = {"email": limits.MAIL_ATTEMPTS_MAX, "webhook": limits.WEBHOOK_ATTEMPTS_MAX}
-    assert {(each.notice.channel, each.attempts) for each in dead} == set(most.items())
-    house.sink.answers = []
-    house.sink.arrived.clear()
+    dead = await scenario.store.search(Wanted(statuses=frozenset({NoticeStatus.DEAD})), None, 10)
+    attempts_max = {"email": limits.MAIL_ATTEMPTS_MAX, "webhook": limits.WEBHOOK_ATTEMPTS_MAX}
+    assert {(delivery.notice.channel, delivery.attempts) for delivery in dead} == set(attempts_max.items())
+    scenario.sink.answers = []
+    scenario.sink.arrived.clear()
     action = AdminAction(
-        AdminActionKind.REPLAY, dead[0].notice.organizer, house.stage.clock.ms, Wanted(), seq=1
+        AdminActionKind.REPLAY, dead[0].notice.organizer, scenario.stage.clock.ms, Wanted(), seq=1
     )
-    await house.store.carry_out(action, await house.store.progress(), house.stage.clock.ms)
-    house.stage.clock.ms += 3_600_000
-    await house.worker().run()
-    await house.check()
+    await scenario.store.carry_out(action, await scenario.store.progress(), scenario.stage.clock.ms)
+    scenario.stage.clock.ms += 3_600_000
+    await scenario.worker().run()
+    await scenario.check()

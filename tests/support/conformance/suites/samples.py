@@ -1,4 +1,7 @@
-"""Samples of the ledger are equal on SQLite and PostgreSQL, and both reveal planted violations."""
+"""Tests the invariant checker and the ledger samples that it reads, on SQLite and PostgreSQL.
+
+Violations are planted with raw SQL.
+"""
 
 from __future__ import annotations
 
@@ -44,7 +47,7 @@ Plant = Callable[[str], Awaitable[None]]
 
 @dataclass
 class Looked:
-    """A ledger, looks into it, and a way to write what no service would."""
+    """A ledger, its sample reader, and `plant`, which runs SQL that bypasses constraints."""
 
     ledger: Any
     samples: Samples
@@ -57,15 +60,15 @@ class Looked:
         return Checker(self.samples, self.ledger, self.notices, SystemClock(), self.metrics, 1)
 
     def violations(self) -> dict[str, float]:
-        """What was counted, by invariant."""
+        """Return the number of violations by invariant."""
         page = self.metrics.page()[0].decode().splitlines()
-        found = [line.split() for line in page if line.startswith("veltrix_invariant_violations_total{")]
-        return {name.split('"')[1]: float(value) for name, value in found if float(value)}
+        counters = [line.split() for line in page if line.startswith("veltrix_invariant_violations_total{")]
+        return {name.split('"')[1]: float(value) for name, value in counters if float(value)}
 
 
 @pytest.fixture(params=["sqlite", "postgres"])
 async def looked(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterator[Looked]:
-    """Both adapters, each on an empty ledger."""
+    """An empty ledger on SQLite or PostgreSQL."""
     if request.param == "sqlite":
         ledger = await SqliteLedger.open(tmp_path / "ledger.db")
         samples = await SqliteSamples.open(tmp_path / "ledger.db")
@@ -91,7 +94,7 @@ async def looked(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterato
             await other.execute("SET search_path = ledger")
             await other.execute("ALTER TABLE pools DROP CONSTRAINT never_oversold")
             await other.execute(statement)
-            # As it was, for what comes after; what stands there is not looked at again.
+            # Restore the constraint for later tests, without validating existing rows.
             await other.execute(
                 "ALTER TABLE pools ADD CONSTRAINT never_oversold "
                 "CHECK (taken >= 0 AND taken <= ceiling) NOT VALID"
@@ -106,15 +109,15 @@ async def looked(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterato
 
 
 async def sold(looked: Looked, rules: int = limits.NEWEST_RULES) -> tuple[CommandGateway, str]:
-    """An event in which some came, one of them with two seats, and one cancelled."""
-    at = await gateway(looked.ledger)
-    await at.decide(at.ask(AdoptRules(rules)))
-    event = await at.create(event_spec(10))
-    await at.decide(*(at.register(event) for _ in range(3)), at.register(event, None, "std", "std"))
-    gone = await at.registered(event)
-    await at.decide(at.ask(Cancel(gone.id, None), event))
-    await looked.ledger.relayed(0, at.term, at.state.next_seq - 1)
-    return at, event
+    """Create an event with five sold tickets and one cancellation."""
+    owner = await gateway(looked.ledger)
+    await owner.decide(owner.ask(AdoptRules(rules)))
+    event = await owner.create(event_spec(10))
+    await owner.decide(*(owner.register(event) for _ in range(3)), owner.register(event, None, "std", "std"))
+    cancelled = await owner.registered(event)
+    await owner.decide(owner.ask(Cancel(cancelled.id, None), event))
+    await looked.ledger.relayed(0, owner.term, owner.state.next_seq - 1)
+    return owner, event
 
 
 def notices_of(numbered: NumberedFact) -> list[Notice]:
@@ -127,60 +130,57 @@ def notices_of(numbered: NumberedFact) -> list[Notice]:
             fact.event,
             numbered.partition,
             numbered.seq,
-            each.kind.value,
-            each.registration.id,
-            each.recipient or "",
+            addressee.kind.value,
+            addressee.registration.id,
+            addressee.recipient or "",
             "email",
-            each.key_id,
+            addressee.key_id,
             numbered.log_time_ms,
         )
-        for each in addressees(fact)
+        for addressee in addressees(fact)
     ]
 
 
 async def planned(looked: Looked, *, but_for: int = -1) -> None:
-    """Record the notices of all facts, as the planner does; but not of the fact `but_for`."""
+    """Record the notices of all facts except number `but_for`, as the planner does."""
     head = await looked.ledger.head(0)
     facts = await looked.ledger.facts(0, 0, 100)
-    made = [notice for fact in facts if fact.seq != but_for for notice in notices_of(fact)]
-    await looked.notices.record(0, 0, head.next_seq - 1, Planned(notices=made))
+    notices = [notice for fact in facts if fact.seq != but_for for notice in notices_of(fact)]
+    await looked.notices.record(0, 0, head.next_seq - 1, Planned(notices=notices))
 
 
-async def test_a_look_shows_what_was_decided(looked: Looked) -> None:
-    """Pools, seats by category, and runs of numbers are those of the ledger; what is not there is None."""
+async def test_samples_match_the_ledgers_pools_tickets_and_offsets(looked: Looked) -> None:
     assert await looked.samples.decisions(0, 10) is None
     assert await looked.samples.facts(0, 10) is None
     assert await looked.samples.balance("evt_none") is None
-    at, event = await sold(looked)
+    owner, event = await sold(looked)
     assert await looked.samples.events("", 10) == [event]
     assert await looked.samples.events(event, 10) == []
     balance = await looked.samples.balance(event)
     assert balance is not None
     assert {pool: numbers.taken for pool, numbers in balance.pools.items()} == {"main": 5}
     assert dict(balance.seats) == {"std": 5}
-    offset, seq = at.state.next_offset, at.state.next_seq
+    offset, seq = owner.state.next_offset, owner.state.next_seq
     assert await looked.samples.decisions(0, 1_000) == Run(offset, 0, offset - 1, offset)
     assert await looked.samples.decisions(0, 2) == Run(2, offset - 2, offset - 1, offset)
     assert await looked.samples.facts(0, 1_000) == Run(seq - 1, 1, seq - 1, seq)
 
 
-async def test_addons_that_wait_take_no_place(looked: Looked) -> None:
-    """They are not among the seats, so pools and seats balance."""
-    at = await ticketing(looked.ledger)
-    event = await at.create(conference())
+async def test_waitlisted_addons_do_not_count_as_taken_seats(looked: Looked) -> None:
+    owner = await ticketing(looked.ledger)
+    event = await owner.create(conference())
     for _ in range(4):
-        await registered(at, event, "workshop", "dinner")
+        await registered(owner, event, "workshop", "dinner")
     balance = await looked.samples.balance(event)
     assert balance is not None
     assert dict(balance.seats) == {"std": 3, "workshop": 1, "dinner": 2}
-    await looked.ledger.relayed(0, at.term, at.state.next_seq - 1)
+    await looked.ledger.relayed(0, owner.term, owner.state.next_seq - 1)
     await planned(looked)
     await looked.checker().round()
     assert looked.violations() == {}
 
 
-async def test_what_is_sound_is_found_sound(looked: Looked) -> None:
-    """Rounds over a ledger as the services write it count every invariant and find nothing."""
+async def test_consistent_ledger_passes_every_invariant(looked: Looked) -> None:
     await sold(looked)
     await planned(looked)
     checker = looked.checker()
@@ -206,8 +206,9 @@ async def test_what_is_sound_is_found_sound(looked: Looked) -> None:
         ("terms_grow", "UPDATE partitions SET next_offset = next_offset - 1"),
     ],
 )
-async def test_a_planted_violation_is_found(looked: Looked, invariant: str, statement: str) -> None:
-    """What a defect or a hand could do to the ledger is counted by its invariant, and said once."""
+async def test_planted_violation_is_counted_and_logged_once(
+    looked: Looked, invariant: str, statement: str
+) -> None:
     await sold(looked)
     await planned(looked)
     checker = looked.checker()
@@ -218,33 +219,31 @@ async def test_a_planted_violation_is_found(looked: Looked, invariant: str, stat
         await checker.round()
         await checker.round()
     assert invariant in looked.violations()
-    said = [line for line in lines if line["message"] == "invariant_violated"]
-    assert [line["invariant"] for line in said].count(invariant) == 1
-    assert all(line["level"] == "error" and line["found"] for line in said)
+    logged = [line for line in lines if line["message"] == "invariant_violated"]
+    assert [line["invariant"] for line in logged].count(invariant) == 1
+    assert all(line["level"] == "error" and line["found"] for line in logged)
 
 
-async def test_a_fact_without_its_notice_is_found(looked: Looked) -> None:
-    """An inbox that is past a fact of which nobody was to be told, although somebody should be."""
-    at, _ = await sold(looked)
-    await planned(looked, but_for=at.state.next_seq - 1)
+async def test_fact_without_its_notice_is_a_violation(looked: Looked) -> None:
+    owner, _ = await sold(looked)
+    await planned(looked, but_for=owner.state.next_seq - 1)
     with captured() as lines:
         await looked.checker().round()
     assert looked.violations() == {"decisions_have_notices": 1.0}
-    [said] = [line for line in lines if line["message"] == "invariant_violated"]
-    assert said["found"] == f"fact {at.state.next_seq - 1} has no notice"
+    [logged] = [line for line in lines if line["message"] == "invariant_violated"]
+    assert logged["found"] == f"fact {owner.state.next_seq - 1} has no notice"
 
 
-async def test_an_earlier_release_may_have_told_nobody(looked: Looked) -> None:
-    """After an update, no alert comes for a fact that has a notice only since this release."""
-    at, _ = await sold(looked, limits.NEWEST_RULES - 1)
-    await planned(looked, but_for=at.state.next_seq - 1)
-    await at.decide(at.ask(AdoptRules(limits.NEWEST_RULES)))
+async def test_missing_notice_under_older_rules_is_not_a_violation(looked: Looked) -> None:
+    """An earlier release may not have sent a notice for that kind of fact."""
+    owner, _ = await sold(looked, limits.NEWEST_RULES - 1)
+    await planned(looked, but_for=owner.state.next_seq - 1)
+    await owner.decide(owner.ask(AdoptRules(limits.NEWEST_RULES)))
     await looked.checker().round()
     assert looked.violations() == {}
 
 
-async def test_a_closed_ledger_is_unavailable(looked: Looked) -> None:
-    """Who looks after the end is told so."""
+async def test_closed_sample_reader_raises_unavailable(looked: Looked) -> None:
     close = getattr(looked.samples, "close", None)
     if close is None:
         await looked.samples._postgres.close()  # type: ignore[attr-defined] # PostgreSQL's own pool
@@ -254,8 +253,8 @@ async def test_a_closed_ledger_is_unavailable(looked: Looked) -> None:
         await looked.samples.events("", 1)
 
 
-async def test_closing_waits_for_a_look_that_was_given_up(tmp_path: Path) -> None:
-    """SQLite: a look whose caller was cancelled still runs; its connection must not close meanwhile."""
+async def test_closing_sqlite_samples_waits_for_a_cancelled_read(tmp_path: Path) -> None:
+    """The cancelled read keeps running in its thread, and still needs the connection."""
     ledger = await SqliteLedger.open(tmp_path / "ledger.db")
     samples = await SqliteSamples.open(tmp_path / "ledger.db")
     begun, may_end, ended = threading.Event(), threading.Event(), threading.Event()
@@ -279,27 +278,25 @@ async def test_closing_waits_for_a_look_that_was_given_up(tmp_path: Path) -> Non
     await ledger.close()
 
 
-async def test_one_checks_at_a_time(looked: Looked) -> None:
-    """A second checker waits until the first gives up, or is gone."""
+async def test_second_checker_waits_until_the_first_stops(looked: Looked) -> None:
     running = asyncio.Event()
 
     class Signals(Metrics):
-        """Says when it is active."""
+        """Metrics that signal when the checker becomes active."""
 
         def checker_active(self, active: bool) -> None:
-            """Whether it runs."""
             if active:
                 running.set()
 
     cluster = MemoryCluster()
-    others = [MemoryCoordinator(cluster), MemoryCoordinator(cluster)]
+    coordinators = [MemoryCoordinator(cluster), MemoryCoordinator(cluster)]
     first = looked.checker()
     second = Checker(looked.samples, looked.ledger, looked.notices, SystemClock(), Signals(), 1)
-    tasks = [asyncio.create_task(first.run(others[0]))]
+    tasks = [asyncio.create_task(first.run(coordinators[0]))]
     await asyncio.sleep(0)
-    tasks.append(asyncio.create_task(second.run(others[1])))
+    tasks.append(asyncio.create_task(second.run(coordinators[1])))
     await asyncio.sleep(0)
-    assert cluster.owners["checker"].owner == others[0].member
+    assert cluster.owners["checker"].owner == coordinators[0].member
     assert not running.is_set()
     tasks[0].cancel()
     await asyncio.wait_for(running.wait(), 10)
@@ -308,8 +305,10 @@ async def test_one_checks_at_a_time(looked: Looked) -> None:
     await asyncio.gather(*tasks, return_exceptions=True)
 
 
-async def test_a_large_event_is_counted_seldom(looked: Looked, monkeypatch: pytest.MonkeyPatch) -> None:
-    """So that the cost does not grow with events: after many seats were counted, the next rounds rest."""
+async def test_checker_pauses_after_counting_many_tickets(
+    looked: Looked, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """The pause keeps the checker's load independent of the size of events."""
     await sold(looked)
     monkeypatch.setattr(limits, "CHECK_SEATS_PER_S", 0.01)
     checker, clock = looked.checker(), ManualClock()

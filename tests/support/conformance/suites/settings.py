@@ -17,15 +17,15 @@ FIRST = SettingsDocument(
 )
 
 
-async def test_nothing_is_set_at_first(cluster_settings: Subject[ClusterSettings]):
-    """Version 0 stands, without values and without history."""
+async def test_cluster_settings_are_initially_empty(cluster_settings: Subject[ClusterSettings]):
     assert await cluster_settings.it.get() == SettingsDocument()
     assert await cluster_settings.it.history() == []
     assert await cluster_settings.it.version(1) is None
 
 
-async def test_what_is_set_stands_for_everyone(cluster_settings: Subject[ClusterSettings]):
-    """A document comes back as it was given, elsewhere too, and is in the history."""
+async def test_saved_settings_are_visible_to_other_processes_and_in_history(
+    cluster_settings: Subject[ClusterSettings],
+):
     other = await cluster_settings.another()
     await cluster_settings.it.set(FIRST)
     assert await other.get() == FIRST
@@ -36,24 +36,24 @@ async def test_what_is_set_stands_for_everyone(cluster_settings: Subject[Cluster
     assert await other.version(1) == FIRST
 
 
-async def test_of_two_changes_of_one_version_one_is_refused(cluster_settings: Subject[ClusterSettings]):
-    """Whoever did not see what stands changes nothing."""
+async def test_only_one_update_to_the_next_settings_version_succeeds(
+    cluster_settings: Subject[ClusterSettings],
+):
     await cluster_settings.it.set(FIRST)
     for version in (0, 1, 3):
         with pytest.raises(Rejected, match="current version is 1"):
             await cluster_settings.it.set(replace(FIRST, version=version))
     assert await cluster_settings.it.get() == FIRST
     second = [SettingsDocument(2, {"log.undecided_max": 1_000 + number}) for number in range(8)]
-    done = await asyncio.gather(
+    results = await asyncio.gather(
         *(cluster_settings.it.set(document) for document in second), return_exceptions=True
     )
-    assert sum(result is None for result in done) == 1
-    assert all(result is None or isinstance(result, Rejected) for result in done)
-    assert await cluster_settings.it.get() == second[done.index(None)]
+    assert sum(result is None for result in results) == 1
+    assert all(result is None or isinstance(result, Rejected) for result in results)
+    assert await cluster_settings.it.get() == second[results.index(None)]
 
 
-async def test_changes_are_followed(cluster_settings: Subject[ClusterSettings]):
-    """A watch tells what stands, then what stands after it, within two seconds; closing ends it."""
+async def test_watch_yields_each_settings_version_until_closed(cluster_settings: Subject[ClusterSettings]):
     other = await cluster_settings.another()
     watch = other.watch()
     assert await anext(watch) == SettingsDocument()
@@ -69,10 +69,9 @@ async def test_changes_are_followed(cluster_settings: Subject[ClusterSettings]):
         await ending
 
 
-async def test_history_is_bounded(
+async def test_settings_history_keeps_only_the_newest_versions(
     cluster_settings: Subject[ClusterSettings], monkeypatch: pytest.MonkeyPatch
 ):
-    """Only the newest versions are kept."""
     monkeypatch.setattr(limits, "SETTINGS_HISTORY_MAX", 3)
     for version in range(1, 6):
         await cluster_settings.it.set(replace(FIRST, version=version))

@@ -1,4 +1,4 @@
-"""The ledger stores the taken spots, and refuses two tickets on one."""
+"""Tests that the ledger stores reserved seats (stored as `spot`), and rejects two tickets on one seat."""
 
 from __future__ import annotations
 
@@ -17,18 +17,17 @@ from veltrix.ports.errors import Fenced, Rejected
 
 
 async def _theatre(ledger: WholeLedger) -> tuple[CommandGateway, str]:
-    at = await gateway(ledger)
-    await at.decide(at.ask(AdoptRules(NEWEST_RULES)))
-    return at, await at.create(event_spec(4, hall="[main]\nA-B: 1-2"))
+    owner = await gateway(ledger)
+    await owner.decide(owner.ask(AdoptRules(NEWEST_RULES)))
+    return owner, await owner.create(event_spec(4, hall="[main]\nA-B: 1-2"))
 
 
-async def test_spots_change_hands_within_a_batch(ledger: Subject[WholeLedger]):
-    """Queries, the audit's rows and a new owner all see the result."""
-    at, event = await _theatre(ledger.it)
-    first = await registered(at, event, tickets=2)
-    await at.decide(at.ask(ChangeSpots(first.id, (1, 2), ("/A/2", "/A/1")), event))
+async def test_seats_can_be_swapped_or_resold_within_a_batch(ledger: Subject[WholeLedger]):
+    owner, event = await _theatre(ledger.it)
+    first = await registered(owner, event, tickets=2)
+    await owner.decide(owner.ask(ChangeSpots(first.id, (1, 2), ("/A/2", "/A/1")), event))
     assert await ledger.it.taken_spots(event) == {"/A/1": 2, "/A/2": 1}
-    await at.decide(at.ask(Cancel(first.id), event), with_guest(at, event, "anna", "gina"))
+    await owner.decide(owner.ask(Cancel(first.id), event), with_guest(owner, event, "anna", "gina"))
     stored = [row async for table, row in ledger.it.rows() if table == "spots"]
     assert stored == [(event, "/A/1", 3), (event, "/A/2", 4)]
     state = (await ledger.it.load(0, Needs(events={event}))).events[event]
@@ -36,19 +35,19 @@ async def test_spots_change_hands_within_a_batch(ledger: Subject[WholeLedger]):
     assert state.taken_spots == {"/A/1", "/A/2"}
 
 
-async def test_a_spot_is_given_once(ledger: Subject[WholeLedger]):
-    """Whether its other ticket is stored, or in the same batch. A fenced owner learns that first."""
-    at, event = await _theatre(ledger.it)
-    first = await registered(at, event)
+async def test_batch_that_assigns_a_seat_twice_is_rejected(ledger: Subject[WholeLedger]):
+    """Fencing is checked first, so a stale batch raises `Fenced` instead."""
+    owner, event = await _theatre(ledger.it)
+    first = await registered(owner, event)
     before = await rows(ledger.it)
-    changes = await at.prepare(at.register(event), at.register(event))
-    one, two = changes.registrations
-    for other in first, one:
-        twice = replace(two, seats=(replace(two.seats[0], spot=other.seats[0].spot),))
-        wrong = replace(changes, registrations=[one, twice])
+    changes = await owner.prepare(owner.register(event), owner.register(event))
+    second, third = changes.registrations
+    for other in first, second:
+        double_booked = replace(third, seats=(replace(third.seats[0], spot=other.seats[0].spot),))
+        invalid = replace(changes, registrations=[second, double_booked])
         with pytest.raises(Rejected, match="spot"):
-            await ledger.it.commit(wrong)
+            await ledger.it.commit(invalid)
         assert await rows(ledger.it) == before
     await ledger.it.commit(changes)
     with pytest.raises(Fenced):
-        await ledger.it.commit(wrong)
+        await ledger.it.commit(invalid)

@@ -1,6 +1,6 @@
-"""Writes what a released version's platform shows of events, people and documents into the file $1.
+"""Writes a JSON snapshot of a platform's events, registrations and tickets to the file in argv[1].
 
-It runs on port 8080 with the data of the previous release, as `tests/released` keeps them.
+The platform must run on port 8080 with the previous release's recorded data from `tests/released`.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ SHOWN = ("/v1/events", "/v1/registrations", "/v1/members", "/v1/website", "/v1/b
 CHANGES_BY_ITSELF = re.compile(
     r"/(history|messages|doors|stream|report|answer-list)\b|/refund-files/|^/v1/registrations/[^/]+/export"
 )
-"""Mails go out, links end, the log grows; reports, refund files and a person's export state the time."""
+"""Paths whose responses change without any request, through background work or timestamps."""
 BY_LINK = re.compile(r"/v1/registrations/(r1[^/?]+)")
 
 
@@ -32,33 +32,33 @@ def connect(**headers: str) -> httpx.AsyncClient:
 
 
 async def shown() -> list[list[Any]]:
-    """Who saw what where."""
+    """Return the user, path and response of each recorded request."""
     questions = [
-        Question(*asked, [])
-        for asked in PREVIOUS_RELEASE.answers("embedded")
-        if asked.path.startswith(SHOWN) and not CHANGES_BY_ITSELF.search(asked.path)
+        Question(*request, [])
+        for request in PREVIOUS_RELEASE.answers("embedded")
+        if request.path.startswith(SHOWN) and not CHANGES_BY_ITSELF.search(request.path)
     ]
-    answers = await answers_to(connect, PREVIOUS_RELEASE.users("embedded"), questions)
-    for answer in answers.values():
-        if isinstance(answer, dict):
-            answer.pop("as_of", None)  # the position in the log, which grows without any request
-    found = [[*asked, answer] for asked, answer in answers.items()]
+    responses = await answers_to(connect, PREVIOUS_RELEASE.users("embedded"), questions)
+    for response in responses.values():
+        if isinstance(response, dict):
+            response.pop("as_of", None)  # the position in the log, which grows without any request
+    snapshot = [[*request, response] for request, response in responses.items()]
     links = [match[1] for question in questions if (match := BY_LINK.fullmatch(question.path))]
     async with connect() as public:
         for link in links:
             file = await public.get(f"/r/{link}/tickets.pdf")
             pages = pypdfium2.PdfDocument(file.content) if file.is_success else ()
             texts = [page.get_textpage().get_text_range().split() for page in pages]
-            found.append(["", f"/r/{link}/tickets.pdf", {"status": file.status_code, "pages": texts}])
-    return found
+            snapshot.append(["", f"/r/{link}/tickets.pdf", {"status": file.status_code, "pages": texts}])
+    return snapshot
 
 
 async def settled() -> list[list[Any]]:
-    """What is shown once all that was due has happened."""
+    """Take snapshots until two in a row are equal, and return the last."""
     before: list[list[Any]] = []
-    while (now := await shown()) != before:
-        before = now
-    return now
+    while (current := await shown()) != before:
+        before = current
+    return current
 
 
 Path(sys.argv[1]).write_text(json.dumps(asyncio.run(settled())), encoding="utf-8")

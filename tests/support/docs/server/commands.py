@@ -1,4 +1,4 @@
-"""The commands of docs/operators/index.md."""
+"""Extracts the shell commands for a server from the operators' manual."""
 
 import re
 
@@ -6,11 +6,11 @@ from tests.support.docs import pages
 
 
 def commands(name, new, chapter=""):
-    """The blocks of commands in a chapter of a page, or in all of it, for the package `new`."""
+    """Return a page's `sh server` blocks, from `chapter` on, with `NEW` set to the package `new`."""
     text = pages.read(pages.DOCS / name)
     text = text[text.index(f"\n## {chapter}") :] if chapter else text
     return [
-        re.sub(r"^NEW=.*$", f"NEW={new}", each.text, flags=re.MULTILINE)
-        for each in pages.blocks(text)
-        if each.info == ("sh", "server")
+        re.sub(r"^NEW=.*$", f"NEW={new}", block.text, flags=re.MULTILINE)
+        for block in pages.blocks(text)
+        if block.info == ("sh", "server")
     ]

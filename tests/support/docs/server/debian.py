@@ -15,7 +15,7 @@ PACKAGES = "ca-certificates,curl,dbus,openssl,python3-aiosmtpd,systemd-sysv"
 PASSED_ON = (
     "etc/ssl/certs/ca-certificates.crt",
     "etc/pip.conf",
-)  # where packages come from is up to the machine
+)  # use the host's package sources
 TYPED = """
 [Service]
 Type=oneshot
@@ -29,54 +29,54 @@ WantedBy=multi-user.target
 
 
 @contextmanager
-def debian(made: Path) -> Iterator[Path]:
-    """A new Debian in this directory, where root's home is `root`."""
+def debian(system: Path) -> Iterator[Path]:
+    """Install Debian into the given directory, and delete it after the block."""
     missing = [tool for tool in NEEDED if shutil.which(tool) is None]
     if missing or os.geteuid() != 0:
         unavailable(f"a Debian with systemd: that needs root, and {' and '.join(missing) or 'has all tools'}")
-    made.mkdir()
-    made.chmod(0o755)  # it is the root directory of all users
+    system.mkdir()
+    system.chmod(0o755)  # it is the root directory of all users
     try:
-        run("debootstrap", f"--include={PACKAGES}", "bookworm", str(made))
+        run("debootstrap", f"--include={PACKAGES}", "bookworm", str(system))
         for file in PASSED_ON:
             if Path("/", file).exists():
-                shutil.copyfile(Path("/", file), made / file)
-        yield made
+                shutil.copyfile(Path("/", file), system / file)
+        yield system
     finally:
-        shutil.rmtree(made, ignore_errors=True)
+        shutil.rmtree(system, ignore_errors=True)
 
 
 def install(system: Path, commands: str) -> None:
-    """Run commands before the machine starts, with the network of this one."""
+    """Run commands in a chroot before the first boot, using the host's network."""
     (system / "root" / "install.sh").write_text(f"cd /root\n{commands}")
-    given = [
+    environment = [
         "DEBIAN_FRONTEND=noninteractive",
         "HOME=/root",
         "LANG=C.UTF-8",
         "PATH=/usr/sbin:/usr/bin:/sbin:/bin",
     ]
-    given.append(f"PIP_CERT=/{PASSED_ON[0]}")
-    apart = ["unshare", "--mount", "--pid", "--fork", "--kill-child", f"--mount-proc={system}/proc"]
-    run(*apart, "chroot", str(system), "env", "-i", *given, "bash", "-eux", "/root/install.sh")
+    environment.append(f"PIP_CERT=/{PASSED_ON[0]}")
+    unshare = ["unshare", "--mount", "--pid", "--fork", "--kill-child", f"--mount-proc={system}/proc"]
+    run(*unshare, "chroot", str(system), "env", "-i", *environment, "bash", "-eux", "/root/install.sh")
 
 
 def start(system: Path, commands: str) -> str:
-    """Start the machine, which reaches nobody else, and run commands there; what they print."""
+    """Boot the system without a network, run the commands, and return their output."""
     (system / "root" / "commands.sh").write_text(commands)
     units = system / "etc" / "systemd" / "system"
     (units / "typed.service").write_text(TYPED)
     (units / "multi-user.target.wants" / "typed.service").symlink_to("../typed.service")
-    alone = ["--private-network", "--resolv-conf=off", "--register=no", "--keep-unit", "--console=pipe"]
-    command = ["systemd-nspawn", "--quiet", f"--directory={system}", *alone, "--boot"]
-    done = subprocess.run(
+    isolation = ["--private-network", "--resolv-conf=off", "--register=no", "--keep-unit", "--console=pipe"]
+    command = ["systemd-nspawn", "--quiet", f"--directory={system}", *isolation, "--boot"]
+    result = subprocess.run(
         command, stdin=subprocess.DEVNULL, capture_output=True, text=True, check=False, errors="replace"
     )
-    said = (system / "root" / "said").read_text() if (system / "root" / "said").exists() else ""
-    assert done.returncode == 0, said + done.stdout[-4000:] + done.stderr
-    return said
+    output = (system / "root" / "said").read_text() if (system / "root" / "said").exists() else ""
+    assert result.returncode == 0, output + result.stdout[-4000:] + result.stderr
+    return output
 
 
 def run(*command: str) -> None:
-    """Run a command to its end."""
-    done = subprocess.run(command, capture_output=True, text=True, check=False)
-    assert done.returncode == 0, done.stdout[-6000:] + done.stderr[-6000:]
+    """Run a command and assert that it succeeds."""
+    result = subprocess.run(command, capture_output=True, text=True, check=False)
+    assert result.returncode == 0, result.stdout[-6000:] + result.stderr[-6000:]

@@ -11,11 +11,11 @@ from tests.support.paths import ROOT
 
 HERE = Path(__file__).parent
 LIBRARIES = "/opt/libraries"
-"""What Veltrix needs, on the machine. Veltrix itself is not there, or pip would take it for installed."""
+"""The location of the dependencies. It excludes Veltrix, which pip would otherwise consider installed."""
 
 
 def needs_root() -> None:
-    """Skip the test where this cannot be tried."""
+    """Skip the test unless it runs as root on Debian or Ubuntu."""
     if os.geteuid() != 0 or shutil.which("unshare") is None or not Path("/etc/debian_version").exists():
         unavailable("the commands of docs/operators/index.md: only root on Debian or Ubuntu can try them")
 
@@ -30,16 +30,16 @@ def build_wheel(source: Path, folder: Path) -> Path:
 
 
 def run_as_root(folder: Path, commands: str, **variables: str) -> str:
-    """What the commands print. They begin in `folder`, where packages are; its `machine` has the disk.
+    """Run commands in `folder` and return their output. `folder/machine` holds the machine's disk.
 
-    Dependencies are those of this checkout. `$TOOLS/python-with-tests` is a Python that knows the tests.
+    Dependencies come from this checkout. `$TOOLS/python-with-tests` is a Python that can import the tests.
     """
     site = Path(next(path for path in sys.path if path.endswith("site-packages")))
     links = folder / "machine" / LIBRARIES.lstrip("/")
     links.mkdir(parents=True)
-    for each in site.iterdir():
-        if "veltrix" not in each.name:
-            (links / each.name).symlink_to(each)
+    for package in site.iterdir():
+        if "veltrix" not in package.name:
+            (links / package.name).symlink_to(package)
     python = folder / "python-with-tests"
     python.write_text(f'#!/bin/sh\nPYTHONPATH={ROOT}:{ROOT}/src:{LIBRARIES} exec {sys.executable} "$@"\n')
     python.chmod(0o755)
@@ -53,8 +53,8 @@ def run_as_root(folder: Path, commands: str, **variables: str) -> str:
         "PIP_NO_INDEX": "1",
         "PIP_ROOT_USER_ACTION": "ignore",
     } | variables
-    apart = ["unshare", "--mount", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"]
-    command = [*apart, "bash", str(HERE / "machine.sh"), str(folder / "machine"), str(script)]
-    done = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
-    assert done.returncode == 0, done.stdout + done.stderr
-    return done.stdout
+    unshare = ["unshare", "--mount", "--net", "--pid", "--fork", "--kill-child", "--mount-proc"]
+    command = [*unshare, "bash", str(HERE / "machine.sh"), str(folder / "machine"), str(script)]
+    result = subprocess.run(command, env=environment, capture_output=True, text=True, check=False)
+    assert result.returncode == 0, result.stdout + result.stderr
+    return result.stdout

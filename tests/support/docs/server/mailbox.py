@@ -1,4 +1,4 @@
-"""A mail server on port 2525 that asks for a login, until it is killed."""
+"""A script that runs an SMTP server with required authentication on port 2525."""
 
 import time
 
@@ -6,16 +6,15 @@ from aiosmtpd.controller import Controller
 from aiosmtpd.smtp import AuthResult, LoginPassword
 
 
-def login(server, session, envelope, mechanism, given):
-    """Accepts the user of the test."""
-    return AuthResult(success=given == LoginPassword(b"me", b"s3cret"))
+def login(server, session, envelope, mechanism, credentials):
+    """Accept only the test's username and password."""
+    return AuthResult(success=credentials == LoginPassword(b"me", b"s3cret"))
 
 
 class Mailbox:
-    """Accepts everything."""
+    """An aiosmtpd handler that accepts and discards every mail."""
 
     async def handle_DATA(self, server, session, envelope):  # noqa: N802 - aiosmtpd looks for this name
-        """A mail."""
         return "250 OK"
 
 

@@ -1,5 +1,7 @@
 #!/usr/bin/python3
-"""Starts and stops what the units in /etc/systemd/system say, as their user and with their variables."""
+"""A minimal systemctl replacement that runs the units in /etc/systemd/system with their user and
+variables.
+"""
 
 import os
 import shlex
@@ -15,17 +17,21 @@ LOG = Path(__file__).parents[1] / "log"
 
 
 def start(name):
-    """Run its command: to its end, or until it is stopped."""
+    """Start a unit. Wait for a oneshot unit to exit, and for any other to log that it is serving."""
     lines = (UNITS / f"{name}.service").read_text().splitlines()
     unit = dict(line.split("=", 1) for line in lines if "=" in line and not line.startswith("#"))
     user = unit["User"]
     state = Path("/var/lib") / unit.get("StateDirectory", "veltrix")
     state.mkdir(mode=0o700, exist_ok=True)
     if state.owner() != user:  # then systemd changes the owner of everything in it
-        for each in (state, *state.rglob("*")):
-            shutil.chown(each, user, user)
-    own = dict(each.split("=", 1) for each in shlex.split(unit.get("Environment", "")))
-    environment = {"PATH": "/usr/bin:/bin", "HOME": str(state), "PYTHONPATH": os.environ["PYTHONPATH"]} | own
+        for path in (state, *state.rglob("*")):
+            shutil.chown(path, user, user)
+    extra = dict(assignment.split("=", 1) for assignment in shlex.split(unit.get("Environment", "")))
+    environment = {
+        "PATH": "/usr/bin:/bin",
+        "HOME": str(state),
+        "PYTHONPATH": os.environ["PYTHONPATH"],
+    } | extra
     command = ["/usr/sbin/runuser", "-u", user, "--", *shlex.split(unit["ExecStart"])]
     with (LOG / name).open("ab") as log:
         process = subprocess.Popen(command, env=environment, cwd="/", stdout=log, stderr=log)
@@ -36,7 +42,7 @@ def start(name):
 
 
 def wait_for(log, text, process):
-    """Until the log has it."""
+    """Wait until the log contains `text`, or exit if the process dies first."""
     while text not in log.read_bytes():
         if process.poll() is not None:
             sys.exit(f"{log.name} ended:\n{log.read_text()}")
@@ -44,7 +50,7 @@ def wait_for(log, text, process):
 
 
 def stop(name):
-    """End it, and wait until it has ended."""
+    """Terminate a unit's process and wait for it to exit."""
     process = int((LOG / f"{name}.pid").read_text())
     os.kill(process, signal.SIGTERM)
     while Path(f"/proc/{process}/cmdline").exists() and Path(f"/proc/{process}/cmdline").read_bytes():

@@ -1,7 +1,7 @@
-"""Makes the time of day wrong in a Python process, by as many seconds as a file says.
+"""Shifts a Python process's wall clock by the number of seconds in the file `WRONG_CLOCK_FILE`.
 
-Python imports this module at its start if its directory is on the path. Seconds still go by as they should.
-Only `time.time_ns` is wrong, which Veltrix reads: gRPC needs the right `time.time` for its deadlines.
+Python imports this module at startup if its directory is on the path. Only `time.time_ns`, which Veltrix
+reads, is shifted: gRPC needs a correct `time.time` for its deadlines.
 """
 
 from __future__ import annotations

@@ -90,7 +90,7 @@ async def take(tab: Browser, url: str, scene: Scene, names: dict[str, str]) -> b
 
 
 async def main(directory: Path, chosen: list[str]) -> None:
-    """With a mail server, so that no page warns about mail."""
+    """Take the chosen screenshots. A mail server runs so that no page shows a warning about mail."""
     async with moved_clock() as clock, serving(MailServer()) as mail_server:
         clock.set(int(SALE_START.timestamp() * 1000))
         config = config_of(directory, MAIL_SETTINGS.format(port=mail_server.port))

@@ -1,4 +1,4 @@
-"""The made-up organizer that the pictures show."""
+"""Creates the fictional organizer and events that the manual's screenshots show."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ BANK_STATEMENT = b"""Date,Name,Reference,Amount
 
 
 async def fill(platform: Platform) -> dict[str, str]:
-    """Create everything, from `SALE_START` on. Returns what scenes can name: paths, and a ticket code."""
+    """Create the data, starting at `SALE_START`. Return the values for the scenes' placeholders."""
     owner = await _organization(platform)
     names = await _concert(platform)
     names |= {"forum": await _forum(platform)} | await _repeating_events(platform)
