@@ -1,4 +1,4 @@
-"""A payment provider for tests: it speaks HTTP on 127.0.0.1, remembers all, and fails like real ones."""
+"""The base class for fake payment providers, which record requests and can inject failures."""
 
 import json
 import re
@@ -19,7 +19,7 @@ from veltrix.ports.errors import OutcomeUnknown
 
 
 class Fault(StrEnum):
-    """What happens to the next request that changes something."""
+    """A failure to inject into the next non-GET request."""
 
     BUSY = "429, and nothing has happened"
     FAILED = "500 after the work; the same key gets the same 500"
@@ -29,7 +29,7 @@ class Fault(StrEnum):
 
 @dataclass
 class Asked:
-    """A request. `sent` are its fields, by name, and `port` is that of whoever asks."""
+    """A received request. `key` is the idempotency key, `sent` the fields, and `port` the client's port."""
 
     method: str
     path: str
@@ -46,7 +46,7 @@ class Asked:
 
 @dataclass
 class Payment:
-    """A payment, with what we sent to open it."""
+    """A payment. `sent` holds the fields of the request that created it."""
 
     id: str
     sent: dict
@@ -59,7 +59,7 @@ class Payment:
 
     @property
     def refunded(self):
-        """The refunds that have not failed, in the provider's units."""
+        """The sum of the refunds that have not failed, in the provider's units."""
         return sum(refund.amount for refund in self.refunds if refund.state not in ("failed", "canceled"))
 
     @property
@@ -70,7 +70,7 @@ class Payment:
 
 @dataclass
 class Refund:
-    """A refund, with what we attached to it. It is `queued` while it waits for balance."""
+    """A refund. Its state is `queued` while the account's balance is insufficient."""
 
     id: str
     amount: object
@@ -81,8 +81,11 @@ class Refund:
 
 @dataclass
 class Moved:
-    """Money that moved, in the provider's units of the account's currency: without its fee, and negative if
-    it left."""
+    """A change of the account's balance. `page` is the related payment.
+
+    `amount` is in the provider's units of the account's currency, excludes the fee, and is negative for
+    outgoing money.
+    """
 
     id: str
     kind: str
@@ -107,26 +110,28 @@ class Payout:
 
 
 class Refused(Exception):
-    """The provider refuses a request: status and answer."""
+    """An error response from the provider. The arguments are the status and the body."""
 
 
 class Double:
-    """What all providers have in common.
+    """The state and behaviour shared by all fake providers. Subclasses handle requests in `do`.
 
-    `moved` is all money that moved, and `payouts` what was sent to the bank. A list has at most `listed`
-    items on a page. `faults` strike the next requests that change something, one each. `notices` wait until
-    a test sends them with `notify`: late, twice, in another order, or never. With `prompt` they are sent at
-    once. `on_step` is called "before" and "after" the work of each request. Unless it is `listening`,
-    it has no socket and no thread, and the test calls `answer`. `now_s` is its time of day.
+    With `listening`, the provider serves HTTP on 127.0.0.1. Otherwise tests call `answer` directly. `asked`
+    records the requests, `moved` the balance transactions, and `payouts` the payouts. `listed` is the page
+    size of lists, and `now_s` is the clock.
 
-    Refunds are queued unless it `has_balance`. With an `account_currency`, all money that moves is converted
-    at the `exchange_rate`; both currencies must have two decimals.
+    Each entry of `faults` affects one non-GET request. `on_step` is called "before" and "after" each request
+    is processed. Webhooks wait in `notices` until a test calls `notify`, so they can be delayed, duplicated,
+    reordered or dropped. With `prompt`, webhooks are sent immediately.
+
+    Refunds are queued while `has_balance` is false. If `account_currency` is set, transactions are converted
+    at `exchange_rate`; both currencies must have two decimals.
     """
 
     endpoint = ""
     """Where `notify` sends webhooks."""
     latency_s = 0.0
-    """How long each answer over HTTP takes."""
+    """The delay of each HTTP response, in seconds."""
 
     def __init__(self, per_second=0, prompt=False, *, listening=True, now_s=time.time, per_endpoint=0):
         self.now_s = now_s
@@ -142,7 +147,7 @@ class Double:
         self.has_balance = True
         self.account_currency, self.exchange_rate = "", Decimal(1)
         self.listed = 100
-        self.on_step = lambda asked, step: None
+        self.on_step = lambda request, step: None
         self.lock = threading.RLock()
         self._per_second = per_second
         self._per_endpoint = per_endpoint
@@ -170,42 +175,42 @@ class Double:
 
     def respond(self, request: httpx.Request) -> httpx.Response:
         """The handler of an `httpx.MockTransport`."""
-        answer = self.answer(_parse(request.method, str(request.url), request.headers, request.content))
-        if answer is None:
+        response = self.answer(_parse(request.method, str(request.url), request.headers, request.content))
+        if response is None:
             raise httpx.ReadTimeout("no answer")
-        return httpx.Response(answer[0], json=answer[1])
+        return httpx.Response(response[0], json=response[1])
 
     async def send(self, method, url, headers, body):
         """Replaces `Transport.send`, without a socket."""
-        answer = self.answer(_parse(method, url, headers, body))
-        if answer is None:
+        response = self.answer(_parse(method, url, headers, body))
+        if response is None:
             raise OutcomeUnknown("the provider did not answer")
-        return answer[0], json.dumps(answer[1]).encode()
+        return response[0], json.dumps(response[1]).encode()
 
     def new_id(self, prefix):
-        """An id that nothing else has."""
+        """Return a unique id with this prefix."""
         return f"{prefix}{next(self._numbers):08d}"
 
-    def notify(self, *which):
-        """Send these notices, or all that wait; returns the platform's answers."""
-        chosen = which or tuple(self.notices)
-        self.notices = [each for each in self.notices if each not in chosen]
-        return [_post(*each) for each in chosen]
+    def notify(self, *notices):
+        """Send the given webhooks, or all pending ones, and return the response statuses."""
+        chosen = notices or tuple(self.notices)
+        self.notices = [notice for notice in self.notices if notice not in chosen]
+        return [_post(*notice) for notice in chosen]
 
     def finish(self):
-        """Do the slow work."""
+        """Process the requests that `Fault.SLOW` delayed."""
         with self.lock:
-            for asked in self._slow:
-                self._answers[asked.key] = asked.sent, self._done(asked)
+            for request in self._slow:
+                self._answers[request.key] = request.sent, self._done(request)
             self._slow.clear()
 
     def forget_keys(self):
-        """Forget which requests were made, as after some hours."""
+        """Expire all idempotency keys, as a real provider does after some hours."""
         with self.lock:
             self._answers.clear()
 
     def move(self, kind, amount, fee=0, page=None, refund=None):
-        """Note that money moved."""
+        """Record a balance transaction."""
         self.moved.append(
             Moved(
                 self.new_id("txn_"), kind, self.converted(amount), fee, page, refund, at_s=int(self.now_s())
@@ -213,23 +218,26 @@ class Double:
         )
 
     def transactions(self):
-        """All that has changed the balance, including payouts, the oldest first."""
+        """Return all balance transactions, including payouts, oldest first."""
         payouts = [
-            Moved(f"txn_{made.id[3:]}", "payout", -made.amount, 0, at_s=made.at_s) for made in self.payouts
+            Moved(f"txn_{payout.id[3:]}", "payout", -payout.amount, 0, at_s=payout.at_s)
+            for payout in self.payouts
         ]
-        return sorted([*self.moved, *payouts], key=lambda moved: moved.id)
+        return sorted([*self.moved, *payouts], key=lambda transaction: transaction.id)
 
     @property
     def balance(self):
-        return sum(moved.amount - moved.fee - moved.reserve for moved in self.transactions())
+        return sum(
+            transaction.amount - transaction.fee - transaction.reserve for transaction in self.transactions()
+        )
 
     @property
     def currency(self):
-        """That of the balance."""
+        """The currency of the balance."""
         return self.account_currency or "EUR"
 
     def converted(self, amount):
-        """An amount in the account's currency."""
+        """Convert an amount to the account's currency."""
         exact = amount * self.exchange_rate
         return exact.quantize(amount) if isinstance(amount, Decimal) else round(exact)
 
@@ -241,7 +249,7 @@ class Double:
         return refund
 
     def top_up(self):
-        """The organizer adds money, and the queued refunds leave."""
+        """Add funds to the account, which releases the queued refunds."""
         with self.lock:
             self.has_balance = True
             for page, refund in self._queued():
@@ -249,7 +257,7 @@ class Double:
                 self.settle_refund(refund.id, "succeeded")
 
     def fail_queued_refunds(self):
-        """Weeks later, the provider gives up."""
+        """Fail all queued refunds for insufficient funds."""
         with self.lock:
             for _, refund in self._queued():
                 refund.failure = "insufficient_funds"
@@ -260,73 +268,76 @@ class Double:
         return [(page, refund) for page in pages for refund in page.refunds if refund.state == "queued"]
 
     def pay_out(self, currency, *, automatic=True):
-        """Send to the bank what is there; the payout."""
+        """Pay out all transactions that are not yet in a payout, and return the payout."""
         with self.lock:
-            due = [each for each in self.moved if not each.payout]
-            amount = sum(moved.amount - moved.fee for moved in due)
-            made = Payout(self.new_id("po_"), amount, currency, automatic, int(self.now_s()))
-            for each in due:
-                each.payout = made.id
-            self.payouts.append(made)
-            return made
+            due = [entry for entry in self.moved if not entry.payout]
+            amount = sum(transaction.amount - transaction.fee for transaction in due)
+            payout = Payout(self.new_id("po_"), amount, currency, automatic, int(self.now_s()))
+            for entry in due:
+                entry.payout = payout.id
+            self.payouts.append(payout)
+            return payout
 
     def part(self, items, start, *, after):
-        """A page of a list, the newest first, and what follows. It begins with `start`, or `after` it."""
+        """Return one page of `items`, newest first, and the remaining items.
+
+        The page begins at the id `start`, or just past it if `after` is true.
+        """
         items = list(reversed(items))
-        first = next((number for number, each in enumerate(items) if each.id == start), -1 if after else 0)
+        first = next((number for number, item in enumerate(items) if item.id == start), -1 if after else 0)
         first += 1 if after else 0
         return items[first : first + self.listed], items[first + self.listed :]
 
     def happened(self, notice):
-        """Have a notice for the platform: (URL, headers, body)."""
+        """Queue a webhook, given as (URL, headers, body)."""
         self.notices.append(notice)
         if self.prompt:
             threading.Thread(target=self.notify, args=(notice,), daemon=True).start()
 
-    def answer(self, asked):
-        """Status and answer to a request; None if there is none."""
+    def answer(self, request):
+        """Return the (status, body) for a request, or None if the response is lost."""
         with self.lock:
-            self.asked.append(asked)
-            if self._is_too_many(asked):
+            self.asked.append(request)
+            if self._is_too_many(request):
                 self.refused_as_too_many += 1
                 return 429, {}
-            if asked.key in self._answers:
-                sent, answer = self._answers[asked.key]
-                return answer if sent == asked.sent else (400, {"error": {"code": "idempotency_error"}})
-            fault = self.faults.popleft() if self.faults and asked.method != "GET" else None
+            if request.key in self._answers:
+                sent, response = self._answers[request.key]
+                return response if sent == request.sent else (400, {"error": {"code": "idempotency_error"}})
+            fault = self.faults.popleft() if self.faults and request.method != "GET" else None
             if fault is Fault.BUSY:
                 return 429, {}
             if fault is Fault.SLOW:
-                self._slow.append(asked)
-                self._answers[asked.key] = asked.sent, (409, {})
+                self._slow.append(request)
+                self._answers[request.key] = request.sent, (409, {})
                 return None
-            self.on_step(asked, "before")
-            answer = self._done(asked)
-            self.on_step(asked, "after")
+            self.on_step(request, "before")
+            response = self._done(request)
+            self.on_step(request, "after")
             if fault is Fault.FAILED:
-                answer = 500, {}
-            if asked.key and answer[0] != 400:  # a refused request may be corrected
-                self._answers[asked.key] = asked.sent, answer
-            return None if fault is Fault.LOST else answer
+                response = 500, {}
+            if request.key and response[0] != 400:  # a refused request may be corrected
+                self._answers[request.key] = request.sent, response
+            return None if fault is Fault.LOST else response
 
-    def _done(self, asked):
+    def _done(self, request):
         try:
-            return 200, self.do(asked)
+            return 200, self.do(request)
         except Refused as refused:
             return refused.args
 
-    def _is_too_many(self, asked):
-        """Whether more come within a second than are allowed, in total or at this endpoint."""
+    def _is_too_many(self, request):
+        """Return whether the request exceeds the total or per-endpoint limit per second."""
         now_s = time.monotonic()
-        endpoint = asked.method + re.sub(r"\d{8}", "", asked.path)
+        endpoint = request.method + re.sub(r"\d{8}", "", request.path)
         windows = (self._lately["total"], self._per_second), (self._lately[endpoint], self._per_endpoint)
-        for lately, limit in windows:
-            while lately and lately[0] <= now_s - 1:
-                lately.popleft()
-            if limit and len(lately) >= limit:
+        for timestamps, limit in windows:
+            while timestamps and timestamps[0] <= now_s - 1:
+                timestamps.popleft()
+            if limit and len(timestamps) >= limit:
                 return True
-        for lately, _ in windows:
-            lately.append(now_s)
+        for timestamps, _ in windows:
+            timestamps.append(now_s)
         return False
 
 
@@ -345,15 +356,15 @@ def _handler(double):
 
         def respond(self):
             body = self.rfile.read(int(self.headers.get("content-length", 0)))
-            answer = double.answer(
+            response = double.answer(
                 _parse(self.command, self.path, self.headers, body, self.client_address[1])
             )
             time.sleep(double.latency_s)
-            if answer is None:
+            if response is None:
                 self.close_connection = True
                 return
-            content = json.dumps(answer[1]).encode()
-            self.send_response(answer[0])
+            content = json.dumps(response[1]).encode()
+            self.send_response(response[0])
             self.send_header("content-type", "application/json")
             self.send_header("content-length", str(len(content)))
             self.end_headers()
@@ -362,11 +373,11 @@ def _handler(double):
         do_GET = do_POST = do_DELETE = respond  # noqa: N815 - the names that http.server calls
 
         def log_message(self, *_):
-            """Say nothing."""
+            """Suppress request logging."""
 
     return Handler
 
 
 def _post(url, headers, body):
-    with urlopen(Request(url, body, headers), timeout=20) as answer:
-        return answer.status
+    with urlopen(Request(url, body, headers), timeout=20) as response:
+        return response.status

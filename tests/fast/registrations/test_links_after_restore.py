@@ -1,4 +1,8 @@
-"""Links and ticket codes that were given after a backup never work for somebody else after its restore."""
+"""Links and ticket codes issued after a backup stay invalid once that backup is restored.
+
+They contain a holder version, which rises with each transfer. The versions lost in a restore must never be
+reused.
+"""
 
 import re
 
@@ -30,15 +34,16 @@ async def scan(house, event, seat, holder):
     return "admitted" if response.is_success else response.json()["type"].rpartition("/")[2]
 
 
-async def transfer(house, registration_id, **more):
-    response = await house.organizer.post(f"/v1/registrations/{registration_id}/transfer", json=CY | more)
+async def transfer(house, registration_id, **overrides):
+    response = await house.organizer.post(
+        f"/v1/registrations/{registration_id}/transfer", json=CY | overrides
+    )
     assert response.is_success, response.text
     return await house.ledger.registration(registration_id)
 
 
 @pytest.mark.parametrize("is_correction", [False, True])
-async def test_the_next_holder_gets_none_of_the_lost_links_and_codes(is_correction):
-    """Those from before the backup work until then. A correction leaves the registration its buyer's."""
+async def test_lost_links_and_codes_are_invalid_for_the_next_holder(is_correction):
     async with a_console() as (house, _, _):
         event, ada = await registered(house)
         await restored(house)
@@ -64,8 +69,8 @@ async def test_the_next_holder_gets_none_of_the_lost_links_and_codes(is_correcti
         assert await scan(house, event, 1, seat.holder) == "admitted"
 
 
-async def test_a_ticket_that_is_split_off_again_has_another_link():
-    """Its registration has the same id as the lost one. The link is the same after a repeated request."""
+async def test_ticket_split_off_again_after_a_restore_gets_a_new_link():
+    """The new registration has the same id as the lost one, so only the holder version differs."""
     async with a_house() as house:
         _, ada = await registered(house, seats=2)
         await restored(house)
@@ -84,8 +89,7 @@ async def test_a_ticket_that_is_split_off_again_has_another_link():
             assert (await house.public.post(f"/v1/registrations/{link}/cancel", json={})).status_code == 200
 
 
-async def test_a_confirmed_address_leads_to_the_new_link():
-    """Also if it is confirmed twice."""
+async def test_confirming_an_email_change_returns_a_valid_link_each_time():
     async with a_house() as house:
         _, ada = await registered(house)
         await restored(house)
@@ -97,7 +101,7 @@ async def test_a_confirmed_address_leads_to_the_new_link():
             assert await status_of(house, confirmed.json()["link"]) == 200
 
 
-async def test_a_later_restore_of_the_same_backup_skips_further():
+async def test_later_restore_of_the_same_backup_skips_more_holder_versions():
     """Transfers after the first restore are lost too."""
     holders = []
     for minutes in (1, 2):
@@ -108,7 +112,7 @@ async def test_a_later_restore_of_the_same_backup_skips_further():
     assert holders[1] > holders[0] + max(LOST_VERSIONS)
 
 
-async def test_calendar_entries_count_on_beyond_the_lost_ones():
+async def test_calendar_sequence_skips_ahead_after_a_restore():
     """Calendars ignore an entry whose SEQUENCE is lower than one that they have seen."""
     async with a_house() as house:
         _, ada = await registered(house)

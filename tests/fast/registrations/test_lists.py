@@ -1,4 +1,4 @@
-"""Lists and exports."""
+"""Listing an event's registrations, and exporting them as NDJSON or CSV."""
 
 from __future__ import annotations
 
@@ -21,42 +21,40 @@ BIG = {"pools": [{"key": "main", "capacity": 5}], "waitlist": {"size": 50}}
 
 
 async def filled(house, count=7, **changes):
-    """An event with registrations, one of them cancelled."""
+    """Create an event with `count` registrations, and cancel the first."""
     event = await house.open_event(**BIG | changes)
-    made = [(await house.register(event, person(f"P{number}"))).json() for number in range(count)]
-    await house.public.post(f"/v1/registrations/{made[0]['link']}/cancel")
-    return event, made
+    created = [(await house.register(event, person(f"P{number}"))).json() for number in range(count)]
+    await house.public.post(f"/v1/registrations/{created[0]['link']}/cancel")
+    return event, created
 
 
-async def test_a_list_gives_everybody_once_in_order():
-    """Page by page, every registration comes once, by arrival, with its contact and without tickets."""
+async def test_pagination_returns_each_registration_once_in_arrival_order():
     async with a_house() as house:
-        event, made = await filled(house)
-        found: list[Any] = []
+        event, created = await filled(house)
+        rows: list[Any] = []
         cursor: str | None = ""
         while cursor is not None:
             page = (await house.organizer.get(f"/v1/events/{event}/registrations?limit=3{cursor}")).json()
-            found += page["items"]
+            rows += page["items"]
             cursor = page["next_cursor"] and f"&cursor={page['next_cursor']}"
-        assert [row["id"] for row in found] == [each["registration"]["id"] for each in made]
-        assert [row["contact"]["name"] for row in found] == [f"P{number}" for number in range(7)]
-        assert [row["status"] for row in found] == ["cancelled"] + ["confirmed"] * 5 + ["waitlisted"]
-        assert all("ticket" not in seat for row in found for seat in row["seats"])
+        assert [row["id"] for row in rows] == [body["registration"]["id"] for body in created]
+        assert [row["contact"]["name"] for row in rows] == [f"P{number}" for number in range(7)]
+        assert [row["status"] for row in rows] == ["cancelled"] + ["confirmed"] * 5 + ["waitlisted"]
+        assert all("ticket" not in seat for row in rows for seat in row["seats"])
 
 
-async def test_people_are_found():
-    """By status, and by e-mail address in any spelling."""
+async def test_list_filters_by_status_and_case_insensitive_email():
     async with a_house() as house:
         event, _ = await filled(house)
         path = f"/v1/events/{event}/registrations"
         waiting = (await house.organizer.get(f"{path}?status=waitlisted,cancelled")).json()["items"]
         assert [row["contact"]["name"] for row in waiting] == ["P0", "P6"]
-        (one,) = (await house.organizer.get(f"{path}?email=P3@EXAMPLE.org")).json()["items"]
-        assert one["contact"]["name"] == "P3"
+        (match,) = (await house.organizer.get(f"{path}?email=P3@EXAMPLE.org")).json()["items"]
+        assert match["contact"]["name"] == "P3"
         assert (await house.organizer.get(f"{path}?email=nobody@example.org")).json()["items"] == []
         await house.register(event, person("P3+news"))
-        (one,) = (await house.organizer.get(f"{path}?email=p3+news@example.org")).json()["items"]
-        assert one["contact"]["name"] == "P3+news"
+        (match,) = (await house.organizer.get(f"{path}?email=p3+news@example.org")).json()["items"]
+        assert match["contact"]["name"] == "P3+news"
 
 
 @pytest.mark.parametrize(
@@ -75,17 +73,15 @@ async def test_people_are_found():
         "%ff=1",
     ],
 )
-async def test_faulty_queries_are_refused(query):
-    """A parameter that cannot be used is 400, and none is ignored."""
+async def test_invalid_list_query_returns_400(query):
     async with a_house() as house:
         event = await house.open_event()
-        answer = await house.organizer.get(f"/v1/events/{event}/registrations?{query}")
-        assert answer.status_code == 400
-        assert answer.json()["type"].endswith(("invalid_query", "bad_cursor"))
+        response = await house.organizer.get(f"/v1/events/{event}/registrations?{query}")
+        assert response.status_code == 400
+        assert response.json()["type"].endswith(("invalid_query", "bad_cursor"))
 
 
-async def test_cursors_belong_to_their_list():
-    """A cursor of another event or another search is none of this list's."""
+async def test_cursor_from_another_event_or_filter_returns_400():
     async with a_house() as house:
         event, _ = await filled(house)
         other = await house.open_event()
@@ -99,15 +95,14 @@ async def test_cursors_belong_to_their_list():
             assert (await house.organizer.get(wrong)).status_code == 400
 
 
-async def test_exports_hold_everything():
-    """By registration in NDJSON: one row each, by arrival, with what the checks of a load need."""
+async def test_ndjson_export_has_one_row_per_registration_in_arrival_order():
     async with a_house() as house:
-        event, made = await filled(house)
-        answer = await house.organizer.get(f"/v1/events/{event}/export")
-        assert answer.headers["content-type"] == "application/x-ndjson"
-        assert 'filename="party-' in answer.headers["content-disposition"]
-        rows = lines(answer.text)
-        assert [row["arrival"] for row in rows] == [each["registration"]["arrival"] for each in made]
+        event, created = await filled(house)
+        response = await house.organizer.get(f"/v1/events/{event}/export")
+        assert response.headers["content-type"] == "application/x-ndjson"
+        assert 'filename="party-' in response.headers["content-disposition"]
+        rows = lines(response.text)
+        assert [row["arrival"] for row in rows] == [body["registration"]["arrival"] for body in created]
         needed = {"id", "arrival", "status", "seats", "contact", "external_ref", "decided_at", "version"}
         assert all(needed <= set(row) for row in rows)
         assert set(rows[1]["seats"][0]) >= {"number", "category", "status"}
@@ -115,37 +110,37 @@ async def test_exports_hold_everything():
         assert len(lines(confirmed.text)) == 5
 
 
-async def test_exports_by_seat_hold_tickets():
-    """By seat: one row a seat with who sits there, and the ticket of a confirmed one."""
+async def test_export_by_ticket_has_attendee_names_and_ticket_codes():
     async with a_house() as house:
         event = await house.open_event()
         body = person("Ada", 2)
         body["seats"] = [{"category": "std"}, {"category": "vip", "attendee": {"name": "Byron"}}]
-        made = (await house.register(event, body)).json()
+        created = (await house.register(event, body)).json()
         rows = lines((await house.organizer.get(f"/v1/events/{event}/export?by=seat")).text)
         assert [row["name"] for row in rows] == ["Ada", "Byron"]
-        assert [row["ticket"] for row in rows] == [seat["ticket"] for seat in made["registration"]["seats"]]
+        assert [row["ticket"] for row in rows] == [
+            seat["ticket"] for seat in created["registration"]["seats"]
+        ]
 
 
-async def test_a_seat_that_was_handed_on_is_not_the_contacts():
-    """It is a registration of its new holder; when that person was erased it has no name."""
+async def test_transferred_ticket_is_exported_under_its_new_holder_until_erasure():
     async with a_house() as house:
         event = await house.open_event()
-        made = (await house.register(event, person("Ada", 2))).json()
-        body = {"seat": made["registration"]["seats"][1]["number"], **person("Kid")}
+        created = (await house.register(event, person("Ada", 2))).json()
+        body = {"seat": created["registration"]["seats"][1]["number"], **person("Kid")}
         del body["seats"]
         assert (
-            await house.public.post(f"/v1/registrations/{made['link']}/transfer", json=body)
+            await house.public.post(f"/v1/registrations/{created['link']}/transfer", json=body)
         ).status_code == 200
 
-        async def named() -> list[tuple[str | None, bool]]:
+        async def exported_names() -> list[tuple[str | None, bool]]:
             rows = lines((await house.organizer.get(f"/v1/events/{event}/export?by=seat")).text)
             return [(row["name"], row["erased"]) for row in rows]
 
-        assert await named() == [("Ada", False), ("Ada", False), ("Kid", False)]
+        assert await exported_names() == [("Ada", False), ("Ada", False), ("Kid", False)]
         await house.organizer.post(f"/v1/events/{event}/erasures", json={"email": "kid@example.org"})
         async with asyncio.timeout(30):
-            while await named() != [("Ada", False), ("Ada", False), (None, True)]:  # noqa: ASYNC110 - the keys go a moment later
+            while await exported_names() != [("Ada", False), ("Ada", False), (None, True)]:  # noqa: ASYNC110 - the keys go a moment later
                 await asyncio.sleep(0.01)
 
 
@@ -158,9 +153,9 @@ async def test_csv_has_a_column_for_each_question():
         event = await house.open_event(form=form)
         await house.register(event, person("Ada", answers={"diet": 'a "b", c', "ok": True}))
         for by, columns in (("registration", "categories"), ("seat", "ticket")):
-            answer = await house.organizer.get(f"/v1/events/{event}/export?by={by}&format=csv")
-            assert answer.headers["content-type"].startswith("text/csv")
-            (row,) = csv.DictReader(io.StringIO(answer.text))
+            response = await house.organizer.get(f"/v1/events/{event}/export?by={by}&format=csv")
+            assert response.headers["content-type"].startswith("text/csv")
+            (row,) = csv.DictReader(io.StringIO(response.text))
             assert row["name"] == "Ada"
             assert row["answers.diet"] == 'a "b", c'
             assert row["answers.ok"] == "true"
@@ -169,18 +164,17 @@ async def test_csv_has_a_column_for_each_question():
         assert excel.content.startswith(b"\xef\xbb\xbfid,")
 
 
-async def test_csv_has_a_column_for_each_key_of_metadata_that_is_named():
-    """Nobody knows beforehand which keys there are: who exports names those that matter."""
+async def test_csv_has_a_column_for_each_requested_metadata_key():
     async with a_house() as house:
         event = await house.open_event()
         await house.register(event, person("Ada", metadata={"table": "7", "guide": "Grace"}))
         await house.register(event, person("Byron"))
         path = f"/v1/events/{event}/export?format=csv"
         for by in ("registration", "seat"):
-            answer = await house.organizer.get(f"{path}&by={by}&metadata=table,colour,table")
-            found = list(csv.DictReader(io.StringIO(answer.text)))
-            assert [row["metadata.table"] for row in found] == ["7", ""]
-            assert [name for name in found[0] if name.startswith("metadata.")] == [
+            response = await house.organizer.get(f"{path}&by={by}&metadata=table,colour,table")
+            rows = list(csv.DictReader(io.StringIO(response.text)))
+            assert [row["metadata.table"] for row in rows] == ["7", ""]
+            assert [name for name in rows[0] if name.startswith("metadata.")] == [
                 "metadata.table", "metadata.colour",
             ]  # fmt: skip
         (seat, _) = lines((await house.organizer.get(f"/v1/events/{event}/export?by=seat")).text)
@@ -190,7 +184,7 @@ async def test_csv_has_a_column_for_each_key_of_metadata_that_is_named():
         assert "at most 20" in many.text
 
 
-async def test_csv_by_registration_has_no_column_for_what_is_asked_of_seats():
+async def test_csv_by_registration_omits_per_ticket_questions():
     """A column that is always empty would say that nobody answered."""
     async with a_house() as house:
         questions = [{"key": "diet", "label": "Diet?", "scope": "seat"}, {"key": "how", "label": "How?"}]
@@ -202,22 +196,20 @@ async def test_csv_by_registration_has_no_column_for_what_is_asked_of_seats():
         ]
 
 
-async def test_no_formula_reaches_a_spreadsheet():
-    """A name that begins like a formula is kept from being one."""
+async def test_csv_escapes_names_that_look_like_formulas():
     async with a_house() as house:
         event = await house.open_event()
         for number, name in enumerate(("=cmd()", "+1", "-1", "@x")):
             body = person(f"P{number}")
             body["contact"]["name"] = name
             await house.register(event, body)
-        answer = await house.organizer.get(f"/v1/events/{event}/export?format=csv")
-        names = [row["name"] for row in csv.DictReader(io.StringIO(answer.text))]
+        response = await house.organizer.get(f"/v1/events/{event}/export?format=csv")
+        names = [row["name"] for row in csv.DictReader(io.StringIO(response.text))]
         assert names == ["'=cmd()", "'+1", "'-1", "'@x"]
 
 
 @given(st.lists(st.one_of(st.none(), st.booleans(), st.integers(), st.text()), min_size=1))
-def test_a_line_of_csv_is_one_line_of_csv(values):
-    """Whatever the values are, a line reads back as that many cells, none of them a formula."""
+def test_csv_line_round_trips_any_values_without_formulas(values):
     (row,) = csv.reader(io.StringIO(csv_line(values), newline=""))
     assert len(row) == len(values)
     for cell, value in zip(row, values, strict=True):
@@ -228,23 +220,20 @@ def test_a_line_of_csv_is_one_line_of_csv(values):
 
 
 @pytest.mark.parametrize("query", ["by=person", "format=xml", "status=x", "limit=1"])
-async def test_faulty_exports_are_refused(query):
-    """An export that cannot be made is 400, before anything is streamed."""
+async def test_invalid_export_query_returns_400(query):
     async with a_house() as house:
         event = await house.open_event()
         assert (await house.organizer.get(f"/v1/events/{event}/export?{query}")).status_code == 400
 
 
 @given(st.text(max_size=300))
-def test_no_text_is_a_cursor(text):
-    """A cursor that was not given out is refused, whatever it is."""
+def test_arbitrary_text_is_rejected_as_a_cursor(text):
     with pytest.raises(Problem, match="bad_cursor"):
         parse_cursor({"cursor": text}, "kind", "of", int)
 
 
 @given(st.integers(0, 2**60), st.text(max_size=40))
-def test_a_cursor_reads_back(after, of):
-    """A cursor leads back to where it was given out, and to no other list."""
+def test_cursor_round_trips_only_for_its_own_list(after, of):
     cursor = {"cursor": encode_cursor("kind", of, after)}
     assert parse_cursor(cursor, "kind", of, int) == after
     with pytest.raises(Problem):

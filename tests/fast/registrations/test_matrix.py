@@ -1,4 +1,4 @@
-"""Every way to a ticket, with every feature, whatever happens in between."""
+"""Run every way of obtaining a ticket against a matrix of features and intervening changes."""
 
 import pytest
 
@@ -8,7 +8,7 @@ from tests.support.matrix.playing import wrong_cells
 
 
 @pytest.mark.parametrize("way", Way)
-def test_a_way_gives_the_checkouts_verdict_and_price(way, full):
-    """Apart from the declared exceptions. Page, order, mail, invoice, refund and door all agree."""
+def test_every_way_to_a_ticket_matches_the_checkout_outcome_and_price(way, full):
+    """Page, order, mail, invoice, refund and check-in agree, apart from the declared exceptions."""
     faults = wrong_cells(cells_of(way, full=full))
     assert not faults, "\n".join(faults)

@@ -1,4 +1,7 @@
-"""Correcting a mistyped address leaves its owner, a stranger, no link and no say about a refund."""
+"""Correcting a mistyped e-mail address.
+
+The stranger who owns the wrong address loses all links, and any refund account they entered is discarded.
+"""
 
 import re
 
@@ -80,8 +83,7 @@ async def test_a_file_with_the_strangers_account_cannot_be_downloaded():
 
 
 @pytest.mark.parametrize("rules_version", [10, 11])
-async def test_the_console_corrects_it_for_a_cancelled_event(rules_version):
-    """The right address gets a link to its money."""
+async def test_console_corrects_the_address_for_a_cancelled_event(rules_version):
     async with a_console(rules_version=rules_version) as (house, _, browser):
         office = Office(house, await house.open_event(**TERMS))
         ada, member = await office.paid("Ada", IBAN), await browser()
@@ -95,17 +97,16 @@ async def test_the_console_corrects_it_for_a_cancelled_event(rules_version):
 
 
 @pytest.mark.parametrize("rules_version", [10, 11])
-async def test_unclaimed_links_and_offers_end(rules_version):
-    """Only the wrong address has seen them."""
+async def test_correction_revokes_unclaimed_links_and_offers(rules_version):
     async with a_house(rules_version=rules_version) as house:
         event = await house.open_event(attendee_names=True, passing_on=True)
         seats = [{"category": "std"}, {"category": "std", "answers_later": True}]
-        made = (await house.register(event, person() | {"seats": seats})).json()
-        own = f"/v1/registrations/{made['link']}"
-        first, second = (await house.public.get(own)).json()["registration"]["seats"]
-        offer = (await house.public.post(f"{own}/offers", json={"seat": first["number"]})).json()["offer"]
+        created = (await house.register(event, person() | {"seats": seats})).json()
+        path = f"/v1/registrations/{created['link']}"
+        first, second = (await house.public.get(path)).json()["registration"]["seats"]
+        offer = (await house.public.post(f"{path}/offers", json={"seat": first["number"]})).json()["offer"]
         assert await status_of(house, second["claim_link"]) == 200
-        await house.organizer.patch(f"/v1/registrations/{made['registration']['id']}", json=CORRECTION)
+        await house.organizer.patch(f"/v1/registrations/{created['registration']['id']}", json=CORRECTION)
         assert await status_of(house, second["claim_link"]) == 410
         accepted = await house.public.post(
             f"/v1/offers/{offer}/accept", json={"contact": person("Eve")["contact"]}
@@ -122,8 +123,8 @@ async def rebooked(house, link, event):
 
 @pytest.mark.parametrize("rules_version", [10, 11])
 @pytest.mark.parametrize("is_free", [True, False])
-async def test_the_links_of_dates_that_were_left_end(rules_version, is_free):
-    """They lead to the present date, and may have a refund."""
+async def test_correction_revokes_links_from_before_a_rebooking(rules_version, is_free):
+    """The old links lead to the current occurrence, and may give access to a refund."""
     async with a_house(rules_version=rules_version) as house:
         _, events = await a_course(house, **({} if is_free else TERMS | {"categories": EVENT["categories"]}))
         body = person() if is_free else person(payment="at_door")
@@ -135,8 +136,7 @@ async def test_the_links_of_dates_that_were_left_end(rules_version, is_free):
         assert [await status_of(house, link) for link in links] == [410] * 3
 
 
-async def test_a_new_holders_correction_leaves_the_buyer_alone():
-    """Even if the new holder has given the buyer's address as their own."""
+async def test_correcting_a_new_holder_with_the_buyers_address_keeps_the_buyers_link():
     async with a_house() as house:
         _, events = await a_course(house)
         first = (await house.register(events[0], person())).json()["link"]
@@ -148,8 +148,8 @@ async def test_a_new_holders_correction_leaves_the_buyer_alone():
         assert await status_of(house, first) == 200
 
 
-async def test_the_address_of_a_former_holder_is_corrected():
-    """Their order link and account end, the new holder notices nothing, and an erasure finds the old data."""
+async def test_correcting_a_former_holder_revokes_their_order_link_and_account():
+    """The new holder is unaffected, and an erasure also removes the data from before the correction."""
     async with a_console() as (house, _, browser):
         office = Office(house, await house.open_event(**TERMS))
         ada, member = await office.paid("Ada", IBAN), await browser()
@@ -190,46 +190,44 @@ async def test_the_address_of_a_former_holder_is_corrected():
         assert (await house.organizer.get(path)).json()["contact"]["name"] == "Bo"
 
 
-async def test_the_order_link_of_a_transferred_date_ends_too():
-    """The correction begins at a date that the buyer still has."""
+async def test_correction_revokes_the_order_link_of_a_transferred_occurrence():
     async with a_house() as house:
         events = await open_dates(house, [3] * 2, **PRICED)
-        made = (await book(house, booking(events, payment="at_door"))).json()
-        kept, given = (house.signer.read_link(date["link"]).registration for date in made["dates"])
+        created = (await book(house, booking(events, payment="at_door"))).json()
+        kept, transferred = (house.signer.read_link(date["link"]).registration for date in created["dates"])
         await house.organizer.post(
-            f"/v1/registrations/{given}/transfer", json={"contact": person("Bo")["contact"]}
+            f"/v1/registrations/{transferred}/transfer", json={"contact": person("Bo")["contact"]}
         )
-        assert await enter_account(house, house.signer.order_link(given, 1)) == 204
+        assert await enter_account(house, house.signer.order_link(transferred, 1)) == 204
         await house.organizer.patch(f"/v1/registrations/{kept}", json=CORRECTION)
-        assert await enter_account(house, house.signer.order_link(given, 1)) == 404
-        view = (await house.organizer.get(f"/v1/registrations/{given}")).json()
+        assert await enter_account(house, house.signer.order_link(transferred, 1)) == 404
+        view = (await house.organizer.get(f"/v1/registrations/{transferred}")).json()
         assert (view["contact"]["email"], view["former_holders"][0]["email"]) == ("bo@example.org", RIGHT)
 
 
 @pytest.mark.parametrize("rules_version", [10, 11])
 async def test_an_unpaid_order_of_a_cancelled_event_is_corrected(rules_version):
-    """Its money may still arrive, and the mail about that has a link to the refund."""
+    """The payment may still arrive, and the resulting mail has a link to the refund."""
     async with a_console(rules_version=rules_version) as (house, _, browser):
         member = await browser()
         _, events = await a_course(house, **TERMS | {"categories": EVENT["categories"]})
-        made = (await house.register(events[0], person(payment="transfer"))).json()
+        created = (await house.register(events[0], person(payment="transfer"))).json()
         await house.organizer.post(f"/v1/events/{events[0]}/cancel")
-        own = await house.public.patch(f"/v1/registrations/{made['link']}", json=CORRECTION)
-        assert own.is_client_error
-        page = await member.open(f"/console/events/{events[0]}/people/{made['registration']['id']}")
+        by_registrant = await house.public.patch(f"/v1/registrations/{created['link']}", json=CORRECTION)
+        assert by_registrant.is_client_error
+        page = await member.open(f"/console/events/{events[0]}/people/{created['registration']['id']}")
         assert "Correct e-mail address" in page
         await member.send({"action": "address", "address": RIGHT})
-        assert [await status_of(house, link) for link in (made["link"], mailed_link(house))] == [410, 200]
+        assert [await status_of(house, link) for link in (created["link"], mailed_link(house))] == [410, 200]
 
 
 @pytest.mark.parametrize("rules_version", [10, 11])
-async def test_a_correction_can_begin_at_an_occurrence_that_was_left(rules_version):
-    """It holds for the present one too."""
+async def test_correcting_a_rebooked_registration_also_corrects_its_successor(rules_version):
     async with a_house(rules_version=rules_version) as house:
         _, events = await a_course(house)
-        made = (await house.register(events[0], person())).json()
-        link, present = await rebooked(house, made["link"], events[1])
-        path = f"/v1/registrations/{made['registration']['id']}"
+        created = (await house.register(events[0], person())).json()
+        link, present = await rebooked(house, created["link"], events[1])
+        path = f"/v1/registrations/{created['registration']['id']}"
         assert (await house.organizer.patch(path, json=CORRECTION)).status_code == 200
-        assert [await status_of(house, old) for old in (made["link"], link)] == [410, 410]
+        assert [await status_of(house, old) for old in (created["link"], link)] == [410, 410]
         assert (await house.organizer.get(f"/v1/registrations/{present}")).json()["contact"]["email"] == RIGHT

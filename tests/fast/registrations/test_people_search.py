@@ -1,4 +1,4 @@
-"""Searching people by whatever is remembered of them."""
+"""Searching and filtering an event's registrations, and the totals of the search index."""
 
 import asyncio
 
@@ -11,23 +11,23 @@ from veltrix.registrations.selections import select_registration_ids
 
 
 async def found(house, event, text, **query):
-    """The names that a search finds."""
-    answer = await house.organizer.get(f"/v1/events/{event}/registrations", params={"q": text, **query})
-    assert answer.status_code == 200, answer.text
-    body = answer.json()
+    """Return the contact names of the search results."""
+    response = await house.organizer.get(f"/v1/events/{event}/registrations", params={"q": text, **query})
+    assert response.status_code == 200, response.text
+    body = response.json()
     assert body["complete"]
     assert body["total"] >= len(body["items"])
-    return [each["contact"]["name"] for each in body["items"] if each["contact"]]
+    return [item["contact"]["name"] for item in body["items"] if item["contact"]]
 
 
-async def test_people_are_found_by_any_part():
-    """Of names, addresses, answers, ticket codes and references; all words must occur, in any order."""
+async def test_search_matches_names_emails_answers_codes_and_references():
+    """All words of the query must match, in any order."""
     async with a_house() as house:
         form = {"questions": [{"key": "firm", "label": "Company"}]}
         event = await house.open_event(
             form=form, pools=[{"key": "main", "capacity": 9}], payment={"at_door": True}
         )
-        made = {}
+        created = {}
         for name, firm in (("Zoë Müller", "Löwen GmbH"), ("Ada Lovelace", "Analytical Engines")):
             body = person("x", answers={"firm": firm}) | {
                 "contact": {
@@ -35,7 +35,7 @@ async def test_people_are_found_by_any_part():
                     "email": f"{name[:3].strip().lower()}x@example.org".replace("ë", "e"),
                 }
             }
-            made[name] = (await house.register(event, body)).json()["registration"]
+            created[name] = (await house.register(event, body)).json()["registration"]
         guest = person("Bo") | {
             "seats": [
                 {"category": "std", "attendee": {"name": "Grace Hopper", "email": "grace@navy.example"}}
@@ -45,30 +45,29 @@ async def test_people_are_found_by_any_part():
         zoe, ada = "Zoë Müller", "Ada Lovelace"
         cases = {
             **{key: [zoe] for key in ("müller", "MULLER", "mueller", "zoe", "ler zo", "löwen", "loewen")},
-            **{key: [ada] for key in ("lace", "engines ada", "adax@", made[ada]["id"])},
+            **{key: [ada] for key in ("lace", "engines ada", "adax@", created[ada]["id"])},
             **{
                 key: [ada]
-                for key in (made[ada]["seats"][0]["ticket"], made[ada]["payment"]["reference"].lower())
+                for key in (created[ada]["seats"][0]["ticket"], created[ada]["payment"]["reference"].lower())
             },
             **{
                 key: [ada]
                 for key in (
-                    made[ada]["seats"][0]["ticket"][:12].lower(),
-                    made[ada]["payment"]["reference"].replace("-", ""),
+                    created[ada]["seats"][0]["ticket"][:12].lower(),
+                    created[ada]["payment"]["reference"].replace("-", ""),
                     "Lovelace, Ada",
                 )
             },
             **{key: ["Bo"] for key in ("grace", "navy")},
             **{key: [] for key in ("ada müller", "nobody")},
-            made[ada]["id"][-8:]: [],  # a part of an id may be somebody else's name
+            created[ada]["id"][-8:]: [],  # a part of an id may be somebody else's name
             "": ["Bo", ada, zoe],
         }
         for text, names in cases.items():
             assert await found(house, event, text) == names, text
 
 
-async def test_the_index_follows_changes():
-    """New people, cancellations and erasures show in the next search."""
+async def test_search_reflects_registrations_cancellations_and_erasures():
     async with a_house() as house:
         event = await house.open_event()
         assert await found(house, event, "ada") == []
@@ -81,8 +80,7 @@ async def test_the_index_follows_changes():
         assert await found(house, event, "ada") == []
 
 
-async def test_results_come_in_pages():
-    """The cursor goes on where the page ended."""
+async def test_search_results_are_paginated():
     async with a_house() as house:
         event = await house.open_event(waitlist={"size": 50})
         for number in range(5):
@@ -92,22 +90,20 @@ async def test_results_come_in_pages():
             query = {"q": "ada", "limit": 2} | ({"cursor": cursor} if cursor else {})
             body = (await house.organizer.get(path, params=query)).json()
             assert body["total"] == 5
-            names += [each["contact"]["name"] for each in body["items"]]
+            names += [item["contact"]["name"] for item in body["items"]]
             cursor = body["next_cursor"]
         assert names == ["Ada4", "Ada3", "Ada2", "Ada1", "Ada0"]
 
 
 @pytest.mark.parametrize("text", ["x" * 201])
-async def test_a_text_that_is_too_long_is_refused(text):
-    """With the longest that is taken."""
+async def test_overlong_search_text_returns_400(text):
     async with a_house() as house:
         event = await house.open_event()
-        answer = await house.organizer.get(f"/v1/events/{event}/registrations", params={"q": text})
-        assert (answer.status_code, answer.json()["errors"][0]["field"]) == (400, "query:q")
+        response = await house.organizer.get(f"/v1/events/{event}/registrations", params={"q": text})
+        assert (response.status_code, response.json()["errors"][0]["field"]) == (400, "query:q")
 
 
-async def test_totals_follow_every_change():
-    """They count the same after many changes as when everything is read again."""
+async def test_incremental_totals_match_a_rebuilt_index():
     async with a_house() as house:
         event = await house.open_event(
             pools=[{"key": "main", "capacity": 3}],
@@ -119,12 +115,12 @@ async def test_totals_follow_every_change():
         )
         path = f"/v1/events/{event}/summary"
         assert (await house.organizer.get(path)).json()["tickets"][0]["taken"] == 0
-        made = [(await house.register(event, person(f"P{number}"))).json() for number in range(5)]
-        keys = [each["registration"]["id"] for each in made]
+        created = [(await house.register(event, person(f"P{number}"))).json() for number in range(5)]
+        keys = [item["registration"]["id"] for item in created]
         await house.organizer.post(f"/v1/registrations/{keys[0]}/payments", json={"amount_minor": 1000})
         await house.organizer.post(f"/v1/registrations/{keys[1]}/payments", json={"amount_minor": 1500})
         await house.organizer.post(f"/v1/registrations/{keys[2]}/cancel")
-        ticket = made[0]["registration"]["seats"][0]["ticket"]
+        ticket = created[0]["registration"]["seats"][0]["ticket"]
         await house.organizer.post(f"/v1/events/{event}/check-ins", json={"ticket": ticket, "scan_id": "one"})
         totals = (await house.organizer.get(path)).json()
         assert totals["registrations"] == {"confirmed": 3, "waitlisted": 1, "cancelled": 1}
@@ -145,17 +141,16 @@ async def test_totals_follow_every_change():
             "payers": 2,
             "fee_minor": 0,
         }
-        assert sum(each["registrations"] for each in totals["hours"]) == 5
-        again = PeopleIndex(house.ledger, house.vault)
-        fresh = await again.totals(event)
+        assert sum(item["registrations"] for item in totals["hours"]) == 5
+        rebuilt_index = PeopleIndex(house.ledger, house.vault)
+        fresh = await rebuilt_index.totals(event)
         assert fresh.counted["registrations"] == totals["registrations"]
         owed = {"paid": 2500, "due": 1000, "refund": 500, "returnable": 2500, "payers": 2}
         assert fresh.counted["money"] == owed | {"priced": 3}
         assert fresh.counted["taken"] == {"std": 3}
 
 
-async def test_a_group_is_chosen_by_what_is_known_of_people():
-    """Ticket, add-on, check-in, answers and metadata, alone and together; in order of arrival."""
+async def test_filters_select_by_ticket_type_addon_check_in_answer_and_metadata():
     async with a_house() as house:
         event = await house.open_event(
             pools=[{"key": "main", "capacity": 9}],
@@ -175,16 +170,17 @@ async def test_a_group_is_chosen_by_what_is_known_of_people():
                 ]
             },
         )
-        dines = [{"category": "std", "addons": ["dinner"]}]
-        made = [
+        with_dinner = [{"category": "std", "addons": ["dinner"]}]
+        created = [
             (await house.register(event, body)).json()["registration"]
             for body in (
-                person("Ada", answers={"diet": "Végan", "days": ["sat", "sun"]}, seats=1) | {"seats": dines},
+                person("Ada", answers={"diet": "Végan", "days": ["sat", "sun"]}, seats=1)
+                | {"seats": with_dinner},
                 person("Bo", answers={"diet": "vegan", "days": ["sun"]}, metadata={"crm": "A 7"}),
-                person("Cy") | {"seats": dines},
+                person("Cy") | {"seats": with_dinner},
             )
         ]
-        scan = {"ticket": made[1]["seats"][0]["ticket"], "scan_id": "one"}
+        scan = {"ticket": created[1]["seats"][0]["ticket"], "scan_id": "one"}
         assert (await house.organizer.post(f"/v1/events/{event}/check-ins", json=scan)).status_code == 200
         path = f"/v1/events/{event}/registrations"
         entry = (await house.service.base.event_cache.find(event)).event
@@ -202,9 +198,9 @@ async def test_a_group_is_chosen_by_what_is_known_of_people():
             ({}, ["Ada", "Bo", "Cy"]),
         ):
             body = (await house.organizer.get(path, params=query)).json()
-            assert sorted(each["contact"]["name"] for each in body["items"]) == names, query
+            assert sorted(item["contact"]["name"] for item in body["items"]) == names, query
             chosen = await select_registration_ids(index, house.signer, entry, query)
-            ids = [each["id"] for each in made if each["id"] in chosen]
+            ids = [item["id"] for item in created if item["id"] in chosen]
             assert list(chosen) == ids and len(ids) == len(names), query
 
 
@@ -218,31 +214,28 @@ async def test_a_group_is_chosen_by_what_is_known_of_people():
         {"metadata": "crm"},
     ],
 )
-async def test_a_wrong_filter_is_refused(query):
-    """Instead of choosing nobody, or everybody."""
+async def test_invalid_filter_returns_400(query):
     async with a_house() as house:
         event = await house.open_event(form={"questions": [{"key": "diet", "label": "Diet"}]})
-        answer = await house.organizer.get(f"/v1/events/{event}/registrations", params=query)
-        assert (answer.status_code, answer.json()["errors"][0]["field"]) == (
+        response = await house.organizer.get(f"/v1/events/{event}/registrations", params=query)
+        assert (response.status_code, response.json()["errors"][0]["field"]) == (
             400,
             f"query:{next(iter(query))}",
         )
 
 
-async def test_who_is_registered_twice_is_found():
-    """Until one of the registrations is cancelled."""
+async def test_duplicates_filter_matches_until_one_registration_is_cancelled():
     async with a_house() as house:
         event = await house.open_event(pools=[{"key": "main", "capacity": 9}])
         for name in ("Ada", "Bo", "Ada"):
-            made = (await house.register(event, person(name))).json()["registration"]["id"]
+            registration_id = (await house.register(event, person(name))).json()["registration"]["id"]
         assert await found(house, event, "", twice="true") == ["Ada", "Ada"]
         assert (await house.organizer.get(f"/v1/events/{event}/summary")).json()["registered_twice"] == 2
-        await house.organizer.post(f"/v1/registrations/{made}/cancel")
+        await house.organizer.post(f"/v1/registrations/{registration_id}/cancel")
         assert await found(house, event, "", twice="true") == []
 
 
-async def test_people_are_named_one_by_one():
-    """By their ids, together with other conditions."""
+async def test_id_filter_combines_with_search_and_rejects_invalid_ids():
     async with a_house() as house:
         event = await house.open_event(pools=[{"key": "main", "capacity": 9}])
         ids = [(await house.register(event, person(name))).json()["registration"]["id"]
@@ -255,26 +248,35 @@ async def test_people_are_named_one_by_one():
             assert (await house.organizer.get(path, params={"registrations": wrong})).status_code == 400
 
 
-async def test_people_whose_mail_came_back_are_found():
-    """Until they leave. Mails that were delivered and webhooks do not count."""
+async def test_bounce_filter_matches_active_registrations_with_failed_mail():
     async with a_house() as house:
         event = await house.open_event(pools=[{"key": "main", "capacity": 9}])
-        made = {}
+        ids = {}
         for seq, (name, status, channel) in enumerate((
             ("Ada", NoticeStatus.REFUSED, "smtp"), ("Bo", NoticeStatus.ACCEPTED, "smtp"),
             ("Cleo", NoticeStatus.DEAD, "webhook"), ("Dan", NoticeStatus.DEAD, "smtp"),
         ), 1):  # fmt: skip
-            made[name] = (await house.register(event, person(name))).json()["registration"]["id"]
-            about = await house.ledger.registration(made[name])
+            ids[name] = (await house.register(event, person(name))).json()["registration"]["id"]
+            registration = await house.ledger.registration(ids[name])
             notice = Notice(
-                f"ntc_{seq}", "acme", event, 0, seq, "confirmed", about.id, about.person, channel, "", 0
+                f"ntc_{seq}",
+                "acme",
+                event,
+                0,
+                seq,
+                "confirmed",
+                registration.id,
+                registration.person,
+                channel,
+                "",
+                0,
             )
             await house.notices.record(0, seq - 1, seq, Planned([notice]))
             (claimed,) = await house.notices.claim(await house.notices.now_ms(), 1, 1000)
             await house.notices.finish([Result(notice.id, claimed.fence, status, "", 0, outcome="refused")])
         assert await found(house, event, "", mail="returned") == ["Dan", "Ada"]
-        assert await found(house, event, "", mail="returned", registrations=made["Bo"]) == []
-        await house.organizer.post(f"/v1/registrations/{made['Dan']}/cancel")
+        assert await found(house, event, "", mail="returned", registrations=ids["Bo"]) == []
+        await house.organizer.post(f"/v1/registrations/{ids['Dan']}/cancel")
         assert await found(house, event, "", mail="returned") == ["Ada"]
         summary = (await house.organizer.get(f"/v1/events/{event}/summary")).json()
         assert summary["returned_mails"] == 1

@@ -1,4 +1,4 @@
-"""Yes or no, conditions and limits: in the API, on pages without JavaScript, and in the console."""
+"""Yes/no questions, conditional questions and limits on answers, in the API, the checkout and the console."""
 
 from __future__ import annotations
 
@@ -25,8 +25,7 @@ async def test_the_checkout_asks_for_the_name_of_the_first_child():
             assert ("required" in field) == ("Leave it empty" not in page) == is_child
 
 
-async def test_a_required_yes_or_no_takes_no_and_a_required_checkbox_does_not():
-    """Neither can be left out."""
+async def test_required_yes_no_accepts_false_but_required_checkbox_does_not():
     async with a_house() as house:
         for kind, status in ("yes_no", 201), ("boolean", 422):
             event = await house.open_event(
@@ -55,8 +54,7 @@ async def test_limits_and_conditions_are_checked():
             assert (await house.register(event, body)).is_success is is_valid
 
 
-async def test_pages_follow_a_changed_answer():
-    """No stays selected, Yes needs its details, and another No removes them."""
+async def test_change_page_requires_or_clears_a_conditional_answer():
     typed = {"name": "Ada", "email": "ada@example.org", "s0.q.born": "2021-01-01", "s0.q.allergies": "false"}
     async with a_house() as house:
         event = await house.open_event(**CAMP)
@@ -113,7 +111,7 @@ async def test_new_kinds_and_options_need_the_new_rules(question):
 
 
 async def test_the_console_keeps_and_clears_options():
-    """Other questions stay as they are, and one that another depends on cannot be removed."""
+    """Other questions are unchanged, and a question that another depends on cannot be removed."""
     async with a_console() as (house, _, sign_in):
         event, member = await house.open_event(**CAMP), await sign_in()
         base = f"/console/events/{event}/settings"

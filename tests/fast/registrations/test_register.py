@@ -7,65 +7,60 @@ import pytest
 from tests.support.house import a_house, person, quick, strong_key
 
 
-async def test_a_registration_is_confirmed():
-    """Who registers while there is room gets 201 with the seats, the link, and where it was decided."""
+async def test_registration_with_free_capacity_returns_201_with_tickets_and_link():
     async with a_house() as house:
         event = await house.open_event()
-        answer = await house.register(event, person("Ada", 2))
-        body = answer.json()
-        assert answer.status_code == 201
+        response = await house.register(event, person("Ada", 2))
+        body = response.json()
+        assert response.status_code == 201
         assert body["registration"]["status"] == "confirmed"
         assert [seat["ticket"][:2] for seat in body["registration"]["seats"]] == ["T1", "T1"]
         assert body["registration"]["arrival"] == f"0.{body['decision']['offset']}"
-        assert answer.headers["location"] == f"/v1/registrations/{body['link']}"
+        assert response.headers["location"] == f"/v1/registrations/{body['link']}"
         assert body["url"].endswith(f"/r/{body['link']}")
-        assert answer.headers["cache-control"] == "no-store"
+        assert response.headers["cache-control"] == "no-store"
 
 
-async def test_who_comes_too_late_waits_and_then_is_refused():
-    """Past the capacity people wait, told how many are ahead; past the waitlist they are refused."""
+async def test_full_event_waitlists_until_the_waitlist_is_full():
     async with a_house() as house:
         event = await house.open_event()
-        answers = [await house.register(event, person(f"P{n}")) for n in range(6)]
-        statuses = [a.json().get("registration", {}).get("status") for a in answers]
+        responses = [await house.register(event, person(f"P{n}")) for n in range(6)]
+        statuses = [response.json().get("registration", {}).get("status") for response in responses]
         assert statuses == ["confirmed"] * 3 + ["waitlisted"] * 2 + [None]
-        assert [a.json()["registration"]["waitlist_ahead"] for a in answers[3:5]] == [0, 1]
-        problem = answers[5].json()
-        assert answers[5].status_code == 409
+        assert [response.json()["registration"]["waitlist_ahead"] for response in responses[3:5]] == [0, 1]
+        problem = responses[5].json()
+        assert responses[5].status_code == 409
         assert problem["type"] == "urn:veltrix:problem:waitlist_full"
         assert problem["refusal"] == "waitlist_full"
-        assert answers[5].headers["content-type"] == "application/problem+json"
+        assert responses[5].headers["content-type"] == "application/problem+json"
 
 
-async def test_the_same_request_has_the_same_answer():
-    """The same key and body give the original answer, marked as a replay, and no second registration."""
+async def test_same_idempotency_key_and_body_replay_the_response():
     async with a_house() as house:
         event = await house.open_event()
         key = strong_key()
         first = await house.register(event, idempotency_key=key)
-        again = await house.register(event, idempotency_key=f'"{key}"')
+        replay = await house.register(event, idempotency_key=f'"{key}"')
         prefixed = await house.register(event, idempotency_key=key, x_idempotency_key=key)
-        assert first.json() == again.json() == prefixed.json()
+        assert first.json() == replay.json() == prefixed.json()
         assert "idempotent-replayed" not in first.headers
-        assert again.headers["idempotent-replayed"] == "true"
-        assert again.status_code == 201
+        assert replay.headers["idempotent-replayed"] == "true"
+        assert replay.status_code == 201
 
 
-async def test_a_refusal_is_replayed_too():
-    """A refused request is refused again under its key, even when there would be room by now."""
+async def test_refusal_is_replayed_for_the_same_idempotency_key():
     async with a_house() as house:
         event = await house.open_event(waitlist=None)
         await house.register(event, person("A", 3))
         key = strong_key()
         first = await house.register(event, idempotency_key=key)
-        again = await house.register(event, idempotency_key=key)
-        assert first.json() == again.json()
-        assert again.json()["refusal"] == "full"
-        assert again.headers["idempotent-replayed"] == "true"
+        replay = await house.register(event, idempotency_key=key)
+        assert first.json() == replay.json()
+        assert replay.json()["refusal"] == "full"
+        assert replay.headers["idempotent-replayed"] == "true"
 
 
-async def test_a_key_is_for_one_request():
-    """The same key with another body is 422, and does not change what was decided."""
+async def test_idempotency_key_reused_with_another_body_returns_422():
     async with a_house() as house:
         event = await house.open_event()
         key = strong_key()
@@ -75,19 +70,17 @@ async def test_a_key_is_for_one_request():
         assert other.json()["type"] == "urn:veltrix:problem:key_reused"
 
 
-async def test_the_server_makes_a_key():
-    """Without a key the server makes one, returns it, and honours it."""
+async def test_server_generates_a_missing_idempotency_key():
     async with a_house() as house:
         event = await house.open_event()
         path = f"/v1/events/{event}/registrations"
         first = await house.public.post(path, json=person())
         key = first.json()["idempotency_key"]
-        again = await house.register(event, idempotency_key=key)
-        assert again.json()["registration"] == first.json()["registration"]
+        replay = await house.register(event, idempotency_key=key)
+        assert replay.json()["registration"] == first.json()["registration"]
 
 
-async def test_who_will_not_wait_gets_a_receipt():
-    """`respond-async` is 202 at once; the receipt has the place in line, then the decision."""
+async def test_respond_async_returns_202_and_a_receipt_for_the_decision():
     async with a_house() as house:
         event = await house.open_event()
         await house.pause()
@@ -107,16 +100,15 @@ async def test_who_will_not_wait_gets_a_receipt():
         assert late.json()["registration"]["status"] == "confirmed"
 
 
-async def test_the_wait_ends():
-    """When no decision comes in time, the answer is 202, and the command stays in line."""
+async def test_wait_timeout_returns_202_and_keeps_the_command_queued():
     async with a_house() as house:
         event = await house.open_event()
         await house.pause()
         house.service.reconfigure(quick(wait_default_s=0.01))
-        answer = await house.register(event)
-        assert answer.status_code == 202
+        response = await house.register(event)
+        assert response.status_code == 202
         await house.decide()
-        decision = await house.public.get(answer.headers["location"], headers={"prefer": "wait=5"})
+        decision = await house.public.get(response.headers["location"], headers={"prefer": "wait=5"})
         assert decision.status_code == 200
 
 
@@ -138,23 +130,21 @@ async def test_the_wait_ends():
         ({"unknown": 1}, "/unknown"),
     ],
 )
-async def test_what_is_wrong_is_named(change, field):
-    """A faulty body is 422 with the field as a JSON pointer, the fault and the remedy."""
+async def test_invalid_body_returns_422_with_field_fault_and_remedy(change, field):
     async with a_house() as house:
         event = await house.open_event()
-        answer = await house.register(event, person() | change)
-        assert answer.status_code == 422
-        assert answer.json()["type"] == "urn:veltrix:problem:invalid_body"
-        faults = answer.json()["errors"]
+        response = await house.register(event, person() | change)
+        assert response.status_code == 422
+        assert response.json()["type"] == "urn:veltrix:problem:invalid_body"
+        faults = response.json()["errors"]
         assert [fault["field"] for fault in faults] == [field]
         assert all(fault["fault"] and fault["remedy"] for fault in faults)
 
 
-async def test_events_are_made_and_opened():
-    """An event is created as a draft that the public cannot see, opened, and read with its ETag."""
+async def test_opened_event_is_public_with_etag_and_capacity():
     async with a_house() as house:
-        made = await house.organizer.post("/v1/events", json={"slug": "x"})
-        assert made.status_code == 422
+        incomplete = await house.organizer.post("/v1/events", json={"slug": "x"})
+        assert incomplete.status_code == 422
         event = await house.open_event()
         read = await house.public.get(f"/v1/events/{event}")
         assert read.status_code == 200
@@ -164,8 +154,7 @@ async def test_events_are_made_and_opened():
         assert seats.json()["pools"] == [{"key": "main", "capacity": 3, "taken": 0, "free": 3}]
 
 
-async def test_the_process_says_how_it_is():
-    """The probes answer, and readiness ends with the process's willingness to serve."""
+async def test_stopped_service_fails_readiness_and_refuses_requests():
     async with a_house() as house:
         assert (await house.public.get("/livez")).status_code == 200
         assert (await house.public.get("/readyz")).json()["status"] == "ready"

@@ -1,4 +1,4 @@
-"""Counted answers and sales."""
+"""The event report, which counts form answers and sales, as JSON, workbook and PDF."""
 
 import io
 from datetime import date
@@ -14,22 +14,20 @@ from veltrix.registrations.people_index import PeopleIndex
 
 
 async def report(house, event, language="en", **query):
-    """The report of an event."""
-    answer = await house.organizer.get(
+    response = await house.organizer.get(
         f"/v1/events/{event}/report", params=query, headers={"accept-language": language}
     )
-    assert answer.status_code == 200, answer.text
-    return answer.json()
+    assert response.status_code == 200, response.text
+    return response.json()
 
 
 def counted(body, question):
-    """How many have a place, did not pay, and wait, by answer."""
-    found = next(each for each in body["questions"] if each["question"] == question)
-    return {each["answer"]: (each["places"], each["unpaid"], each["waiting"]) for each in found["answers"]}
+    """Return the (places, unpaid, waiting) counts for each answer to a question."""
+    summary = next(item for item in body["questions"] if item["question"] == question)
+    return {item["answer"]: (item["places"], item["unpaid"], item["waiting"]) for item in summary["answers"]}
 
 
-async def test_answers_are_counted_by_who_comes():
-    """Who has not paid or waits is told apart, and who cancelled does not count."""
+async def test_answer_counts_separate_unpaid_and_waitlisted_and_omit_cancelled():
     async with a_house() as house:
         event = await house.open_event(**EVENT)
         people = [
@@ -38,31 +36,32 @@ async def test_answers_are_counted_by_who_comes():
             eater("Cleo", "all", allergies="Nüsse"),
             eater("Dora", "all", car=False),
         ]
-        made = [(await house.register(event, each)).json()["registration"] for each in people]
+        registrations = [(await house.register(event, item)).json()["registration"] for item in people]
         paid = await house.organizer.post(
-            f"/v1/registrations/{made[0]['id']}/payments", json={"amount_minor": 16400}
+            f"/v1/registrations/{registrations[0]['id']}/payments", json={"amount_minor": 16400}
         )
         assert paid.status_code == 200, paid.text
         body = await report(house, event)
         assert counted(body, "diet") == {"all": (1, 1, 1), "vegan": (2, 1, 0)}
         assert counted(body, "allergies") == {"Nüsse": (2, 1, 0)}
         assert counted(body, "car") == {"true": (1, 0, 0), "false": (0, 0, 1)}
-        beds = next(each for each in body["questions"] if each["question"] == "beds")
+        beds = next(item for item in body["questions"] if item["question"] == "beds")
         assert (beds["sum"], beds["unanswered"]["places"]) == (3.5, 1)
         with_dinner = await report(house, event, category="dinner")
         assert counted(with_dinner, "diet") == {"all": (0, 0, 0), "vegan": (1, 0, 0)}
-        await house.organizer.post(f"/v1/registrations/{made[1]['id']}/cancel")  # Dora gets the place
+        await house.organizer.post(
+            f"/v1/registrations/{registrations[1]['id']}/cancel"
+        )  # Dora gets the place
         body = await report(house, event, "de")
         assert counted(body, "diet") == {"all": (2, 2, 0), "vegan": (1, 0, 0)}
         diet = body["questions"][0]
-        assert (diet["label"], [each["label"] for each in diet["answers"]]) == (
+        assert (diet["label"], [item["label"] for item in diet["answers"]]) == (
             "Essen",
             ["Everything", "Vegan!"],
         )
 
 
-async def test_a_ticket_has_the_tax_of_its_parts():
-    """Food has another rate than the rest. The report adds up both, and the event's page names them."""
+async def test_report_sums_the_tax_of_ticket_parts_with_different_rates():
     async with a_house() as house:
         food = {"title": "Food", "amount_minor": 2140, "tax_percent": 7}
         ticket = {"key": "std", "title": "Dinner", "price": {"amount_minor": 14040, "currency": "EUR"}}
@@ -79,16 +78,15 @@ async def test_a_ticket_has_the_tax_of_its_parts():
 
 
 async def test_sales_are_counted_by_ticket_and_day():
-    """With the tax in them. Who left the waitlist gave nothing back, and reading everything again counts the
-    same."""
+    """Leaving the waitlist does not count as a returned ticket. A rebuilt index has the same counts."""
     async with a_house() as house:
         event = await house.open_event(**EVENT)
-        made = [
+        registrations = [
             (await house.register(event, eater(name, "all", dinner=name == "Ada"))).json()["registration"]
             for name in ("Ada", "Bob", "Cleo", "Dora", "Eve")
         ]
         for number in (4, 0):
-            await house.organizer.post(f"/v1/registrations/{made[number]['id']}/cancel")
+            await house.organizer.post(f"/v1/registrations/{registrations[number]['id']}/cancel")
         body = await report(house, event)
         standard, dinner = body["tickets"]
         assert (standard["places"], standard["waiting"], standard["returned"]) == (3, 0, 1)
@@ -102,8 +100,7 @@ async def test_sales_are_counted_by_ticket_and_day():
         assert fresh.sales["std"].amount_minor == 35700
 
 
-async def test_erased_people_leave_no_answers():
-    """Their ticket still counts, but not what they wrote."""
+async def test_erased_person_counts_as_a_ticket_without_answers():
     async with a_house() as house:
         event = await house.open_event(**EVENT)
         await house.register(event, eater("Ada", "vegan", allergies="Rare"))
@@ -114,22 +111,20 @@ async def test_erased_people_leave_no_answers():
         assert (body["tickets"][0]["places"], body["questions"][0]["unanswered"]["places"]) == (1, 1)
 
 
-async def test_an_unknown_ticket_is_refused():
-    """With the known ones."""
+async def test_report_for_an_unknown_ticket_type_returns_400():
     async with a_house() as house:
         event = await house.open_event()
-        answer = await house.organizer.get(f"/v1/events/{event}/report?category=sdt")
-        assert (answer.status_code, answer.json()["errors"][0]["field"]) == (400, "query:category")
+        response = await house.organizer.get(f"/v1/events/{event}/report?category=sdt")
+        assert (response.status_code, response.json()["errors"][0]["field"]) == (400, "query:category")
 
 
-async def test_a_report_is_a_workbook_too():
-    """With a sheet each for answers, tickets and days."""
+async def test_report_workbook_has_sheets_for_answers_tickets_and_days():
     async with a_house() as house:
         event = await house.open_event(**EVENT)
         await house.register(event, eater("Ada", "vegan", dinner=True, beds=2))
         house.organizer.headers["accept-language"] = "de"
-        answer = await house.organizer.get(f"/v1/events/{event}/report-workbook")
-        book = CalamineWorkbook.from_filelike(io.BytesIO(answer.content))
+        response = await house.organizer.get(f"/v1/events/{event}/report-workbook")
+        book = CalamineWorkbook.from_filelike(io.BytesIO(response.content))
         answers, tickets, days = (book.get_sheet_by_name(name).to_python() for name in book.sheet_names)
         assert ["Essen", "Vegan!", 1.0, 1.0, 0.0] in answers
         assert ["Standard", 1.0, 1.0, 0.0, 0.0, 119.0, 19.0] in tickets
@@ -137,15 +132,14 @@ async def test_a_report_is_a_workbook_too():
         assert isinstance(days[1][0], date)
 
 
-async def test_a_caterer_gets_numbers_and_no_names():
-    """Of the chosen questions, and of those who have the dinner."""
+async def test_answer_list_pdf_has_selected_questions_and_no_names():
     async with a_house() as house:
         event = await house.open_event(**EVENT)
         await house.register(event, eater("Ada", "vegan", dinner=True, allergies="Nüsse", car=True))
         path = f"/v1/events/{event}/answer-list"
-        answer = await house.organizer.get(f"{path}?category=dinner&questions=diet,allergies")
-        assert answer.headers["content-type"] == "application/pdf", answer.text
-        text = " ".join(text_of(page) for page in PdfDocument(answer.content))
+        response = await house.organizer.get(f"{path}?category=dinner&questions=diet,allergies")
+        assert response.headers["content-type"] == "application/pdf", response.text
+        text = " ".join(text_of(page) for page in PdfDocument(response.content))
         for shown in ("Party", "Dinner", "Diet", "Vegan", "Nüsse"):
             assert shown in text, text
         assert "Ada" not in text and "By car" not in text

@@ -1,6 +1,7 @@
-"""Apart from money and three fields that transfers set, version 11 decides as version 10 does.
+"""Compare the current decision rules with version 10, the last legacy version.
 
-With money, the rows of the journal add up to the accounts.
+Decisions must be equal apart from money and three fields that transfers set. For money, the journal rows must
+add up to the account balances.
 """
 
 from __future__ import annotations

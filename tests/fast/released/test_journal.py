@@ -1,4 +1,4 @@
-"""The data of every release gets a journal whose balances are those that the release showed."""
+"""A money journal built from an earlier release's data has the balances that the release reported."""
 
 import sqlite3
 from collections import Counter
@@ -26,16 +26,18 @@ from veltrix.ops.stores import audit_journal
 PARTITIONS = 16
 
 
-def registrations_in(answer):
-    if isinstance(answer, dict) and str(answer.get("id")).startswith("reg_"):
-        yield answer
-    for part in answer.values() if isinstance(answer, dict) else answer if isinstance(answer, list) else ():
+def registrations_in(response):
+    if isinstance(response, dict) and str(response.get("id")).startswith("reg_"):
+        yield response
+    for part in (
+        response.values() if isinstance(response, dict) else response if isinstance(response, list) else ()
+    ):
         yield from registrations_in(part)
 
 
-def shown_balances(answers):
-    """The total and the paid amount of each registration. Test orders are in no journal."""
-    registrations = list(registrations_in(answers))
+def shown_balances(responses):
+    """Yield each registration's total and paid amount, skipping test orders, which the journal omits."""
+    registrations = list(registrations_in(responses))
     test_orders = {registration["id"] for registration in registrations if registration.get("practice")}
     for registration in registrations:
         payment = registration.get("payment") or {}
@@ -44,7 +46,7 @@ def shown_balances(answers):
 
 
 @pytest.mark.parametrize("release", RELEASES, ids=lambda release: release.folder.name)
-async def test_balances_stay_the_same(release, tmp_path, monkeypatch):
+async def test_rebuilt_journal_matches_the_recorded_balances(release, tmp_path, monkeypatch):
     """The continuous check accepts the stored journal. So does the audit, until a row is deleted."""
     monkeypatch.setattr(limits, "JOURNAL_PAGE_FACTS", 5)  # so that past states are checked too
     monkeypatch.setattr(limits, "JOURNAL_CHECKS_AT_ONCE", limits.JOURNAL_UNCHECKED_MAX)
@@ -71,16 +73,18 @@ async def test_balances_stay_the_same(release, tmp_path, monkeypatch):
             assert connection.execute("DELETE FROM journal_rows WHERE rowid = 1").rowcount == 1
         assert (await audit_journal(config, ledger, PARTITIONS, lambda *_: None)).problems
 
-    totals, paid, beyond = Counter(), Counter(), (Pot.OUTSIDE, Pot.TRANSIT)
+    totals, paid, external_pots = Counter(), Counter(), (Pot.OUTSIDE, Pot.TRANSIT)
     for stored in rows:
         row = stored.row
         if isinstance(row, Charge):
             totals[stored.registration] += row.amount_minor * (row.pot is not Pot.UNDECIDED)
         else:
             paid[stored.registration] += row.amount_minor * (
-                (row.from_pot in beyond) - (row.to_pot in beyond)
+                (row.from_pot in external_pots) - (row.to_pot in external_pots)
             )
-    answers = [answer for asked, answer in release.answers("embedded").items() if asked.who == ORGANIZER]
-    shown = dict(shown_balances(answers))
+    responses = [
+        response for request, response in release.answers("embedded").items() if request.who == ORGANIZER
+    ]
+    shown = dict(shown_balances(responses))
     assert len(shown) > 20 or release.folder.name == "0.1.0", "only the first release showed no balances"
     assert {registration: (totals[registration], paid[registration]) for registration in shown} == shown

@@ -1,4 +1,4 @@
-"""Recordings since 0.7.0 have every GET operation and every kind of money."""
+"""The API responses recorded for each release since 0.7.0 cover every GET operation and payment scenario."""
 
 from __future__ import annotations
 
@@ -17,39 +17,38 @@ FIRST_COMPLETE = [release.folder.name for release in RELEASES].index("0.7.0")
 
 @pytest.fixture(scope="module", params=RELEASES[FIRST_COMPLETE:], ids=lambda release: release.folder.name)
 def release(request):
-    """Each release that was recorded from its OpenAPI description."""
+    """Return each release that was recorded from its OpenAPI description."""
     return request.param
 
 
 @pytest.fixture(scope="module", params=["embedded", "cluster"])
 def answers(request, release) -> Answers:
-    """What it answered."""
+    """Return the release's recorded responses for each deployment mode."""
     return release.answers(request.param)
 
 
 def bodies(answers: Answers, path: str) -> list[Any]:
-    """The successful answers to the merchant. `*` in `path` stands for an id."""
+    """Return the merchant's successful responses. `*` in `path` matches an id."""
     pattern = re.compile("/v1/" + path.replace("*", "[^/?]+") + r"(\?.*)?")
     return [
-        answer
-        for asked, answer in answers.items()
-        if asked.who == MERCHANT and pattern.fullmatch(asked.path) and not is_refusal(answer)
+        response
+        for request, response in answers.items()
+        if request.who == MERCHANT and pattern.fullmatch(request.path) and not is_refusal(response)
     ]
 
 
 def items(answers: Answers, path: str) -> list[Any]:
-    """The items of all lists at a path."""
+    """Return the items of all lists at a path."""
     return [item for body in bodies(answers, path) for item in body["items"]]
 
 
 def registrations_of(answers: Answers, name: str) -> list[Any]:
-    """A person's registrations."""
+    """Return a person's registrations."""
     views = bodies(answers, "registrations/*")
     return [view["registration"] for view in views if view["contact"]["name"] == name]
 
 
-def test_every_get_operation_has_an_answer(release, answers):
-    """Each one that the release offered has a successful one."""
+def test_every_get_operation_has_a_successful_recorded_response(release, answers):
     earlier = RELEASES[: RELEASES.index(release) + 1]
     offered = "".join((known.folder / "offered.txt").read_text("utf-8") for known in earlier)
     paths = re.findall(r"^operation GET (\S+)$", offered, flags=re.MULTILINE)
@@ -57,8 +56,7 @@ def test_every_get_operation_has_an_answer(release, answers):
     assert unanswered(paths, answers) == []
 
 
-def test_a_refusal_or_a_longer_path_is_no_answer():
-    """An operation counts as answered only by a successful response at its own path."""
+def test_only_a_successful_response_at_the_exact_path_covers_an_operation():
     paths = ["/v1/events", "/v1/events/{event}", "/v1/events/{event}/seats"]
     answers = {
         Asked("acme", "/v1/events?limit=5"): {"items": []},
@@ -68,8 +66,7 @@ def test_a_refusal_or_a_longer_path_is_no_answer():
     assert unanswered(paths, answers) == ["/v1/events/{event}"]
 
 
-def test_there_is_an_account_at_a_provider(answers):
-    """With paid and open payments, fees, a dispute, and a payout that its parts explain."""
+def test_recording_has_a_provider_account_with_fees_a_dispute_and_a_payout(answers):
     assert [account["provider"] for account in bodies(answers, "payment-account")] == ["stripe"]
     payments = items(answers, "events/*/online-payments")
     assert {payment["state"] for payment in payments} >= {"open", "paid"}
@@ -80,15 +77,13 @@ def test_there_is_an_account_at_a_provider(answers):
     assert payout["rest_minor"] == 0
 
 
-def test_there_are_refunds_in_every_state(answers):
-    """Of online payments."""
+def test_recording_has_online_refunds_in_every_state(answers):
     payments = items(answers, "events/*/online-payments")
     states = {refund["state"] for payment in payments for refund in payment["refunds"]}
     assert states == {"requested", "on_its_way", "done", "failed"}
 
 
-def test_a_refund_file_is_on_its_way(answers):
-    """It can be downloaded and has the amount. Another one was sent."""
+def test_recording_has_an_open_and_a_sent_refund_file(answers):
     files = items(answers, "events/*/refund-files")
     assert sorted(file["state"] for file in files) == ["open", "sent"]
     (document,) = bodies(answers, "events/*/refund-files/*")
@@ -96,8 +91,7 @@ def test_a_refund_file_is_on_its_way(answers):
 
 
 @pytest.mark.parametrize("name", ["Cora Course", "Carl Course"])
-def test_there_is_a_paid_course(answers, name):
-    """Its three dates are paid, online or by transfer, and have one valid invoice."""
+def test_recording_has_a_paid_course_with_one_valid_invoice(answers, name):
     (course,) = [series for series in items(answers, "series") if series["only_together"]]
     dates = {date["event"] for date in items(answers, f"series/{course['id']}/dates")}
     registrations = registrations_of(answers, name)
@@ -109,29 +103,25 @@ def test_there_is_a_paid_course(answers, name):
     assert [invoice["total_minor"] for invoice in valid] == [3 * PRICE_MINOR]
 
 
-def test_there_is_a_change_of_date(answers):
-    """The money went along to the new date."""
+def test_recording_has_a_rebooking_that_moved_its_payment(answers):
     registrations = registrations_of(answers, "Chad Changer")
     paid = {registration["status"]: registration["payment"]["paid_minor"] for registration in registrations}
     assert paid == {"cancelled": 0, "confirmed": PRICE_MINOR}
     assert len({registration["event"] for registration in registrations}) == 2
 
 
-def test_a_paid_ticket_was_passed_on(answers):
-    """Its money went along to the new holder."""
+def test_recording_has_a_paid_ticket_transfer(answers):
     (giver,), (taker,) = registrations_of(answers, "Gus Giver"), registrations_of(answers, "Tara Taker")
     assert [seat.get("passed_on", False) for seat in giver["seats"]] == [False, True]
     assert (taker["status"], taker["payment"]["paid_minor"]) == ("confirmed", PRICE_MINOR)
 
 
-def test_a_pass_was_used(answers):
-    """Two of its five visits are booked."""
+def test_recording_has_a_partly_used_pass(answers):
     passes = bodies(answers, "registrations/*/visits")
     assert {(card["visits"], card["used"], card["left"]) for card in passes} == {(5, 2, 3)}
 
 
-def test_there_are_invoices_in_two_months(answers):
-    """One of the earlier month is cancelled in the later one. Documents are recorded with their amounts."""
+def test_recording_has_an_invoice_cancelled_in_a_later_month(answers):
     invoices = items(answers, "registrations/*/invoices")
     first, cancellation, second = max(
         (body["items"] for body in bodies(answers, "registrations/*/invoices")),
@@ -146,9 +136,10 @@ def test_there_are_invoices_in_two_months(answers):
         assert any(f"{3 * PRICE_MINOR / 100:.2f}" in str(document) for document in documents)
 
 
-def test_another_amount_is_a_difference(answers):
-    """No entry of `CORRECTED` hides a refund that differs by one cent."""
-    recorded = {asked: answer for asked, answer in answers.items() if "/online-payments" in asked.path}
+def test_refund_differing_by_one_cent_is_reported(answers):
+    recorded = {
+        request: response for request, response in answers.items() if "/online-payments" in request.path
+    }
     changed = copy.deepcopy(recorded)
     refunds = [refund for item in items(changed, "events/*/online-payments") for refund in item["refunds"]]
     refunds[0]["amount_minor"] += 1

@@ -29,13 +29,13 @@ RELEASED_RULES = range(1, NEWEST_RELEASED_RULES + 1)
 
 @pytest.fixture(scope="module", params=RELEASED_RULES)
 def recording(request: pytest.FixtureRequest) -> Recording:
-    """The recording of each released rules version."""
+    """Return the recording of each released rules version."""
     return read_recording(path_of(request.param))
 
 
 @pytest.fixture
 def short_log() -> RecordedLog:
-    """A recorded log whose fourth record is an accepted registration."""
+    """Return a recorded log whose fourth record is an accepted registration."""
     return next(log for log in read_recording(path_of(1)).logs if log.source == "unusual records")
 
 
@@ -71,7 +71,7 @@ def test_every_command_of_a_version_is_accepted_in_its_recording(recording: Reco
 
 
 def test_no_simulated_command_needs_newer_rules_than_accepted_it(recording: Recording):
-    """The gateway would append them all. Other logs deliberately give old rules fields that they ignore."""
+    """Only simulator logs are checked: the others deliberately give old rules fields that they ignore."""
     accepted = [
         (decode_command(step.record.encode("latin-1")), step.result.decision["rules_version"])
         for log in recording.logs

@@ -1,4 +1,4 @@
-"""What rules 12 decide differently about day tickets and swaps, beside rules 11."""
+"""Differences between rules versions 11 and 12 for day tickets and add-on swaps."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def test_an_even_swap_within_a_group_keeps_the_invoice(version):
 
 @both_versions
 def test_a_ticket_for_only_a_cancelled_day_is_off_sale(version):
-    """Also where check-in lists say which days it is for."""
+    """Here the check-in lists define the days for which a ticket is valid."""
     partition = under_rules(version)
     days = [Day(f"day-{day}", f"2027-05-0{day}T10:00", f"2027-05-0{day}T18:00") for day in (1, 2)]
     lists = (CheckInList("day-1", text("Saturday"), ("std",)),)
@@ -44,7 +44,7 @@ def test_a_ticket_for_only_a_cancelled_day_is_off_sale(version):
 
 @both_versions
 def test_a_week_ticket_has_a_pool_for_each_day(version):
-    """Rules 11 allowed five."""
+    """Rules version 11 allowed at most five pools per ticket type."""
     spec = event_spec(
         pools=tuple(PoolSpec(key, 1) for key in "abcdefg"), categories=(category("std", *"abcdefg"),)
     )
@@ -55,8 +55,7 @@ def test_a_week_ticket_has_a_pool_for_each_day(version):
 
 
 @both_versions
-def test_a_cancelled_day_limits_no_ticket(version):
-    """Not even after the other days got more seats."""
+def test_capacity_of_a_cancelled_day_does_not_limit_sales(version):
     partition = under_rules(version)
     days = [Day(f"day-{day}", f"2027-05-0{day}T10:00", f"2027-05-0{day}T18:00") for day in (1, 2)]
     pools = PoolSpec("day-1", 1), PoolSpec("day-2", 2)

@@ -1,4 +1,4 @@
-"""Text copied from other programs, with invisible characters and the like."""
+"""Sanitizing pasted text that contains invisible or control characters."""
 
 from __future__ import annotations
 
@@ -12,8 +12,7 @@ from veltrix.spreadsheets.csv_writer import csv_line
 FORM = {"questions": [{"key": "note", "label": "Any\u200bthing?\n"}]}
 
 
-async def test_nobody_is_turned_away_for_what_they_cannot_see():
-    """Names, answers, metadata, consents and keys are cleaned, and registered."""
+async def test_invisible_characters_are_stripped_from_a_registration():
     async with a_house() as house:
         event = await house.open_event(form=FORM)
         body = person()
@@ -24,18 +23,17 @@ async def test_nobody_is_turned_away_for_what_they_cannot_see():
             "metadata": {"t\u200bable": "7\u200b"},
             "consents": [{"key": "terms\u200b", "version": "1\t"}],
         }
-        made = await house.register(event, body)
-        assert made.status_code == 201, made.text
-        shown = (await house.organizer.get(f"/v1/registrations/{made.json()['registration']['id']}")).json()
-        assert shown["contact"]["name"] == "Ada\u00a0Lovelace"
-        assert shown["registration"]["seats"][0]["category"] == "std"
-        assert shown["registration"]["seats"][0]["attendee"]["name"] == "نمی\u200cخواهم"
-        assert shown["answers"] == {"note": "one\ntwo\nthree"}
-        assert shown["metadata"] == {"table": "7"}
+        created = await house.register(event, body)
+        assert created.status_code == 201, created.text
+        view = (await house.organizer.get(f"/v1/registrations/{created.json()['registration']['id']}")).json()
+        assert view["contact"]["name"] == "Ada\u00a0Lovelace"
+        assert view["registration"]["seats"][0]["category"] == "std"
+        assert view["registration"]["seats"][0]["attendee"]["name"] == "نمی\u200cخواهم"
+        assert view["answers"] == {"note": "one\ntwo\nthree"}
+        assert view["metadata"] == {"table": "7"}
 
 
-async def test_a_request_is_the_same_however_it_is_cleaned():
-    """Sent again under its key, a body with invisible characters is answered as before."""
+async def test_request_with_invisible_characters_is_idempotent():
     async with a_house() as house:
         event = await house.open_event()
         headers = {"idempotency_key": strong_key()}
@@ -44,17 +42,16 @@ async def test_a_request_is_the_same_however_it_is_cleaned():
         assert first.json()["registration"]["id"] == again.json()["registration"]["id"]
 
 
-async def test_broken_text_is_refused_by_its_field():
-    """NUL is in no text that people write: whoever sends it reads something wrongly, and is told where."""
+async def test_nul_characters_and_lone_surrogates_are_rejected():
     async with a_house() as house:
         event = await house.open_event()
-        answer = await house.register(event, person("A\0d\0a\0"))
-        assert answer.status_code == 422
-        assert [error["field"] for error in answer.json()["errors"]] == ["/contact/name", "/contact/email"]
-        half = json.dumps(person("Ada \ud83d")).encode()
+        response = await house.register(event, person("A\0d\0a\0"))
+        assert response.status_code == 422
+        assert [error["field"] for error in response.json()["errors"]] == ["/contact/name", "/contact/email"]
+        lone_surrogate = json.dumps(person("Ada \ud83d")).encode()
         sent = await house.public.post(
             f"/v1/events/{event}/registrations",
-            content=half,
+            content=lone_surrogate,
             headers={"idempotency-key": strong_key(), "content-type": "application/json"},
         )
         assert 400 <= sent.status_code < 500
@@ -63,16 +60,14 @@ async def test_broken_text_is_refused_by_its_field():
 @pytest.mark.parametrize(
     "copied", ["early-bird", "EARLY\u2011BIRD\u200b", "Early – Bird", "\u202aEARLY-\r\nBIRD\u202c"]
 )
-async def test_a_copied_access_code_opens(copied):
-    """What mail and word processors make of a code still opens what the code opens."""
+async def test_access_code_matches_despite_case_dashes_and_invisible_characters(copied):
     async with a_house() as house:
         event = await house.open_event(access_codes=[{"code": "EARLY-BIRD"}])
         assert (await house.register(event, person(access_code="late-bird"))).status_code == 403
         assert (await house.register(event, person(access_code=copied))).status_code == 201
 
 
-async def test_an_events_texts_are_cleaned():
-    """Titles are one line, descriptions many; soft hyphens stay for narrow screens; the slug is found."""
+async def test_event_texts_are_sanitized_but_keep_soft_hyphens():
     async with a_house() as house:
         event = await house.open_event(
             slug="autumn\u200b",
@@ -81,16 +76,16 @@ async def test_an_events_texts_are_cleaned():
             time_zone=" Europe/Berlin\u200b",
             form=FORM,
         )
-        shown = (await house.public.get(f"/v1/events/{event}")).json()
-        assert (shown["slug"], shown["time_zone"]) == ("autumn", "Europe/Berlin")
-        assert shown["title"]["values"] == {"de": "Donaudampf\u00adschiff\u00adfahrt"}
-        assert shown["description"]["values"] == {"en": "One\ntwo"}
-        assert shown["form"]["questions"][0]["label"]["values"] == {"en": "Anything?"}
+        view = (await house.public.get(f"/v1/events/{event}")).json()
+        assert (view["slug"], view["time_zone"]) == ("autumn", "Europe/Berlin")
+        assert view["title"]["values"] == {"de": "Donaudampf\u00adschiff\u00adfahrt"}
+        assert view["description"]["values"] == {"en": "One\ntwo"}
+        assert view["form"]["questions"][0]["label"]["values"] == {"en": "Anything?"}
         assert (await house.public.get("/e/acme/autumn%E2%80%8B")).status_code == 200
         changed = await house.organizer.patch(f"/v1/events/{event}", json={"title": "Au\u200btumn"})
         assert changed.json()["title"]["values"] == {"en": "Autumn"}
 
 
-def test_exports_have_whole_words():
-    """A spreadsheet shows each soft hyphen; those that are in stored texts do not get there."""
+def test_csv_export_strips_soft_hyphens():
+    """Spreadsheets display every soft hyphen."""
     assert csv_line(["Donau\u00addampf\u200bschiff", "a\r\nb"]) == 'Donaudampfschiff,"a\nb"\r\n'

@@ -1,4 +1,4 @@
-"""VAT IDs are taken as people type them, and refused only if they are wrong for certain."""
+"""Parsing VAT IDs leniently: an ID is rejected only if it is certainly invalid."""
 
 import pytest
 
@@ -51,8 +51,8 @@ from veltrix.schemas.vat_ids import EXAMPLES, parse_vat_id
         ("RFC MAB 930714 8T4", "MX", "MAB 930714 8T4"),
     ],
 )
-def test_what_people_type(text, country, written):
-    """Spaces, dots and small letters do not matter. What cannot be judged counts as typed."""
+def test_vat_id_is_normalized_from_common_spellings(text, country, written):
+    """An ID that cannot be validated is kept as typed."""
     assert parse_vat_id(text, country) == written
 
 
@@ -69,8 +69,7 @@ def test_what_people_type(text, country, written):
         ("CHE-107", "US"),
     ],
 )
-def test_what_is_no_vat_id(text, country):
-    """It has no digit, or not those that IDs of its country have."""
+def test_vat_id_without_valid_digits_is_rejected(text, country):
     assert parse_vat_id(text, country) is None
 
 
@@ -78,16 +77,14 @@ def test_what_is_no_vat_id(text, country):
     ("text", "country", "begins"),
     [("123", "AT", "ATU"), ("1", "GR", "EL"), ("FR1", "DE", "FR"), ("none", "CH", "CHE"), ("none", "US", "")],
 )
-def test_the_example_is_of_the_country(text, country, begins):
-    """That of the ID if it names one, else that of the address. An unknown one has no example."""
+def test_error_example_uses_the_country_of_the_id_or_else_of_the_address(text, country, begins):
     [fault] = check_postal_address("", Buyer(vat_id=text, country=country))
     example = fault.params["example"]
     assert example.startswith(begins) and bool(example) == bool(begins)
 
 
-def test_the_examples_are_valid():
-    """So that nobody copies a wrong form."""
-    assert {country: parse_vat_id(each, country) for country, each in EXAMPLES.items()} == EXAMPLES
+def test_example_vat_ids_are_valid():
+    assert {country: parse_vat_id(example, country) for country, example in EXAMPLES.items()} == EXAMPLES
 
 
 @pytest.mark.parametrize(

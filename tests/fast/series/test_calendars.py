@@ -1,4 +1,4 @@
-"""Mails about several occurrences keep their recipients' calendars right."""
+"""Calendar attachments in mails about several occurrences add, update and cancel the right entries."""
 
 from __future__ import annotations
 
@@ -16,7 +16,7 @@ pytestmark = pytest.mark.usefixtures("nothing_is_cached")
 
 
 def files_for(house, name):
-    """The calendar files in the last mail to a person."""
+    """Return the calendar files in the last mail to a person."""
     mail = [mail for recipient, mail in mails(house) if recipient == f"{name}@example.org"][-1]
     files = []
     for part in mail.iter_attachments():
@@ -27,7 +27,7 @@ def files_for(house, name):
 
 
 def invitations(house, name, method):
-    """The entry of each file, which has only one."""
+    """Return the single entry of each calendar file in the last mail to a person."""
     files = files_for(house, name)
     assert all((file["method"], len(file.events)) == (method, 1) for file in files)
     entries = [file.events[0] for file in files]
@@ -51,7 +51,7 @@ def assert_replaces(newer, older):
 
 
 async def test_changing_and_cancelling_later_occurrences_replaces_each_entry():
-    """Also that of a rebooked registration. A guest has their own, and somebody on the waitlist has none."""
+    """Rebooked registrations are included. A guest has a separate entry, and a waitlisted person has none."""
     async with a_house(partitions=3) as house:
         series = await a_series(house, changeable_until=24)
         events = [occurrence["event"] for occurrence in await dates(house, series)]
@@ -70,8 +70,8 @@ async def test_changing_and_cancelling_later_occurrences_replaces_each_entry():
         changed = invitations(house, "ada", "REQUEST")
         assert_replaces(changed, before)
         assert {entry["location"] for entry in changed} == {"Quay 12"}
-        (of_guest,) = invitations(house, "cy", "REQUEST")
-        assert of_guest["uid"].startswith(f"{first['registration']['id']}-")
+        (guest_entry,) = invitations(house, "cy", "REQUEST")
+        assert guest_entry["uid"].startswith(f"{first['registration']['id']}-")
         assert files_for(house, "bo") == []
         await update(house, series, event=events[1], what="cancel")
         cancelled = invitations(house, "ada", "CANCEL")
@@ -80,7 +80,6 @@ async def test_changing_and_cancelling_later_occurrences_replaces_each_entry():
 
 
 async def test_a_booking_adds_its_entries_and_its_cancellation_removes_them():
-    """They are the same entries as on the tickets' pages."""
     async with a_house() as house:
         events = [occurrence["event"] for occurrence in await dates(house, await a_series(house))]
         links = [date["link"] for date in (await book(house, booking(events[:3]))).json()["dates"]]
@@ -95,7 +94,7 @@ async def test_a_booking_adds_its_entries_and_its_cancellation_removes_them():
 
 
 async def test_many_entries_share_one_file(monkeypatch):
-    """It is published, because an invitation has only one UID, and so it names no attendee."""
+    """An invitation can have only one UID, so the file uses METHOD:PUBLISH and names no attendee."""
     monkeypatch.setattr(limits, "MAIL_INVITATIONS_MAX", 2)
     async with a_house() as house:
         series = await a_series(house)

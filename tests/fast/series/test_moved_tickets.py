@@ -39,7 +39,7 @@ async def move(house, link, event):
 
 
 async def refunds_of_returning(house, link, indexes):
-    """The refund and the remaining total after each of these tickets is returned."""
+    """Return the refund and the remaining total after each of these tickets is returned."""
     seats, sums = (await registration(house, link))["seats"], []
     for index in indexes:
         returned = accepted(await act(house, link, "cancel", seat=seats[index]["number"]))
@@ -73,7 +73,7 @@ async def test_moving_does_not_change_what_returning_refunds(seed):
         _, events = await priced_series(house, access_codes=[HALF], **random_terms(random))
         origin, *targets = random.sample(events, random.randint(2, 3))
         count, code = random.randint(1, 3), random.choice([None, "HALF"])
-        stays, moves = [
+        unmoved_link, moved_link = [
             await paid_order(house, origin, name, count, access_code=code) for name in ("Ada", "Bo")
         ]
         for event in (origin, *targets):
@@ -83,10 +83,10 @@ async def test_moving_does_not_change_what_returning_refunds(seed):
         first_ms = (await house.ledger.event(events[0])).event.spec.starts_ms()
         wall_clock.move_to(first_ms - random.choice([3, 50, 200, 900]) * 3_600_000)
         for target in targets:
-            moves = accepted(await as_staff(house, moves, "other-dates", event=target))["link"]
+            moved_link = accepted(await as_staff(house, moved_link, "other-dates", event=target))["link"]
         indexes = random.sample(range(count), count)
-        assert await refunds_of_returning(house, moves, indexes) == await refunds_of_returning(
-            house, stays, indexes
+        assert await refunds_of_returning(house, moved_link, indexes) == await refunds_of_returning(
+            house, unmoved_link, indexes
         )
 
 
@@ -127,8 +127,8 @@ async def test_a_moved_ticket_keeps_its_codes_use_on_the_original_date(seed):
             else:
                 orders.append((await move(house, link, event), event, True))
             for date, expected in uses.items():
-                shown = accepted(await house.organizer.get(f"/v1/events/{date}"))
-                assert shown["access_codes"][0]["used"] == expected
+                view = accepted(await house.organizer.get(f"/v1/events/{date}"))
+                assert view["access_codes"][0]["used"] == expected
 
 
 async def test_a_single_use_code_gives_one_ticket():
@@ -147,7 +147,6 @@ async def test_a_single_use_code_gives_one_ticket():
 
 
 async def test_a_moved_code_still_lowers_the_price_of_an_upgrade():
-    """Also after a second move."""
     async with a_house() as house:
         categories = [ticket_type("std", 4000), ticket_type("vip", 9000)]
         _, events = await priced_series(house, categories=categories, access_codes=[HALF])
@@ -190,8 +189,7 @@ async def test_the_conditions_of_a_new_purchase_do_not_refuse_a_move(target):
         assert await refunds_of_returning(house, link, [0]) == [(4000, 4000)]
 
 
-async def test_only_staff_move_to_a_dearer_unopened_stopped_or_booked_date():
-    """The ticket keeps its price."""
+async def test_only_staff_can_move_to_a_pricier_unopened_closed_or_already_booked_date():
     async with a_house() as house:
         _, events = await priced_series(house)
         await change_event(house, events[1], windows=[{"opens_at": "2031-03-01T00:00:00Z"}])
@@ -207,7 +205,7 @@ async def test_only_staff_move_to_a_dearer_unopened_stopped_or_booked_date():
 
 @pytest.mark.parametrize("rules", [12, NEWEST_RULES])
 async def test_early_bird_tickets_move_to_the_next_price_step(rules):
-    """They keep their price and their quantity discount. Rules 12 do not offer such a date."""
+    """The tickets keep their price and quantity discount. Rules version 12 does not offer such a date."""
     async with a_house(rules_version=rules) as house:
         discount = {"min_tickets": 2, "percent": 50, "categories": ["early"]}
         _, events = await priced_series(house, quantity_discounts=[discount], **EARLY_BIRD)

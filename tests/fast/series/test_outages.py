@@ -63,13 +63,13 @@ async def visits_left(house, link):
 
 
 async def a_pass(house):
-    """The link of a pass with three visits, and the occurrences after its withdrawal period."""
+    """Return the link of a pass with three visits, and the occurrences after its withdrawal period."""
     series, sale = await passes.a_sale(house)
     return await passes.a_card(house, sale), [date["event"] for date in (await dates(house, series))[2:]]
 
 
-def test_a_booking_is_whole_after_a_kill_at_any_step():
-    """Without its request it is released or confirmed, and a late repetition gets it."""
+def test_booking_stays_atomic_after_a_kill_at_any_step():
+    """The abandoned booking is released or confirmed, and a later retry succeeds."""
 
     async def scenario(platform):
         house = platform.house
@@ -91,7 +91,7 @@ def test_a_booking_is_whole_after_a_kill_at_any_step():
 
 @both_outages
 def test_a_booking_that_began_in_an_outage_leaves_no_hold(part):
-    """Its request is gone when the first hold is decided. A later repetition books anew."""
+    """The request has ended by the time the first hold is decided. A retry starts a new booking."""
 
     async def scenario(platform):
         house, key = platform.house, strong_key()
@@ -110,7 +110,7 @@ def test_a_booking_that_began_in_an_outage_leaves_no_hold(part):
     [(BookingStage.TAKING, 0, 1), (BookingStage.TAKING, 1, 0), (BookingStage.RELEASING, 1, 0)],
 )
 def test_a_booking_of_release_0_7_0_is_finished(stage, lost, taken):
-    """It has requested all holds at once. One may be in transit for hours, and then takes no seat."""
+    """That release requested all holds at once. A hold that is delayed for hours must not take a seat."""
 
     async def scenario(platform):
         house = platform.house
@@ -122,14 +122,14 @@ def test_a_booking_of_release_0_7_0_is_finished(stage, lost, taken):
                 envelope, (await house.ledger.event(envelope.event)).partition, 0, ""
             )
 
-        async def as_released(record, envelopes):
+        async def take_holds_like_0_7_0(record, envelopes):
             in_transit.extend(envelopes[:lost])
             for envelope in envelopes[lost:]:
                 await append(envelope)
             old = replace(record.value, request="", progress_ms=0, stage=stage)
             return await coordinator.records.change(record, old)
 
-        coordinator.take_holds = as_released
+        coordinator.take_holds = take_holds_like_0_7_0
         async with Outage(platform, "processing"):
             await book(house, booking(events))
         for envelope in in_transit:
@@ -168,7 +168,7 @@ def test_a_hold_that_expires_before_its_confirmation_leaves_no_half_booking(monk
 @both_rules
 @both_outages
 def test_a_booking_that_is_paid_online_during_an_outage_keeps_its_seats(part, rules):
-    """Its holds were for 30 minutes, and somebody waits for each seat."""
+    """The holds last only 30 minutes, and every date has a waitlist."""
 
     async def scenario(platform):
         house, account = platform.house, {"provider": "stripe", "secret": "rk_live_1"}
@@ -187,7 +187,7 @@ def test_a_booking_that_is_paid_online_during_an_outage_keeps_its_seats(part, ru
 
 
 def test_a_visit_is_booked_after_a_kill_at_any_step():
-    """Another process finishes it, and a late repetition finds it."""
+    """Another process finishes the visit, and a later retry returns the result."""
 
     async def scenario(platform):
         house = platform.house
@@ -223,8 +223,8 @@ def test_a_visit_that_was_requested_in_an_outage_is_booked(part):
     simulate(scenario)
 
 
-def test_a_visit_that_was_given_up_begins_again(monkeypatch):
-    """Release 0.7.0 gives up a visit whose request is gone."""
+def test_retry_restarts_an_abandoned_visit(monkeypatch):
+    """Release 0.7.0 abandons a visit whose request has ended."""
 
     async def unwanted(*_):
         return None
@@ -244,7 +244,7 @@ def test_a_visit_that_was_given_up_begins_again(monkeypatch):
 
 
 def test_a_visit_is_not_booked_for_the_next_holder_of_the_pass():
-    """The pass is transferred before another process finishes the visit, and gets it back."""
+    """The pass is transferred while the visit is unfinished, so the visit is restored to the pass."""
 
     async def scenario(platform):
         house, process = platform.house, await platform.start_process()

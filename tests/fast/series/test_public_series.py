@@ -1,4 +1,4 @@
-"""Everybody can read what the page of a series shows."""
+"""The unauthenticated API for reading a series and its dates."""
 
 from __future__ import annotations
 
@@ -6,8 +6,7 @@ from tests.support.house import a_house
 from tests.support.series.series import a_series, dates, settled
 
 
-async def test_the_public_reads_only_published_dates_page_by_page():
-    """Neither drafts nor a date that was left out, and the organizer's operations still need a key."""
+async def test_public_date_list_is_paginated_and_omits_drafts_and_excluded_dates():
     async with a_house() as house:
         series = await a_series(house)
         events = [date["event"] for date in await dates(house, series)]
@@ -17,8 +16,8 @@ async def test_the_public_reads_only_published_dates_page_by_page():
         await settled(house, series)
         assert len(await dates(house, series)) == 7
         path = f"/v1/organizers/acme/series/{series}"
-        shown = (await house.public.get(path)).json()
-        assert set(shown) == {"id", "title", "time_zone", "only_together", "url", "calendar_url"}
+        view = (await house.public.get(path)).json()
+        assert set(view) == {"id", "title", "time_zone", "only_together", "url", "calendar_url"}
         first = (await house.public.get(f"{path}/dates?limit=3")).json()
         rest = (await house.public.get(f"{path}/dates", params={"cursor": first["next_cursor"]})).json()
         assert [date["event"] for date in first["items"] + rest["items"]] == [events[0], *events[2:]]
@@ -32,8 +31,7 @@ async def test_the_public_reads_only_published_dates_page_by_page():
             assert (await house.public.get(path.replace("acme", organizer))).status_code == 404
 
 
-async def test_a_series_of_drafts_is_unknown():
-    """Not even its title is public."""
+async def test_series_with_only_drafts_is_hidden_from_the_public():
     async with a_house() as house:
         body = {
             "slug": "secret",

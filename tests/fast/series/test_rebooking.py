@@ -1,4 +1,4 @@
-"""People take another date of a series, and what they paid goes along."""
+"""Rebooking: moving a registration and its payments to another date of the series."""
 
 from __future__ import annotations
 
@@ -21,8 +21,7 @@ from veltrix.series.rebooking import offers
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
 
 
-async def test_somebody_takes_another_date_with_all_tickets():
-    """The page offers dates with enough room. The first one is given up, and nobody has two."""
+async def test_rebooking_moves_all_tickets_to_a_date_with_enough_capacity():
     async with a_house() as house:
         _, events = await a_course(house, pools=[{"key": "main", "capacity": 3}])
         for _ in range(2):
@@ -34,10 +33,10 @@ async def test_somebody_takes_another_date_with_all_tickets():
         assert re.findall(r'<option value="(evt_\w+)"', page) == events[2:]
         moved = await take(house, link, events[3])
         assert moved.status_code == 303, moved.text
-        new = moved.headers["location"].split("/r/")[1].partition("?")[0]
+        new_link = moved.headers["location"].split("/r/")[1].partition("?")[0]
         assert "Your date has been changed." in (await house.public.get(moved.headers["location"])).text
-        there = await registration(house, new)
-        assert (there["event"], there["status"], len(there["seats"])) == (events[3], "confirmed", 2)
+        rebooked = await registration(house, new_link)
+        assert (rebooked["event"], rebooked["status"], len(rebooked["seats"])) == (events[3], "confirmed", 2)
         assert (await registration(house, link))["status"] == "cancelled"
         people = (await house.organizer.get(f"/v1/events/{events[3]}/registrations")).json()["items"]
         assert people[0]["seats"][1]["attendee"] == friend
@@ -45,40 +44,38 @@ async def test_somebody_takes_another_date_with_all_tickets():
         assert again.status_code == 409
 
 
-async def test_programs_take_another_date_too():
-    """By link or by id, with the same rules as on the page. Repeating it gives the same registration."""
+async def test_rebooking_through_the_api_works_by_link_or_id_and_is_idempotent():
     async with a_house() as house:
         _, events = await a_course(house)
-        made = (await house.register(events[0], person("Ada"))).json()
-        path = f"/v1/registrations/{made['link']}/other-dates"
+        created = (await house.register(events[0], person("Ada"))).json()
+        path = f"/v1/registrations/{created['link']}/other-dates"
         offered = (await house.public.get(path)).json()
-        assert [each["event"] for each in offered["items"]] == events[1:]
+        assert [item["event"] for item in offered["items"]] == events[1:]
         assert (await house.public.post(path, json={"event": events[0]})).status_code == 409
         new = (await house.public.post(path, json={"event": events[2]})).json()
         assert (await house.public.post(path, json={"event": events[2]})).json() == new
         assert (await house.public.post(path, json={"event": events[3]})).status_code == 409
         assert (await house.public.get(path)).json() == {"items": [], "instead": new, "next_cursor": None}
-        assert (await registration(house, made["link"]))["status"] == "cancelled"
+        assert (await registration(house, created["link"]))["status"] == "cancelled"
         path = f"/v1/registrations/{new['registration']}/other-dates"
         assert (await house.public.post(path, json={"event": events[1]})).status_code == 401
         last = (await house.organizer.post(path, json={"event": events[1]})).json()
-        there = await registration(house, last["link"])
-        assert (there["event"], there["status"]) == (events[1], "confirmed")
+        rebooked = await registration(house, last["link"])
+        assert (rebooked["event"], rebooked["status"]) == (events[1], "confirmed")
 
 
-async def test_what_was_paid_goes_along():
-    """By transfer or at the door. Nothing is owed for either date afterwards."""
+async def test_rebooking_moves_the_payment():
     async with a_house() as house:
         priced = [{"key": "std", "title": "One evening", "price": {"amount_minor": 3500}}]
         _, events = await a_course(house, categories=priced, **TERMS)
-        made = (await house.register(events[0], person("Ada", payment="transfer"))).json()
-        path = f"/v1/registrations/{made['registration']['id']}/payments"
+        created = (await house.register(events[0], person("Ada", payment="transfer"))).json()
+        path = f"/v1/registrations/{created['registration']['id']}/payments"
         assert (await house.organizer.post(path, json={"amount_minor": 3500})).status_code == 200
-        moved = await take(house, made["link"], events[1])
+        moved = await take(house, created["link"], events[1])
         assert moved.status_code == 303, moved.text
-        new = moved.headers["location"].split("/r/")[1].partition("?")[0]
-        there, before = await registration(house, new), await registration(house, made["link"])
-        assert (there["status"], there["payment"]["paid_minor"], there["payment"]["due_minor"]) == (
+        new_link = moved.headers["location"].split("/r/")[1].partition("?")[0]
+        rebooked, before = await registration(house, new_link), await registration(house, created["link"])
+        assert (rebooked["status"], rebooked["payment"]["paid_minor"], rebooked["payment"]["due_minor"]) == (
             "confirmed",
             3500,
             0,
@@ -90,21 +87,19 @@ async def test_what_was_paid_goes_along():
         )
 
 
-async def test_a_new_date_leads_to_one_mail():
-    """Nobody reads that money went back, that they are to pay again, or that they do not come."""
+async def test_rebooking_sends_only_a_confirmation_mail():
     async with a_house() as house:
         priced = [{"key": "std", "title": "One evening", "price": {"amount_minor": 3500}}]
         _, events = await a_course(house, categories=priced, **TERMS)
-        made = (await house.register(events[0], person("Ada", payment="transfer"))).json()
-        path = f"/v1/registrations/{made['registration']['id']}/payments"
+        created = (await house.register(events[0], person("Ada", payment="transfer"))).json()
+        path = f"/v1/registrations/{created['registration']['id']}/payments"
         assert (await house.organizer.post(path, json={"amount_minor": 3500})).status_code == 200
         before = await told(house)
-        assert (await take(house, made["link"], events[1])).status_code == 303
+        assert (await take(house, created["link"], events[1])).status_code == 303
         assert (await told(house))[len(before) :] == [(events[1], "confirmed")]
 
 
-async def test_the_entry_in_the_calendar_moves():
-    """It has the same UID, and is newer than the one for the date before, also after another change."""
+async def test_rebooking_keeps_the_calendar_uid_and_raises_the_sequence():
     async with a_house(partitions=3) as house:
         _, events = await a_course(house)
         link, seen = (await house.register(events[0], person("Ada"))).json()["link"], []
@@ -119,21 +114,19 @@ async def test_the_entry_in_the_calendar_moves():
         assert seen[1::2] == sorted(set(seen[1::2]))
 
 
-async def test_who_has_not_paid_learns_how_to():
-    """The new date is held until the money comes."""
+async def test_rebooking_an_unpaid_order_holds_the_new_date():
     async with a_house() as house:
         priced = [{"key": "std", "title": "One evening", "price": {"amount_minor": 3500}}]
         _, events = await a_course(house, categories=priced, **TERMS)
         link = (await house.register(events[0], person("Ada", payment="transfer"))).json()["link"]
         before = await told(house)
         moved = await take(house, link, events[1])
-        new = moved.headers["location"].split("/r/")[1].partition("?")[0]
-        assert (await registration(house, new))["status"] == "held"
+        new_link = moved.headers["location"].split("/r/")[1].partition("?")[0]
+        assert (await registration(house, new_link))["status"] == "held"
         assert (await told(house))[len(before) :] == [(events[1], "held")]
 
 
-async def test_a_card_payment_goes_along():
-    """And back to the card, if the new date is given back."""
+async def test_card_payment_moves_with_a_rebooking_and_stays_refundable():
     async with a_shop() as (house, provider, _):
         _, events = await a_course(house, categories=EVENT["categories"], **ONLINE)
         _, link = await bought(house, events[0])
@@ -142,22 +135,21 @@ async def test_a_card_payment_goes_along():
         assert (await house.public.get(f"/r/{link}/paid")).headers["location"].endswith("done=paid")
         moved = await take(house, link, events[1])
         assert moved.status_code == 303, moved.text
-        new = moved.headers["location"].split("/r/")[1].partition("?")[0]
-        there = await registration(house, new)
-        assert (there["status"], there["payment"]["due_minor"]) == ("confirmed", 0)
+        new_link = moved.headers["location"].split("/r/")[1].partition("?")[0]
+        rebooked = await registration(house, new_link)
+        assert (rebooked["status"], rebooked["payment"]["due_minor"]) == ("confirmed", 0)
         (page,) = provider.pages.values()
         assert page.refunded_minor == 0
-        await house.organizer.post(f"/v1/registrations/{there['id']}/cancel")
-        await house.organizer.post(f"/v1/registrations/{there['id']}/money-returns", json={})
+        await house.organizer.post(f"/v1/registrations/{rebooked['id']}/cancel")
+        await house.organizer.post(f"/v1/registrations/{rebooked['id']}/money-returns", json={})
 
-        async def returned():
+        async def is_refunded():
             return page.refunded_minor == 2500
 
-        await eventually(returned)
+        await eventually(is_refunded)
 
 
-async def test_a_cancelled_date_can_be_exchanged():
-    """Also if people could not change otherwise."""
+async def test_cancelled_date_can_be_rebooked_even_if_rebooking_is_disabled():
     async with a_house() as house:
         series, events = await a_course(house)
         await house.organizer.patch(f"/v1/series/{series}", json={"changeable_until": None})
@@ -170,26 +162,24 @@ async def test_a_cancelled_date_can_be_exchanged():
         assert moved.status_code == 303, moved.text
 
 
-async def test_who_has_their_money_back_pays_for_another_date():
-    """The page says so before, and there is no ticket until they have paid."""
+async def test_rebooking_after_a_refund_requires_a_new_payment():
     async with a_house() as house:
         _, events = await a_course(house, categories=EVENT["categories"], **TERMS)
-        made = (await house.register(events[0], person("Ada", payment="transfer"))).json()
-        path = f"/v1/registrations/{made['registration']['id']}"
+        created = (await house.register(events[0], person("Ada", payment="transfer"))).json()
+        path = f"/v1/registrations/{created['registration']['id']}"
         assert (await house.organizer.post(f"{path}/payments", json={"amount_minor": 2500})).is_success
         assert (await house.organizer.post(f"/v1/events/{events[0]}/cancel")).is_success
-        assert "moves to the new date" in (await house.public.get(f"/r/{made['link']}/date")).text
+        assert "moves to the new date" in (await house.public.get(f"/r/{created['link']}/date")).text
         assert (await house.organizer.post(f"{path}/payments", json={"amount_minor": -2500})).is_success
-        page = (await house.public.get(f"/r/{made['link']}/date")).text
+        page = (await house.public.get(f"/r/{created['link']}/date")).text
         assert ("another one costs €25" in page, "moves to the new date" in page) == (True, False)
-        moved = await take(house, made["link"], events[1])
+        moved = await take(house, created["link"], events[1])
         new = await registration(house, moved.headers["location"].split("/r/")[1].partition("?")[0])
         assert (new["status"], new["payment"]["due_minor"]) == ("held", 2500)
 
 
 @pytest.mark.parametrize(("days", "kept_minor"), [(3, 1750), (10, 0)])
-async def test_later_dates_do_not_bring_a_refund_back_that_is_over(days, kept_minor):
-    """Also not in two steps. The page says so before."""
+async def test_rebooking_to_later_dates_does_not_renew_a_passed_refund_deadline(days, kept_minor):
     async with a_house() as house:
         soon = datetime.now(UTC) + timedelta(days=days)
         event = await house.open_event(
@@ -200,22 +190,21 @@ async def test_later_dates_do_not_bring_a_refund_back_that_is_over(days, kept_mi
             **TERMS,
         )
         series = await a_series(house, event=event, rule="FREQ=WEEKLY;COUNT=3", changeable_until=24)
-        made = (await house.register(event, person("Ada", payment="transfer"))).json()
-        path, link = f"/v1/registrations/{made['registration']['id']}", made["link"]
+        created = (await house.register(event, person("Ada", payment="transfer"))).json()
+        path, link = f"/v1/registrations/{created['registration']['id']}", created["link"]
         await house.organizer.post(f"{path}/payments", json={"amount_minor": 3500})
-        for each in (await dates(house, series))[1:]:
+        for item in (await dates(house, series))[1:]:
             page = (await house.public.get(f"/r/{link}/date")).text
             assert ("Refund deadlines stay the same" in page) == bool(kept_minor)
             link = (
-                (await take(house, link, each["event"])).headers["location"].split("/r/")[1].partition("?")[0]
+                (await take(house, link, item["event"])).headers["location"].split("/r/")[1].partition("?")[0]
             )
         assert (await house.public.post(f"/v1/registrations/{link}/cancel")).is_success
         assert (await registration(house, link))["payment"]["total_minor"] == kept_minor
 
 
 @pytest.mark.parametrize("hours", [100_000, None])
-async def test_it_is_too_late_or_not_allowed(hours):
-    """Then the page offers nothing, and the form is refused."""
+async def test_rebooking_is_refused_when_too_late_or_disabled(hours):
     async with a_house() as house:
         series, events = await a_course(house)
         if hours is None:
@@ -229,32 +218,30 @@ async def test_it_is_too_late_or_not_allowed(hours):
         assert (await registration(house, link))["status"] == "confirmed"
 
 
-async def test_the_invoice_goes_along_under_rules_10(monkeypatch):
-    """The one for the first date is cancelled, and the new one names the same buyer, also if it lacks their
-    address."""
+async def test_rules_10_cancel_and_reissue_the_invoice_on_rebooking(monkeypatch):
+    """The new invoice names the same buyer, even if the buyer's address is incomplete."""
     async with a_house(rules_version=10) as house:
         await house.organizer.put("/v1/invoice-details", json=SELLER)
         priced = [{"key": "std", "title": "One evening", "price": {"amount_minor": 3500}}]
         _, events = await a_course(house, categories=priced, **TERMS)
         ordered = person("Ada", payment="transfer", invoice={"name": "Example Engines Ltd", "city": "London"})
-        made = (await house.register(events[0], ordered)).json()
-        path = f"/v1/registrations/{made['registration']['id']}"
+        created = (await house.register(events[0], ordered)).json()
+        path = f"/v1/registrations/{created['registration']['id']}"
         await house.organizer.post(f"{path}/payments", json={"amount_minor": 3500})
-        monkeypatch.setattr(limits, "INVOICE_ADDRESS_ABOVE_MINOR", {"EUR": 3000})  # as if it had grown
-        moved = await take(house, made["link"], events[1])
+        monkeypatch.setattr(limits, "INVOICE_ADDRESS_ABOVE_MINOR", {"EUR": 3000})  # now requires an address
+        moved = await take(house, created["link"], events[1])
         new = (await registration(house, moved.headers["location"].split("/r/")[1].partition("?")[0]))["id"]
         before = (await house.organizer.get(f"{path}/invoices")).json()["items"]
-        assert [each["about"] for each in before] == [None, before[0]["number"]]
-        (there,) = (await house.organizer.get(f"/v1/registrations/{new}/invoices")).json()["items"]
-        assert there["number"].endswith("-310325-0001")
-        assert there["buyer"]["name"] == "Example Engines Ltd"
-        assert (await told(house))[-1] == (events[0], "invoice"), "their books need the cancellation"
+        assert [item["about"] for item in before] == [None, before[0]["number"]]
+        (new_invoice,) = (await house.organizer.get(f"/v1/registrations/{new}/invoices")).json()["items"]
+        assert new_invoice["number"].endswith("-310325-0001")
+        assert new_invoice["buyer"]["name"] == "Example Engines Ltd"
+        assert (await told(house))[-1] == (events[0], "invoice"), "the buyer gets the credit note"
 
 
 @pytest.mark.parametrize("terms", [{}, TERMS, TERMS | {"waitlist": None}])
-async def test_a_refused_date_can_be_chosen_again(monkeypatch, terms):
-    """Somebody else was faster, and later gave the place back."""
-    monkeypatch.setattr(offers, "_can_take", lambda *_: True)  # as their page said
+async def test_date_refused_as_full_can_be_chosen_once_a_seat_is_free(monkeypatch, terms):
+    monkeypatch.setattr(offers, "_can_take", lambda *_: True)  # simulate a stale page
     async with a_house() as house:
         _, events = await a_course(
             house, **terms | {"pools": [{"key": "main", "capacity": 1}], "returning": True}
@@ -267,13 +254,12 @@ async def test_a_refused_date_can_be_chosen_again(monkeypatch, terms):
         assert (await take(house, link, events[1])).status_code == 303
 
 
-async def test_nobody_takes_two_dates_instead_of_one():
-    """Also if the first one was cancelled. Its page leads to the new one, and no date is offered twice."""
+async def test_registration_is_rebooked_only_once_and_not_to_an_already_booked_date():
     async with a_house() as house:
         _, events = await a_course(house)
         link = (await house.register(events[0], person("Ada"))).json()["link"]
         await house.register(events[1], person("Ada"))
-        assert (await take(house, link, events[1])).status_code == 409, "they come already"
+        assert (await take(house, link, events[1])).status_code == 409, "Ada already has this date"
         assert (await house.organizer.post(f"/v1/events/{events[0]}/cancel")).status_code == 200
         assert (await take(house, link, events[2])).status_code == 303
         assert (await take(house, link, events[3])).status_code == 409
@@ -282,32 +268,34 @@ async def test_nobody_takes_two_dates_instead_of_one():
         assert "Choose another date" not in page
 
 
-async def test_dates_with_another_price_are_not_called_full():
-    """The page names both conditions, and leads to the dates."""
+async def test_page_explains_that_no_date_has_the_same_price():
     async with a_house() as house:
         series, events = await a_course(house, categories=EVENT["categories"], **TERMS)
         link = (await house.register(events[0], person("Ada", payment="transfer"))).json()["link"]
-        dearer = [EVENT["categories"][0] | {"price": {"amount_minor": 2600}}, *EVENT["categories"][1:]]
-        for each in events[1:]:
-            assert (await house.organizer.patch(f"/v1/events/{each}", json={"categories": dearer})).is_success
+        pricier = [EVENT["categories"][0] | {"price": {"amount_minor": 2600}}, *EVENT["categories"][1:]]
+        for item in events[1:]:
+            assert (
+                await house.organizer.patch(f"/v1/events/{item}", json={"categories": pricier})
+            ).is_success
         page = (await house.public.get(f"/r/{link}/date")).text
         assert "at the same price" in page
         assert f'/{series}?lang=en">Other dates' in page
 
 
-async def test_the_page_of_a_cancelled_date_says_if_there_is_no_changing():
-    """The mail has promised an answer there. Rules 10 cannot move the tickets that remain after a
-    transfer."""
+async def test_page_of_a_cancelled_date_says_when_rebooking_is_impossible():
+    """Rules version 10 cannot move the tickets that remain after a transfer."""
     async with a_house(rules_version=10) as house:
         series, events = await a_course(house, passing_on=True)
-        made = (await house.register(events[0], person("Ada") | {"seats": [{"category": "std"}] * 2})).json()
-        seat = made["registration"]["seats"][1]["number"]
-        offer = await house.public.post(f"/v1/registrations/{made['link']}/offers", json={"seat": seat})
+        created = (
+            await house.register(events[0], person("Ada") | {"seats": [{"category": "std"}] * 2})
+        ).json()
+        seat = created["registration"]["seats"][1]["number"]
+        offer = await house.public.post(f"/v1/registrations/{created['link']}/offers", json={"seat": seat})
         passed = await house.public.post(
             f"/v1/offers/{offer.json()['offer']}/accept", json={"contact": person("Bo")["contact"]}
         )
         assert passed.is_success, passed.text
         assert (await house.organizer.post(f"/v1/events/{events[0]}/cancel")).is_success
-        page = (await house.public.get(f"/r/{made['link']}")).text
+        page = (await house.public.get(f"/r/{created['link']}")).text
         assert "The date of this order can’t be changed." in page
         assert f'/{series}?lang=en">Other dates' in page

@@ -1,4 +1,7 @@
-"""The rebooking job under races and failures, and what it leaves with whom."""
+"""The rebooking job under races and failures.
+
+The job holds seats at the new occurrence, leaves the old one, and then joins the new one with the payments.
+"""
 
 import asyncio
 from unittest.mock import AsyncMock, Mock
@@ -31,7 +34,7 @@ BOB = {"contact": person("Bob")["contact"]}
 
 
 async def paid_ticket(house, seats=1, terms=None, **order):
-    """Ada has paid 25 euros a seat at the first occurrence: her link, her API path, and all events."""
+    """Register Ada and pay €25 per ticket. Return her link, her API path and all events."""
     _, events = await a_course(house, **PRICED | (terms or {}))
     created = (await house.register(events[0], person("Ada", seats, payment="transfer", **order))).json()
     path = f"/v1/registrations/{created['registration']['id']}"
@@ -40,14 +43,13 @@ async def paid_ticket(house, seats=1, terms=None, **order):
 
 
 async def rebook(house, link, event):
-    """The response to a holder's request."""
     return await house.public.post(f"/v1/registrations/{link}/other-dates", json={"event": event})
 
 
 async def sums(house, link):
-    """The status, the total and the amount paid."""
-    shown = await registration(house, link)
-    return shown["status"], shown["payment"]["total_minor"], shown["payment"]["paid_minor"]
+    """Return the status, the total and the amount paid."""
+    view = await registration(house, link)
+    return view["status"], view["payment"]["total_minor"], view["payment"]["paid_minor"]
 
 
 def before_leaving(monkeypatch, action):
@@ -63,8 +65,7 @@ def before_leaving(monkeypatch, action):
 
 
 @pytest.mark.parametrize(("steps", "fee_minor"), [([{"hours": 24, "percent": 50}], 1250), ([], 0)])
-async def test_a_fee_or_an_open_decision_stays(steps, fee_minor):
-    """Only the money for the remaining ticket goes along."""
+async def test_fee_or_undecided_refund_stays_with_the_old_registration(steps, fee_minor):
     async with a_house(partitions=3) as house:
         link, _, events = await paid_ticket(house, 2, {"refund_steps": steps})
         assert (await house.public.post(f"/v1/registrations/{link}/cancel", json={"seat": 2})).is_success
@@ -74,8 +75,7 @@ async def test_a_fee_or_an_open_decision_stays(steps, fee_minor):
 
 
 @both_rules
-async def test_a_payment_without_a_reference_goes_along_with_a_later_one(rules):
-    """Each keeps its source."""
+async def test_payments_with_and_without_a_reference_are_both_moved(rules):
     async with a_house(rules_version=rules) as house:
         _, events = await a_course(house, **PRICED)
         created = (await house.register(events[0], person("Ada", payment="at_door"))).json()
@@ -93,7 +93,7 @@ async def test_a_payment_without_a_reference_goes_along_with_a_later_one(rules):
 
 @pytest.mark.parametrize(("action", "body"), [("transfer", BOB), ("cancel", {"seat": 2})])
 async def test_a_change_before_leaving_ends_the_job_without_a_trace(monkeypatch, action, body):
-    """The new seats are released, nobody hears of them, and the holder can try again."""
+    """The new seats are released without a mail, and the holder can try again."""
     async with a_house() as house:
         link, path, events = await paid_ticket(house, 2)
         before_leaving(monkeypatch, lambda: house.organizer.post(f"{path}/{action}", json=body))
@@ -123,8 +123,7 @@ async def test_a_cancellation_before_the_new_seats_are_held_ends_the_job(monkeyp
         assert (await house.organizer.get(f"/v1/events/{events[1]}/registrations")).json()["items"] == []
 
 
-async def test_nobody_leaves_for_an_occurrence_that_was_cancelled_meanwhile(monkeypatch):
-    """The old ticket stays valid."""
+async def test_old_ticket_is_kept_if_the_target_is_cancelled_after_the_hold(monkeypatch):
     hold_seats = RebookingJob._hold_seats
     async with a_house() as house:
         link, _, events = await paid_ticket(house)
@@ -139,8 +138,7 @@ async def test_nobody_leaves_for_an_occurrence_that_was_cancelled_meanwhile(monk
         assert await sums(house, link) == ("confirmed", 2500, 2500)
 
 
-async def test_whoever_arrives_at_a_cancelled_occurrence_can_rebook_again(monkeypatch):
-    """It was cancelled too late for the job to notice."""
+async def test_holder_can_rebook_again_if_the_target_was_cancelled_at_the_last_moment(monkeypatch):
     async with a_house() as house:
         link, _, events = await paid_ticket(house)
         before_leaving(monkeypatch, lambda: house.organizer.post(f"/v1/events/{events[1]}/cancel"))
@@ -149,8 +147,7 @@ async def test_whoever_arrives_at_a_cancelled_occurrence_can_rebook_again(monkey
         assert await sums(house, new) == ("confirmed", 2500, 2500)
 
 
-async def test_a_payment_before_leaving_goes_along(monkeypatch):
-    """The job plans again."""
+async def test_payment_recorded_just_before_leaving_is_moved(monkeypatch):
     async with a_house() as house:
         _, events = await a_course(house, **PRICED)
         created = (await house.register(events[0], person("Ada", payment="transfer"))).json()
@@ -160,8 +157,7 @@ async def test_a_payment_before_leaving_goes_along(monkeypatch):
         assert await sums(house, new) == ("confirmed", 2500, 2500)
 
 
-async def test_a_job_that_has_left_never_gives_up(monkeypatch):
-    """Not after more failures than end other jobs, nor for a client error, nor when it is told to stop."""
+async def test_job_retries_despite_errors_and_stop_requests_once_it_has_left(monkeypatch):
     submit, failures = SystemCommands.submit_named, [Problem("unknown_event")] * 10
     monkeypatch.setattr(limits, "RETRY_MIN_S", 0)
     async with a_house() as house:
@@ -179,7 +175,7 @@ async def test_a_job_that_has_left_never_gives_up(monkeypatch):
 
 
 async def test_a_restore_resumes_a_rebooking_that_only_the_log_knows(monkeypatch):
-    """It had left and not joined, and the backup of the records has no job."""
+    """The job was interrupted between leaving and joining, and the backup predates the job."""
     async with a_house() as house:
         link, _, events = await paid_ticket(house)
         backup = dict(house.documents._documents)
@@ -211,7 +207,6 @@ async def test_a_job_that_is_older_than_the_log_moves_no_money_twice():
 
 
 async def test_a_job_of_release_0_7_is_finished_under_the_current_rules():
-    """Its debits and credits move the money."""
     async with a_house() as house:
         link, path, events = await paid_ticket(house)
         jobs, params = house.service.jobs, LegacyParams(path.rpartition("/")[2], events[1])
@@ -227,7 +222,7 @@ async def test_a_job_of_release_0_7_is_finished_under_the_current_rules():
 
 
 async def test_under_rules_10_a_ticket_that_is_transferred_after_its_money_has_left_is_cancelled(monkeypatch):
-    """Its seat is already at the new occurrence."""
+    """The ticket has already been recreated at the new occurrence."""
     async with a_house(rules_version=10) as house:
         link, path, events = await paid_ticket(house, 2)
         move = LegacyRebookingJob._move_payments
@@ -244,7 +239,7 @@ async def test_under_rules_10_a_ticket_that_is_transferred_after_its_money_has_l
 
 
 async def test_money_in_a_refund_file_does_not_pay_for_another_occurrence():
-    """The bank sends it, so the new occurrence is held until it is paid."""
+    """The bank will pay out the refund, so the new occurrence is held until it is paid."""
     async with a_house() as house:
         link, path, events = await paid_ticket(house)
         assert (await house.organizer.post(f"/v1/events/{events[0]}/cancel")).is_success
@@ -260,16 +255,18 @@ async def test_money_in_a_refund_file_does_not_pay_for_another_occurrence():
 @both_rules
 @pytest.mark.parametrize("terms", [{}, PRICED], ids=["free", "priced"])
 async def test_a_new_holder_who_rebooks_is_no_part_of_the_booking(rules, terms):
-    """Neither gets the other's link. The buyer's own rebooking stays in the booking."""
+    """Buyer and new holder cannot see each other's links. The buyer's own rebooking stays in the booking."""
     async with a_house(rules_version=rules) as house:
         _, events = await a_course(house, **terms)
         booked = (await book(house, booking(events[:3], payment="at_door"))).json()
-        kept, moving, given = (occurrence["link"] for occurrence in booked["dates"])
-        given_id = (await registration(house, given))["id"]
-        assert (await house.organizer.post(f"/v1/registrations/{given_id}/transfer", json=BOB)).is_success
-        bobs = (await rebook(house, await link_of(house, given_id), events[3])).json()["link"]
+        kept, moving, transferred = (occurrence["link"] for occurrence in booked["dates"])
+        transferred_id = (await registration(house, transferred))["id"]
+        assert (
+            await house.organizer.post(f"/v1/registrations/{transferred_id}/transfer", json=BOB)
+        ).is_success
+        bob_link = (await rebook(house, await link_of(house, transferred_id), events[3])).json()["link"]
         moved = (await rebook(house, moving, events[4])).json()["link"]
-        for link, expected in ((kept, [kept, moved]), (moved, [kept, moved]), (bobs, [bobs])):
+        for link, expected in ((kept, [kept, moved]), (moved, [kept, moved]), (bob_link, [bob_link])):
             listed = (await house.public.get(f"/v1/registrations/{link}/dates")).json()["dates"]
             assert [occurrence["link"] for occurrence in listed] == expected
 
@@ -277,22 +274,20 @@ async def test_a_new_holder_who_rebooks_is_no_part_of_the_booking(rules, terms):
 @both_rules
 @pytest.mark.parametrize("whole", [False, True])
 async def test_a_new_holder_who_rebooks_does_not_get_the_buyers_invoice(rules, whole):
-    """Nothing that he can read names the buyer's company."""
     async with a_house(rules_version=rules) as house:
         await house.organizer.put("/v1/invoice-details", json=SELLER)
         _, path, events = await paid_ticket(house, invoice={"name": "Example Engines Ltd", "city": "London"})
         assert (
             await house.organizer.post(f"{path}/transfer", json=BOB | ({} if whole else {"seat": 1}))
         ).is_success
-        adas = path.rpartition("/")[2]
-        bobs = await link_of(house, adas if whole else received_id(adas, 1))
-        new = (await rebook(house, bobs, events[1])).json()["link"]
+        ada_id = path.rpartition("/")[2]
+        bob_link = await link_of(house, ada_id if whole else received_id(ada_id, 1))
+        new = (await rebook(house, bob_link, events[1])).json()["link"]
         assert (await house.public.get(f"/v1/registrations/{new}/invoices")).json()["items"] == []
 
 
 @both_rules
-def test_a_repetition_at_any_moment_gets_the_same_registration(rules):
-    """Through another process, by the API or by the form."""
+def test_concurrent_retry_by_api_or_form_returns_the_same_registration(rules):
 
     async def scenario(platform):
         house = platform.house

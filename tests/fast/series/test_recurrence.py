@@ -1,4 +1,4 @@
-"""Rules and exceptions as people write them: their dates, their number, and their descriptions."""
+"""Parsing, expanding and describing recurrence rules (RRULE) and their exception dates."""
 
 import random
 from datetime import UTC, datetime, timedelta
@@ -21,17 +21,17 @@ FIRST = "2031-03-18T19:00"
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_a_rule_has_as_many_dates_as_it_counts(seed):
-    """The first date is one of them, also if the rule does not select it. An exception takes one away."""
-    chance = random.Random(seed)
+def test_rule_yields_exactly_count_dates(seed):
+    """The first date counts even if the rule does not select it. An exception removes one date."""
+    rng = random.Random(seed)
     for _ in range(100):
-        first, count = random_start(chance), chance.randint(1, 8)
-        rule = f"{random_rule(chance, first)};COUNT={count}"
+        first, count = random_start(rng), rng.randint(1, 8)
+        rule = f"{random_rule(rng, first)};COUNT={count}"
         calendar = read_recurrence(Recurrence(first, rule), ZONE)
         starts = starts_of(calendar)
         assert (len(starts), starts[0]) == (count, first), rule
         assert count == 1 or written_rule(calendar, ZONE) == rule
-        holiday = chance.choice(starts)
+        holiday = rng.choice(starts)
         fewer = read_recurrence(Recurrence(first, rule, without=(holiday[:10],)), ZONE)
         assert starts_of(fewer) == [start for start in starts if start != holiday]
 
@@ -58,14 +58,13 @@ def spellings(at):
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_an_exception_holds_however_it_is_written(seed):
-    """In any case of letters, in the list or pasted with the rule, in summer and in winter."""
-    chance = random.Random(seed)
+def test_exception_date_is_recognized_in_every_notation(seed):
+    rng = random.Random(seed)
     for _ in range(12):
-        first = random_start(chance)
-        rule = f"FREQ=WEEKLY;INTERVAL={chance.randint(1, 9)};COUNT=8"
+        first = random_start(rng)
+        rule = f"FREQ=WEEKLY;INTERVAL={rng.randint(1, 9)};COUNT=8"
         starts = starts_of(Recurrence(first, rule))
-        holiday = chance.choice(starts)
+        holiday = rng.choice(starts)
         for text in spellings(holiday):
             written = [Recurrence(first, rule, without=(case,)) for case in (text, text.lower())]
             if text.startswith("EXDATE"):
@@ -77,8 +76,8 @@ def test_an_exception_holds_however_it_is_written(seed):
                 )
 
 
-def test_an_exception_names_only_its_own_date():
-    """Not one of several others of its day. In the night in which 02:30 is skipped, it may say 03:30."""
+def test_exception_excludes_only_the_matching_start_time():
+    """When daylight saving time skips 02:30, the exception may be given as 03:30."""
     other = Recurrence(FIRST, "FREQ=DAILY;COUNT=2", ("2031-03-19T10:00",), ("2031-03-19T15:00",))
     assert len(starts_of(read_recurrence(other, ZONE))) == 3
     night = Recurrence("2031-03-29T02:30", "FREQ=DAILY;COUNT=2", without=("2031-03-30T01:30Z",))
@@ -98,24 +97,24 @@ def test_an_exception_names_only_its_own_date():
         "FREQ=WEEKLY;INTERVAL=999;COUNT=999",
     ],
 )
-def test_what_cannot_be_followed_is_refused(rule):
-    """Nothing of a pasted rule is ignored."""
+def test_unsupported_or_impossible_rule_is_rejected(rule):
     assert list(validate_recurrence(read_recurrence(Recurrence(FIRST, rule), ZONE), ZONE))
 
 
 def test_equal_descriptions_mean_equal_dates():
-    """In every language, from any date of the rule on."""
-    chance, rules = random.Random(1), {}
+    rng, rules = random.Random(1), {}
     for _ in range(1500):
-        rule = random_rule(chance, FIRST)
+        rule = random_rule(rng, FIRST)
         for language in LANGUAGES:
             text = describe_recurrence(Recurrence(FIRST, rule), language)
             rules.setdefault((language, text), set()).add(rule)
-    shared = {frozenset(same) for same in rules.values() if len(same) > 1}
+    shared = {frozenset(equivalent_rules) for equivalent_rules in rules.values() if len(equivalent_rules) > 1}
     assert len(shared) > 20
-    for same in shared:
-        first = parse_rule(min(same), datetime.fromisoformat(FIRST), ZONE).dates[0]
-        assert len({tuple(islice(parse_rule(rule, first, ZONE).dates, 12)) for rule in same}) == 1, same
+    for equivalent_rules in shared:
+        first = parse_rule(min(equivalent_rules), datetime.fromisoformat(FIRST), ZONE).dates[0]
+        assert (
+            len({tuple(islice(parse_rule(rule, first, ZONE).dates, 12)) for rule in equivalent_rules}) == 1
+        ), equivalent_rules
 
 
 DESCRIPTIONS = """
@@ -145,8 +144,7 @@ YEARLY;BYMONTH=11;BYDAY=TH;BYSETPOS=4 | Every year in November on the fourth Thu
 
 
 @pytest.mark.parametrize("row", DESCRIPTIONS.replace("\n  |", " |").strip().splitlines())
-def test_a_rule_is_described(row):
-    """With the ordinals and articles of each language."""
+def test_rule_is_described_in_english_german_and_french(row):
     rule, *expected = row.split(" | ")
     calendar = Recurrence(FIRST, f"FREQ={rule}")
     assert list(validate_recurrence(calendar, ZONE)) == []
@@ -155,14 +153,14 @@ def test_a_rule_is_described(row):
 
 
 def test_cancelling_from_an_added_date_on_adds_no_dates():
-    """The rule had ended before it."""
+    """The rule ends before the added date."""
     calendar = Recurrence(FIRST, "COUNT=2;FREQ=WEEKLY", ("2031-06-01T10:00",))
     assert starts_of(truncate_recurrence(calendar, "2031-06-01T10:00", ZONE)) == [FIRST, "2031-03-25T19:00"]
     assert starts_of(truncate_recurrence(calendar, "2031-03-25T19:00", ZONE)) == [FIRST]
 
 
 async def test_an_exception_holds_after_the_series_has_moved():
-    """Earlier ones stay, and a new one may name the day or the time at which the date now begins."""
+    """Existing exceptions still apply, and a new one may use the shifted day or time."""
     async with a_house() as house:
         series = await a_series(house, without=["2031-04-01T17:00:00Z"])
         await moved_later(house, series, 1, starts_at="2031-03-26T18:00", ends_at="2031-03-26T20:00")
@@ -176,7 +174,7 @@ async def test_an_exception_holds_after_the_series_has_moved():
 
 @pytest.mark.parametrize("is_booked", [False, True])
 async def test_a_first_date_that_is_an_exception_is_not_sold(is_booked):
-    """Like any other, it is deleted, or closed if it has registrations."""
+    """The event is deleted, or closed if it has registrations."""
     async with a_house() as house:
         ends = (datetime.fromisoformat(FIRST) + timedelta(hours=2)).isoformat()
         event = await house.open_event(starts_at=FIRST, ends_at=ends)

@@ -31,8 +31,7 @@ async def book_and_restore(house, events):
     return response.json(), await coordinator.advance(record)
 
 
-async def test_a_confirmed_booking_stays_together():
-    """Its link leads to all occurrences again."""
+async def test_confirmed_booking_links_to_all_occurrences_after_a_restore():
     async with a_house() as house:
         booked, _ = await book_and_restore(house, await open_dates(house, [5, 5, 5]))
         listed = await house.public.get(f"/v1/registrations/{booked['dates'][0]['link']}/dates")
@@ -40,7 +39,7 @@ async def test_a_confirmed_booking_stays_together():
 
 
 async def test_holds_that_may_be_incomplete_are_released():
-    """Nothing shows how many occurrences were asked for."""
+    """The log does not show how many occurrences were requested."""
     async with a_shop() as (house, _, _):
         events = await paid_dates(house, [5, 5])
         _, record = await book_and_restore(house, events)
@@ -59,7 +58,6 @@ async def test_holds_for_a_bank_transfer_are_kept():
 
 
 async def test_a_visit_returns_to_its_pass_when_its_ticket_is_cancelled():
-    """It stays booked until then."""
     async with a_house() as house:
         series, sale = await passes.a_sale(house)
         link, visits = await passes.a_card(house, sale), house.service.features.passes.visits

@@ -1,6 +1,4 @@
-"""Three series, played from the first date to the last: a pottery course, a small theatre, and a weekly
-meetup.
-"""
+"""End-to-end scenarios that follow a series from its first date to its last."""
 
 from __future__ import annotations
 
@@ -25,29 +23,27 @@ ALL_BACK = {"hours": 48, "percent": 100}
 
 
 class Calendar:
-    """The house's clock, which the test turns forward."""
+    """A test clock that runs the occurrence generator whenever it is advanced."""
 
     def __init__(self, house):
         self._house = house
 
     async def turn(self, local):
-        """Let it be this time in Berlin, and let the platform look at its series."""
+        """Move the clock to this Berlin local time and run the occurrence generator once."""
         wall_clock.move_to(local)
         await self._house.service.features.series.generator.work.run_round()
 
 
-async def begun(house, title, rule, event, **more):
-    """A series from its first event on; its id."""
+async def begun(house, title, rule, event, **options):
+    """Create an event and a series based on it, and return the series id."""
     first = await house.open_event(slug=title.lower(), title=title, time_zone="Europe/Berlin", **event)
-    made = await house.organizer.post("/v1/series", json={"event": first, "rule": rule} | more)
-    assert made.status_code == 201, made.text
-    await settled(house, made.json()["id"])
-    return made.json()["id"]
+    created = await house.organizer.post("/v1/series", json={"event": first, "rule": rule} | options)
+    assert created.status_code == 201, created.text
+    await settled(house, created.json()["id"])
+    return created.json()["id"]
 
 
-async def test_a_pottery_course():
-    """Eight Tuesdays but one. Somebody is ill and comes later, the room changes, and the last evening is on
-    another day."""
+async def test_weekly_class_handles_a_cancellation_a_new_room_and_a_moved_date():
     async with a_house() as house:
         calendar = Calendar(house)
         evening = {"starts_at": "2031-03-04T19:00", "ends_at": "2031-03-04T21:00"}
@@ -64,7 +60,7 @@ async def test_a_pottery_course():
             changeable_until=24,
         )
         await calendar.turn("2031-02-20T10:00")
-        course = [each["event"] for each in await dates(house, series)]
+        course = [occurrence["event"] for occurrence in await dates(house, series)]
         assert len(course) == 7
         links = {}
         for name in ("Ada", "Bo"):
@@ -79,7 +75,7 @@ async def test_a_pottery_course():
         assert late.status_code == 409, "it begins in an hour"
         await calendar.turn("2031-03-09T12:00")
         twice = await take(house, links["Ada", course[1]], course[2])
-        assert twice.status_code == 409, "she comes on the 18th already"
+        assert twice.status_code == 409, "Ada already has a ticket for the 18th"
         new_room = {"venue": "The old mill"}
         await house.organizer.patch(f"/v1/events/{course[3]}", json=new_room)
         moved = await house.organizer.post(f"/v1/series/{series}/changes", json={"event": course[3]})
@@ -92,14 +88,11 @@ async def test_a_pottery_course():
         april = (await house.public.get(f"/e/acme/{series}?month=2031-04")).text.replace("\u00a0", " ")
         assert "Thu 24 Apr, 18:00" in april
         await calendar.turn("2031-04-26T12:00")
-        shown = (await house.organizer.get(f"/v1/series/{series}")).json()
-        assert (shown["coming"], shown["next_at"]) == (0, None)
+        view = (await house.organizer.get(f"/v1/series/{series}")).json()
+        assert (view["coming"], view["next_at"]) == (0, None)
 
 
-async def test_the_season_of_a_small_theatre():
-    """Evenings and a matinee on dates of their own. One is cancelled: some take another one, and others get
-    their money back.
-    """
+async def test_cancelled_theatre_performance_is_rebooked_or_refunded():
     async with a_house() as house:
         calendar = Calendar(house)
         opening = {"starts_at": "2031-10-03T19:30", "ends_at": "2031-10-03T22:00"}
@@ -108,34 +101,31 @@ async def test_the_season_of_a_small_theatre():
         further = ["2031-10-04T19:30", "2031-10-05T15:00", "2031-10-31T19:30", "2031-11-01T19:30"]
         series = await begun(house, "Hamlet", "", opening | seats, dates=further)
         await calendar.turn("2031-09-01T10:00")
-        evenings = [each["event"] for each in await dates(house, series)]
+        evenings = [occurrence["event"] for occurrence in await dates(house, series)]
         matinee = (await house.organizer.get(f"/v1/events/{evenings[2]}")).json()
         assert (matinee["starts_at"], matinee["ends_at"]) == ("2031-10-05T15:00", "2031-10-05T17:30")
         paid = {}
         for name in ("Ada", "Bo"):
-            made = (await house.register(evenings[3], person(name, payment="transfer"))).json()
-            path = f"/v1/registrations/{made['registration']['id']}"
+            created = (await house.register(evenings[3], person(name, payment="transfer"))).json()
+            path = f"/v1/registrations/{created['registration']['id']}"
             await house.organizer.post(f"{path}/payments", json={"amount_minor": 1800})
-            paid[name] = made["link"], path
+            paid[name] = created["link"], path
         assert (await house.organizer.post(f"/v1/events/{evenings[3]}/cancel")).status_code == 200
         page = (await house.public.get(f"/r/{paid['Ada'][0]}/date")).text
         assert re.findall(r'<option value="(evt_\w+)"', page) == [*evenings[:3], evenings[4]]
         moved = await take(house, paid["Ada"][0], evenings[4])
         assert moved.status_code == 303, moved.text
-        new = moved.headers["location"].split("/r/")[1].partition("?")[0]
-        assert (await registration(house, new))["payment"]["due_minor"] == 0
-        back = await house.organizer.post(f"{paid['Bo'][1]}/money-returns")
-        assert back.status_code == 200, back.text
+        new_link = moved.headers["location"].split("/r/")[1].partition("?")[0]
+        assert (await registration(house, new_link))["payment"]["due_minor"] == 0
+        refund = await house.organizer.post(f"{paid['Bo'][1]}/money-returns")
+        assert refund.status_code == 200, refund.text
         assert (await registration(house, paid["Bo"][0]))["payment"]["due_minor"] == -1800
         assert (await registration(house, paid["Ada"][0]))["payment"]["due_minor"] == 0
         await calendar.turn("2031-11-02T10:00")
         assert (await house.organizer.get(f"/v1/series/{series}")).json()["coming"] == 0
 
 
-async def test_a_weekly_meetup():
-    """It has no end, so there are always dates for the next months, at the same hour in winter. It stops for
-    the summer, and at last for good.
-    """
+async def test_endless_meetup_keeps_future_dates_until_it_is_cancelled():
     async with a_house() as house:
         calendar = Calendar(house)
         await calendar.turn("2031-01-02T10:00")
@@ -150,13 +140,15 @@ async def test_a_weekly_meetup():
             await settled(house, series)
             coming = (await house.organizer.get(f"/v1/series/{series}")).json()["coming"]
             assert 13 <= coming <= 18, (month, coming)
-        found = await dates(house, series, limit=200)
-        assert {each["starts_at"][11:] for each in found} == {"10:00"}
-        assert len({each["event"] for each in found}) == len(found)
-        days = [datetime.fromisoformat(each["starts_at"]) for each in found]
+        occurrences = await dates(house, series, limit=200)
+        assert {occurrence["starts_at"][11:] for occurrence in occurrences} == {"10:00"}
+        assert len({occurrence["event"] for occurrence in occurrences}) == len(occurrences)
+        days = [datetime.fromisoformat(occurrence["starts_at"]) for occurrence in occurrences]
         gaps = {(later - before).days for before, later in pairwise(days)}
         assert gaps == {7, 35}, "the summer is left out"
-        ending = next(each["event"] for each in found if each["starts_at"] > "2031-12-20")
+        ending = next(
+            occurrence["event"] for occurrence in occurrences if occurrence["starts_at"] > "2031-12-20"
+        )
         body = {"event": ending, "what": "cancel"}
         assert (await house.organizer.post(f"/v1/series/{series}/changes", json=body)).status_code == 201
         await settled(house, series)
@@ -164,35 +156,34 @@ async def test_a_weekly_meetup():
         await settled(house, series)
         assert (
             max(
-                each["starts_at"]
-                for each in await dates(house, series, limit=200)
-                if each["status"] != "cancelled"
+                occurrence["starts_at"]
+                for occurrence in await dates(house, series, limit=200)
+                if occurrence["status"] != "cancelled"
             )
             < "2031-12-20"
         )
         assert (await house.organizer.get(f"/v1/series/{series}")).json()["coming"] == 0
 
 
-async def test_a_course_that_is_sold_only_as_a_whole():
-    """Eight evenings: Ada pays at the first one, Bo online, and Cy gives all back in time. The books of
-    all evenings agree with what was paid."""
+async def test_course_payments_add_up_across_all_dates():
+    """Ada pays at the door, Bo pays online, and Cy cancels in time."""
     payment = {"online": {}, "at_door": True}
     price = [{"key": "std", "title": "Evening", "price": {"amount_minor": 3333}}]
     evening = {"starts_at": "2031-03-04T19:00", "ends_at": "2031-03-04T21:00", "returning": True}
-    more = {"pools": [{"key": "wheels", "capacity": 3}], "categories": price, "refund_steps": [ALL_BACK]}
+    options = {"pools": [{"key": "wheels", "capacity": 3}], "categories": price, "refund_steps": [ALL_BACK]}
     async with a_shop() as (house, provider, _):
         calendar = Calendar(house)
         await calendar.turn("2031-02-01T10:00")
         rule = "FREQ=WEEKLY;COUNT=8"
         series = await begun(
-            house, "Pottery", rule, evening | more | {"payment": payment}, only_together=True
+            house, "Pottery", rule, evening | options | {"payment": payment}, only_together=True
         )
-        course = [each["event"] for each in await dates(house, series)]
+        course = [occurrence["event"] for occurrence in await dates(house, series)]
         links = {}
-        for name, way in (("Ada", "at_door"), ("Bo", "online"), ("Cy", "at_door")):
+        for name, method in (("Ada", "at_door"), ("Bo", "online"), ("Cy", "at_door")):
             form = {"ticket": "std", "key": strong_key(), "name": name, "email": f"{name}@example.org"}
-            form |= {f"d.{each}": "1" for each in course}
-            booked = await house.public.post(f"/e/acme/{series}/dates", data=form | {"payment": way})
+            form |= {f"d.{event_id}": "1" for event_id in course}
+            booked = await house.public.post(f"/e/acme/{series}/dates", data=form | {"payment": method})
             assert booked.status_code == 303, booked.text
             links[name] = booked.headers["location"].split("/")[2].partition("?")[0]
         assert "The course is full." in (await house.public.get(f"/e/acme/{series}")).text
@@ -200,13 +191,13 @@ async def test_a_course_that_is_sold_only_as_a_whole():
         assert paid["amount_minor"] == 8 * 3333
         assert provider.pay(paid["id"])
         await noticed(house, paid["id"])
-        gone = await house.public.post(f"/r/{links['Cy']}/dates/cancel", data={"key": strong_key()})
-        assert gone.status_code == 303, gone.text
+        cancelled = await house.public.post(f"/r/{links['Cy']}/dates/cancel", data={"key": strong_key()})
+        assert cancelled.status_code == 303, cancelled.text
         assert "Book the course" in (await house.public.get(f"/e/acme/{series}")).text
         await calendar.turn("2031-03-04T18:50")
         door = house.client(await house.new_key("door"))
         tickets = (await door.get(f"/v1/events/{course[0]}/check-ins")).json()["tickets"]
-        (ada,) = [each for each in tickets if each.get("due_minor")]
+        (ada,) = [ticket for ticket in tickets if ticket.get("due_minor")]
         assert ada["dates_due_minor"] == 8 * 3333
         cash = {"registration": ada["registration"], "amount_minor": 8 * 3333, "all_dates": True}
         taken = await door.post(f"/v1/events/{course[0]}/door-payments", json=cash | {"scan_id": "1"})

@@ -1,4 +1,4 @@
-"""Series: each date is an event of its own, made once."""
+"""Creating a series and generating its occurrences, each of which is a separate event."""
 
 from __future__ import annotations
 
@@ -24,12 +24,12 @@ from veltrix.web.problems import Problem
 ZONE = "Europe/Berlin"
 
 
-def when(rule, starts="2031-03-18T19:00", after="2031-01-01T00:00", **more):
-    """The dates of a calendar, as text."""
-    calendar = Recurrence(starts, rule, **more)
+def when(rule, starts="2031-03-18T19:00", after="2031-01-01T00:00", **options):
+    """Return the start times of a recurrence rule as strings."""
+    calendar = Recurrence(starts, rule, **options)
     assert list(validate_recurrence(calendar, ZONE)) == []
-    found = expand_recurrence(calendar, ZONE, datetime.fromisoformat(after), limits.SERIES_AHEAD_DAYS)
-    return [f"{each:%m-%d %H:%M}" for each in found]
+    occurrences = expand_recurrence(calendar, ZONE, datetime.fromisoformat(after), limits.SERIES_AHEAD_DAYS)
+    return [f"{start:%m-%d %H:%M}" for start in occurrences]
 
 
 @pytest.mark.parametrize(
@@ -57,27 +57,25 @@ def test_rules_give_local_times(rule, expected):
     [("02:30", "03:15", ("03:30", "04:15")), ("00:30", "02:30", ("00:30", "03:30"))],
 )
 async def test_a_time_that_summer_time_skips_is_an_hour_later(starts, ends, expected):
-    """The date of that night is made too, and nobody has changed it by hand."""
+    """The generated date does not count as manually edited."""
     async with a_house() as house:
         event = await house.open_event(starts_at=f"2031-03-29T{starts}", ends_at=f"2031-03-29T{ends}")
         _, night, after = await dates(house, await a_series(house, event=event, rule="FREQ=DAILY;COUNT=3"))
-        made = (await house.organizer.get(f"/v1/events/{night['event']}")).json()
-        assert (made["starts_at"][11:], made["ends_at"][11:]) == expected
+        created = (await house.organizer.get(f"/v1/events/{night['event']}")).json()
+        assert (created["starts_at"][11:], created["ends_at"][11:]) == expected
         assert (night["by_hand"], after["starts_at"]) == (False, f"2031-03-31T{starts}")
 
 
-def test_further_dates_and_exceptions_count():
-    """An exception is a day or a single time."""
-    found = when(
+def test_extra_dates_are_added_and_excluded_days_or_times_are_removed():
+    occurrences = when(
         TUESDAYS,
         further=("2031-03-23T15:00", "2031-03-23T19:00"),
         without=("2031-03-25", "2031-03-23T19:00", "2031-04-01"),
     )
-    assert found == ["03-18 19:00", "03-23 15:00", "04-08 19:00", "04-15 19:00", "04-22 19:00"]
+    assert occurrences == ["03-18 19:00", "03-23 15:00", "04-08 19:00", "04-15 19:00", "04-22 19:00"]
 
 
-def test_a_series_without_an_end_has_the_dates_of_the_next_months():
-    """Later, the next ones."""
+def test_endless_series_expands_only_the_next_months():
     assert when("FREQ=MONTHLY", after="2031-03-01T00:00")[-1] == "06-18 19:00"
     assert when("FREQ=MONTHLY", after="2031-09-01T00:00") == [
         "09-18 19:00",
@@ -110,83 +108,80 @@ def test_a_series_without_an_end_has_the_dates_of_the_next_months():
         "FREQ=WEEKLY;UNTIL=00010101T000000Z",
     ],
 )
-def test_other_rules_are_refused(rule):
-    """At once: a rule that never comes true would be searched for a long time."""
-    assert [each.field for each in validate_recurrence(Recurrence("2031-02-18T19:00", rule), ZONE)] == [
+def test_invalid_or_unsatisfiable_rule_is_rejected(rule):
+    """A rule that never matches would otherwise cause a long search."""
+    assert [fault.field for fault in validate_recurrence(Recurrence("2031-02-18T19:00", rule), ZONE)] == [
         "/rule"
     ]
 
 
-async def test_each_date_is_an_event_like_the_first():
-    """With the same hours in summer, its own places and its own address. People register for one of them."""
+async def test_each_occurrence_copies_the_first_event_with_its_own_slug_and_capacity():
     async with a_house() as house:
         series = await a_series(house, without=["2031-04-08"])
-        found = await dates(house, series)
+        occurrences = await dates(house, series)
         days = ("03-18", "03-25", "04-01", "04-15", "04-22")
-        assert [each["starts_at"] for each in found] == [f"2031-{day}T19:00" for day in days]
-        assert {(each["status"], each["free"], each["by_hand"], each["extra"]) for each in found} == {
+        assert [item["starts_at"] for item in occurrences] == [f"2031-{day}T19:00" for day in days]
+        assert {(item["status"], item["free"], item["by_hand"], item["extra"]) for item in occurrences} == {
             ("open", 3, False, False)
         }
-        event = (await house.organizer.get(f"/v1/events/{found[2]['event']}")).json()
+        event = (await house.organizer.get(f"/v1/events/{occurrences[2]['event']}")).json()
         assert (event["slug"], event["start_time"]) == ("pottery-2031-04-01", "2031-04-01T19:00:00+02:00")
         assert event["windows"][0]["closes_at"] == "2031-04-01T15:00:00.000Z"
         assert event["series"] == series
-        first = (await house.organizer.get(f"/v1/events/{found[0]['event']}")).json()
+        first = (await house.organizer.get(f"/v1/events/{occurrences[0]['event']}")).json()
         assert (first["slug"], first["series"]) == ("pottery", series)
-        assert (await house.register(found[2]["event"], person("Ada"))).status_code == 201
-        assert [each["taken"] for each in await dates(house, series)] == [0, 0, 1, 0, 0]
-        shown = (await house.organizer.get(f"/v1/series/{series}")).json()
-        assert (shown["coming"], shown["next_at"], shown["open"]) == (5, "2031-03-18T19:00", True)
+        assert (await house.register(occurrences[2]["event"], person("Ada"))).status_code == 201
+        assert [item["taken"] for item in await dates(house, series)] == [0, 0, 1, 0, 0]
+        view = (await house.organizer.get(f"/v1/series/{series}")).json()
+        assert (view["coming"], view["next_at"], view["open"]) == (5, "2031-03-18T19:00", True)
         between = await dates(house, series, **{"from": "2031-04-01", "to": "2031-04-15"})
-        assert [each["starts_at"] for each in between] == ["2031-04-01T19:00", "2031-04-15T19:00"]
+        assert [item["starts_at"] for item in between] == ["2031-04-01T19:00", "2031-04-15T19:00"]
 
 
-async def test_a_repeated_request_makes_one_series():
-    """Of an event that belongs to a series, there is no second one."""
+async def test_series_creation_is_idempotent_and_an_event_has_only_one_series():
     async with a_house() as house:
         event = await house.open_event(
             slug="pottery", starts_at="2031-03-18T19:00", ends_at="2031-03-18T21:00"
         )
         body, key = {"event": event, "rule": TUESDAYS}, {"idempotency-key": "one-and-the-same"}
-        made = [
+        created = [
             (await house.organizer.post("/v1/series", json=body, headers=key)).json()["id"] for _ in range(2)
         ]
-        await settled(house, made[0])
-        assert made[0] == made[1]
+        await settled(house, created[0])
+        assert created[0] == created[1]
         again = await house.organizer.post("/v1/series", json=body)
         assert (again.status_code, again.json()["errors"][0]["field"]) == (422, "/event")
         assert len((await house.organizer.get("/v1/events?limit=200")).json()["items"]) == 6
 
 
-async def test_a_process_that_dies_neither_forgets_nor_doubles_a_date(monkeypatch):
-    """After any request of the job: the event was made, but not opened or not saved in the series."""
+async def test_generator_failures_neither_skip_nor_duplicate_an_occurrence(monkeypatch):
+    """Each write request of the job takes effect and then fails once."""
     monkeypatch.setattr(limits, "SERIES_CHUNK", 3)
     monkeypatch.setattr(limits, "RETRY_MIN_S", 0.0)
     monkeypatch.setattr(limits, "JOB_POLL_S", 0.01)
     async with a_house() as house:
-        requests, asked, died = (
+        requests, original_send, failed_requests = (
             house.service.features.series.generator._requests,
             house.service.features.series.generator._requests.send,
             set(),
         )
 
-        async def ask(running, method, path, *given, **more):
-            answer = await asked(running, method, path, *given, **more)
-            if (once := more.get("once", method)) not in died and method != "GET":
-                died.add(once)
+        async def send_then_fail_once(running, method, path, *args, **options):
+            response = await original_send(running, method, path, *args, **options)
+            if (once := options.get("once", method)) not in failed_requests and method != "GET":
+                failed_requests.add(once)
                 raise Problem("unavailable")
-            return answer
+            return response
 
-        monkeypatch.setattr(requests, "send", ask)
+        monkeypatch.setattr(requests, "send", send_then_fail_once)
         series = await a_series(house)
-        found = await dates(house, series)
-        assert len(died) == 11, "one joined, five were made and opened"
-        assert [each["status"] for each in found] == ["open"] * 6
+        occurrences = await dates(house, series)
+        assert len(failed_requests) == 11, "one event was linked, five were created and opened"
+        assert [item["status"] for item in occurrences] == ["open"] * 6
         assert len((await house.organizer.get("/v1/events?limit=200")).json()["items"]) == 6
 
 
-async def test_a_series_without_an_end_goes_on():
-    """Every process looks for it, and the dates that follow are made once."""
+async def test_concurrent_generator_runs_extend_an_endless_series_once():
     async with a_house() as house:
         series = await a_series(house, rule="FREQ=MONTHLY", event=await house.open_event(
             slug="meetup", starts_at="2031-01-01T10:00", ends_at="2031-01-01T12:00"))  # fmt: skip
@@ -199,42 +194,39 @@ async def test_a_series_without_an_end_goes_on():
         await settled(house, series)
         await house.service.features.series.generator.work.run_round()
         await settled(house, series)
-        later = [each["starts_at"] for each in await dates(house, series)]
-        assert [each["starts_at"] for each in first] == ["2031-01-01T10:00"]
+        later = [item["starts_at"] for item in await dates(house, series)]
+        assert [item["starts_at"] for item in first] == ["2031-01-01T10:00"]
         assert later == [f"2031-0{month}-01T10:00" for month in (1, 2, 3, 4, 5)]
 
 
-async def test_a_date_that_leaves_the_calendar_stays_if_somebody_comes():
-    """Others are deleted, and their addresses are free again."""
+async def test_excluded_date_is_deleted_unless_it_has_registrations():
     async with a_house() as house:
         series = await a_series(house)
-        found = await dates(house, series)
-        await house.register(found[1]["event"])
+        occurrences = await dates(house, series)
+        await house.register(occurrences[1]["event"])
         patch = {"without": ["2031-03-25", "2031-04-01"], "dates": ["2031-03-30T11:00"]}
         changed = await house.organizer.patch(f"/v1/series/{series}", json=patch)
         assert changed.status_code == 200, changed.text
         await settled(house, series)
-        now = await dates(house, series)
+        remaining = await dates(house, series)
         days = ["03-18", "03-25", "03-30", "04-08", "04-15", "04-22"]
-        assert [each["starts_at"][5:10] for each in now] == days
-        assert [each["starts_at"][5:10] for each in now if each["extra"]] == ["03-25"]
-        assert (await house.organizer.get(f"/v1/events/{found[2]['event']}")).status_code == 404
+        assert [item["starts_at"][5:10] for item in remaining] == days
+        assert [item["starts_at"][5:10] for item in remaining if item["extra"]] == ["03-25"]
+        assert (await house.organizer.get(f"/v1/events/{occurrences[2]['event']}")).status_code == 404
         await house.organizer.patch(f"/v1/series/{series}", json={"without": []})
         await settled(house, series)
-        assert "2031-04-01T19:00" in [each["starts_at"] for each in await dates(house, series)]
+        assert "2031-04-01T19:00" in [item["starts_at"] for item in await dates(house, series)]
 
 
 @pytest.mark.parametrize("second", [0, 1, 30, 59, 60, 3600])
 def test_a_date_that_has_begun_is_still_in_the_calendar(second):
-    """From its first second on."""
     at, rule = "2031-03-18T19:00", "FREQ=WEEKLY;COUNT=2"
     series = Series({"time_zone": "UTC"}, at, Recurrence(at, rule), [Occurrence(0, at, "evt_1", "made")])
     now = datetime.fromisoformat(f"{at}Z") + timedelta(seconds=second)
     assert unscheduled_occurrences(series, round(now.timestamp() * 1000)) == []
 
 
-async def test_only_the_organizer_sees_a_series():
-    """Others do not even learn that it exists."""
+async def test_series_is_hidden_from_other_organizers():
     async with a_house() as house:
         series = await a_series(house)
         other = house.client(await house.new_key("write", organizer="other"))
@@ -258,20 +250,19 @@ async def test_only_the_organizer_sees_a_series():
         ({"warn": {"people": 0, "days": 1}}, "/warn/people"),
     ],
 )
-async def test_what_is_wrong_is_named(body, field):
-    """By its field, also in a change."""
+async def test_invalid_series_body_returns_422_naming_the_field(body, field):
     async with a_house() as house:
         series = await a_series(house)
         event = await house.open_event()
-        for answer in (
+        for response in (
             await house.organizer.post("/v1/series", json={"event": event} | body),
             await house.organizer.patch(f"/v1/series/{series}", json=body),
         ):
-            assert (answer.status_code, answer.json()["errors"][0]["field"]) == (422, field)
+            assert (response.status_code, response.json()["errors"][0]["field"]) == (422, field)
 
 
 @pytest.mark.parametrize(
-    ("rule", "said"),
+    ("rule", "expected"),
     [
         ("FREQ=WEEKLY;BYDAY=TU,TH", ["Every Tuesday and Thursday", "Jeden Dienstag und Donnerstag"]),
         ("FREQ=WEEKLY;INTERVAL=2", ["Every 2 weeks on Tuesday", "Alle 2 Wochen am Dienstag"]),
@@ -285,39 +276,37 @@ async def test_what_is_wrong_is_named(body, field):
         ("", ["On several dates", "An mehreren Terminen"]),
     ],
 )
-def test_a_calendar_is_said_in_words(rule, said):
-    """In the reader's language."""
+def test_recurrence_is_described_in_english_and_german(rule, expected):
     calendar = Recurrence("2031-03-18T19:00", rule)
-    assert [describe_recurrence(calendar, language) for language in ("en", "de")] == said
+    assert [describe_recurrence(calendar, language) for language in ("en", "de")] == expected
 
 
-async def test_the_people_of_all_dates_are_in_one_workbook():
-    """The earliest date first, with the tickets and questions of every date."""
+async def test_series_export_has_the_attendees_and_questions_of_all_dates():
     async with a_house() as house:
         event = await house.open_event(starts_at="2031-03-18T19:00", ends_at="2031-03-18T21:00")
         series = await a_series(house, event=event)
         await settled(house, series)
-        found = [each["event"] for each in await dates(house, series)]
+        occurrences = [item["event"] for item in await dates(house, series)]
         size = {"key": "size", "label": "Size", "kind": "text"}
-        asked = {"form": {"version": 2, "questions": [size]}}
-        changed = await house.organizer.patch(f"/v1/events/{found[1]}", json=asked)
+        patch = {"form": {"version": 2, "questions": [size]}}
+        changed = await house.organizer.patch(f"/v1/events/{occurrences[1]}", json=patch)
         assert changed.status_code == 200, changed.text
         late = person("Bo") | {"answers": {"size": "XL"}}
-        booked = await house.register(found[1], late)
+        booked = await house.register(occurrences[1], late)
         assert booked.status_code == 201, booked.text
-        assert (await house.register(found[0], person("Ada"))).status_code == 201
-        answer = await house.organizer.get(f"/v1/series/{series}/export", headers={"accept-language": "de"})
-        assert answer.status_code == 200, answer.text
-        rows = CalamineWorkbook.from_filelike(io.BytesIO(answer.content)).get_sheet_by_index(0).to_python()
+        assert (await house.register(occurrences[0], person("Ada"))).status_code == 201
+        response = await house.organizer.get(f"/v1/series/{series}/export", headers={"accept-language": "de"})
+        assert response.status_code == 200, response.text
+        rows = CalamineWorkbook.from_filelike(io.BytesIO(response.content)).get_sheet_by_index(0).to_python()
         heading = rows[0]
         assert heading[:2] == ["Termin", "Name"]
         assert [(row[0].day, row[1], row[heading.index("Size")]) for row in rows[1:]] == [
             (18, "Ada", ""),
             (25, "Bo", "XL"),
         ]
-        assert (await house.organizer.post(f"/v1/events/{found[0]}/cancel")).is_success
-        answer = await house.organizer.get(f"/v1/series/{series}/export")
-        rows = CalamineWorkbook.from_filelike(io.BytesIO(answer.content)).get_sheet_by_index(0).to_python()
+        assert (await house.organizer.post(f"/v1/events/{occurrences[0]}/cancel")).is_success
+        response = await house.organizer.get(f"/v1/series/{series}/export")
+        rows = CalamineWorkbook.from_filelike(io.BytesIO(response.content)).get_sheet_by_index(0).to_python()
         assert [row[heading.index("Status")] for row in rows[1:]] == [
             "Cancelled by the organizer",
             "Confirmed",
@@ -325,8 +314,7 @@ async def test_the_people_of_all_dates_are_in_one_workbook():
         assert (await house.organizer.get(f"/v1/series/{series}/export?by=x")).status_code == 400
 
 
-async def test_planned_messages_are_for_every_date():
-    """Each at its own time, at the same hour also when summer time has begun."""
+async def test_scheduled_messages_are_copied_to_each_date_at_the_same_local_time():
     async with a_house() as house:
         event = await house.open_event(starts_at="2031-03-18T19:00", ends_at="2031-03-18T21:00")
         words = {"en": {"subject": "Bring an apron", "text": "See you soon."}}
@@ -334,53 +322,53 @@ async def test_planned_messages_are_for_every_date():
             {"when": "before_start", "hours": 48},
             {"when": "at", "time": "2031-03-17T09:00:00+01:00"},
         ):
-            wrote = await house.organizer.post(
+            scheduled = await house.organizer.post(
                 f"/v1/events/{event}/messages", json={"texts": words, "send": send}
             )
-            assert wrote.status_code == 201, wrote.text
-        made = await house.organizer.post("/v1/series", json={"event": event, "rule": TUESDAYS})
-        series = made.json()["id"]
+            assert scheduled.status_code == 201, scheduled.text
+        created = await house.organizer.post("/v1/series", json={"event": event, "rule": TUESDAYS})
+        series = created.json()["id"]
 
-        async def made_all():
+        async def all_generated():
             return not (await house.organizer.get(f"/v1/series/{series}")).json()["unmade"]
 
-        await eventually(made_all)
+        await eventually(all_generated)
         third = (await dates(house, series))[2]
         listed = (await house.organizer.get(f"/v1/events/{third['event']}/messages")).json()["items"]
-        sent = sorted((each["send"]["when"], each["send"].get("time")) for each in listed)
+        sent = sorted((item["send"]["when"], item["send"].get("time")) for item in listed)
         assert sent == [("at", "2031-03-31T09:00:00+02:00"), ("before_start", None)]
-        assert {each["texts"]["en"]["subject"] for each in listed} == {"Bring an apron"}
+        assert {item["texts"]["en"]["subject"] for item in listed} == {"Bring an apron"}
 
 
-async def test_a_series_is_looked_at_when_a_warning_is_due():
-    """From then on often, because people also cancel. And at once when a date has moved."""
+async def test_series_check_is_scheduled_for_the_low_attendance_warning():
+    """The check then repeats, because people may cancel. Moving a date makes the check due immediately."""
     async with a_house() as house:
-        series, maker = (
+        series, generator = (
             await a_series(house, warn={"people": 1, "days": 3}),
             house.service.features.series.generator,
         )
         first = (await dates(house, series))[0]["event"]
         await house.register(first)
 
-        async def next_look_ms(now_ms):
+        async def next_check_ms(now_ms):
             wall_clock.freeze(now_ms)
-            await maker.reconcile(await maker.store.find("acme", series))
-            return (await maker.store.find("acme", series)).document.due_ms
+            await generator.reconcile(await generator.store.find("acme", series))
+            return (await generator.store.find("acme", series)).document.due_ms
 
         today_ms, due_ms = wall_clock.now_ms(), instant_ms("2031-03-15T19:00", ZONE)
-        assert await next_look_ms(due_ms - 60_000) == due_ms
-        assert await next_look_ms(due_ms) == due_ms + limits.SERIES_AGAIN_MS
+        assert await next_check_ms(due_ms - 60_000) == due_ms
+        assert await next_check_ms(due_ms) == due_ms + limits.SERIES_AGAIN_MS
         wall_clock.move_to(today_ms)
         wall_clock.resume()
         assert (
             await house.organizer.patch(f"/v1/events/{first}", json={"starts_at": "2031-03-18T18:00"})
         ).is_success
-        assert (await maker.store.find("acme", series)).document.due_ms <= wall_clock.now_ms()
+        assert (await generator.store.find("acme", series)).document.due_ms <= wall_clock.now_ms()
 
 
 @pytest.mark.parametrize("days", ["13;BYDAY=FR", "7;BYDAY=1MO", "-1;BYDAY=-1SU", "22;BYDAY=-1MO"])
 def test_days_of_the_month_and_of_the_week_may_be_combined(days):
-    """If they ever coincide, even only in February."""
+    """The combination is valid if it ever occurs, even only in February."""
     recurrence = Recurrence("2031-02-18T19:00", f"FREQ=MONTHLY;COUNT=2;BYMONTHDAY={days}")
     assert list(validate_recurrence(recurrence, ZONE)) == []
 

@@ -1,5 +1,6 @@
-"""Changes of a date and all later ones: with one mail for each person, and without touching what was changed
-by hand.
+"""Updating or cancelling one date of a series and all later ones.
+
+Each person gets one mail, and manually edited dates are preserved.
 """
 
 from __future__ import annotations
@@ -23,42 +24,40 @@ from veltrix.series.updates import SeriesUpdates
 from veltrix.web.problems import Problem
 
 
-async def test_all_later_dates_follow_one_with_one_mail_for_each_person():
-    """Also those that are made later. Whoever has several dates reads of all in the same mail."""
+async def test_update_applies_to_later_and_future_dates_with_one_mail_per_person():
     async with a_house() as house:
         series = await a_series(house)
-        found = await dates(house, series)
-        for place, name in ((0, "Ada"), (2, "Ada"), (3, "Ada"), (4, "Bo")):
-            assert (await house.register(found[place]["event"], person(name))).status_code == 201
+        occurrences = await dates(house, series)
+        for index, name in ((0, "Ada"), (2, "Ada"), (3, "Ada"), (4, "Bo")):
+            assert (await house.register(occurrences[index]["event"], person(name))).status_code == 201
         begins, ends = "2031-04-01T18:00", "2031-04-01T20:30"
-        shown = await moved_later(house, series, 2, starts_at=begins, ends_at=ends, venue="Quay 12")
-        assert (sorted(shown["fields"]), shown["mails"]) == (["ends_at", "starts_at", "venue"], True)
-        assert [each["event"] for each in shown["dates"]] == [each["event"] for each in found[3:]]
-        now = await dates(house, series)
-        assert [each["starts_at"][11:] for each in now] == ["19:00", "19:00", *["18:00"] * 4]
-        assert not any(each["by_hand"] for each in now)
-        last = (await house.organizer.get(f"/v1/events/{found[5]['event']}")).json()
+        preview = await moved_later(house, series, 2, starts_at=begins, ends_at=ends, venue="Quay 12")
+        assert (sorted(preview["fields"]), preview["mails"]) == (["ends_at", "starts_at", "venue"], True)
+        assert [item["event"] for item in preview["dates"]] == [item["event"] for item in occurrences[3:]]
+        updated = await dates(house, series)
+        assert [item["starts_at"][11:] for item in updated] == ["19:00", "19:00", *["18:00"] * 4]
+        assert not any(item["by_hand"] for item in updated)
+        last = (await house.organizer.get(f"/v1/events/{occurrences[5]['event']}")).json()
         assert (last["ends_at"], last["venue"]["values"]["en"]) == ("2031-04-22T20:30", "Quay 12")
-        told = letters(house)
-        assert sorted(to for to, *_ in told) == ["ada@example.org", "bo@example.org"]
-        (ada,) = (text for to, _, text in told if to == "ada@example.org")
-        assert ada.count("/r/r1") == 1, "the date that was changed first told her itself"
+        sent_mails = letters(house)
+        assert sorted(to for to, *_ in sent_mails) == ["ada@example.org", "bo@example.org"]
+        (ada,) = (text for to, _, text in sent_mails if to == "ada@example.org")
+        assert ada.count("/r/r1") == 1, "the first changed date has a separate mail"
         await house.organizer.patch(f"/v1/series/{series}", json={"dates": ["2031-05-06T19:00"]})
         await settled(house, series)
         assert (await dates(house, series))[-1]["starts_at"] == "2031-05-06T18:00"
 
 
-async def test_the_mail_about_later_dates_offers_the_full_price_back():
-    """Unless the organizer does not."""
+async def test_update_mail_offers_a_full_refund_unless_disabled():
     async with a_house() as house:
         event = await house.open_event(**TIMES, **PRICED)
         series = await a_series(house, event=event)
-        found = [each["event"] for each in await dates(house, series)]
-        for place in (1, 2):
-            assert (await house.register(found[place], person("Ada"))).status_code == 201
+        occurrences = [item["event"] for item in await dates(house, series)]
+        for index in (1, 2):
+            assert (await house.register(occurrences[index], person("Ada"))).status_code == 201
         offers = (("Quay 12", {"full_refund_until": None}, 0), ("Quay 13", {}, 2))
-        for venue, more, offered in offers:
-            body = {"event": found[1], "patch": {"venue": venue} | more}
+        for venue, options, offered in offers:
+            body = {"event": occurrences[1], "patch": {"venue": venue} | options}
             before = len(letters(house))
             assert (await house.organizer.post(f"/v1/series/{series}/changes", json=body)).is_success
             await settled(house, series)
@@ -67,79 +66,78 @@ async def test_the_mail_about_later_dates_offers_the_full_price_back():
             assert text.count("cancel for a full refund") == offered, venue
 
 
-async def test_one_mail_tells_of_a_date_and_the_later_ones():
-    """If they are changed at once. What only this date has stays its own."""
+async def test_patching_a_date_and_later_ones_sends_one_mail_and_copies_only_the_patch():
     async with a_house() as house:
         series = await a_series(house)
-        found = [each["event"] for each in await dates(house, series)]
-        for place, name in ((2, "Ada"), (3, "Ada"), (2, "Bo")):
-            assert (await house.register(found[place], person(name))).status_code == 201
-        await house.organizer.patch(f"/v1/events/{found[2]}", json={"seats_per_registration": 2})
-        body = {"event": found[2], "patch": {"starts_at": "2031-04-01T18:00"}}
+        occurrences = [item["event"] for item in await dates(house, series)]
+        for index, name in ((2, "Ada"), (3, "Ada"), (2, "Bo")):
+            assert (await house.register(occurrences[index], person(name))).status_code == 201
+        await house.organizer.patch(f"/v1/events/{occurrences[2]}", json={"seats_per_registration": 2})
+        body = {"event": occurrences[2], "patch": {"starts_at": "2031-04-01T18:00"}}
         wrong = await house.organizer.post(
             f"/v1/series/{series}/changes", json=body | {"patch": {"starts_at": "soon"}}
         )
         assert wrong.status_code == 422, wrong.text
-        key, begun = {"idempotency-key": strong_key()}, []
+        key, results = {"idempotency-key": strong_key()}, []
         for _ in range(2):
-            answer = await house.organizer.post(f"/v1/series/{series}/changes", json=body, headers=key)
-            begun.append((answer.status_code, answer.json()["id"]))
+            response = await house.organizer.post(f"/v1/series/{series}/changes", json=body, headers=key)
+            results.append((response.status_code, response.json()["id"]))
             await settled(house, series)
-        assert begun == [(201, begun[0][1])] * 2
-        now = await dates(house, series)
-        assert [each["starts_at"][11:] for each in now] == ["19:00", "19:00", *["18:00"] * 4]
-        last = (await house.organizer.get(f"/v1/events/{found[5]}")).json()
+        assert results == [(201, results[0][1])] * 2
+        updated = await dates(house, series)
+        assert [item["starts_at"][11:] for item in updated] == ["19:00", "19:00", *["18:00"] * 4]
+        last = (await house.organizer.get(f"/v1/events/{occurrences[5]}")).json()
         assert last["seats_per_registration"] == 10
-        letter = {to: text.count("/r/r1") for to, _, text in letters(house)}
-        assert letter == {"ada@example.org": 2, "bo@example.org": 1}
-        facts = [each.fact for each in await house.ledger.facts(0, -1, 1_000)]
-        assert [fan_out(each) for each in facts if each.event == found[2] and fan_out(each)] == []
+        link_counts = {to: text.count("/r/r1") for to, _, text in letters(house)}
+        assert link_counts == {"ada@example.org": 2, "bo@example.org": 1}
+        facts = [item.fact for item in await house.ledger.facts(0, -1, 1_000)]
+        assert [fan_out(item) for item in facts if item.event == occurrences[2] and fan_out(item)] == []
 
 
-async def test_dates_changed_by_hand_stay():
-    """They are listed, and change only if they are named."""
+async def test_manually_edited_dates_are_updated_only_if_listed():
     async with a_house() as house:
         series = await a_series(house)
-        found = await dates(house, series)
-        for place in (3, 4):
+        occurrences = await dates(house, series)
+        for index in (3, 4):
             other = {"venue": "The old mill"}
-            await house.organizer.patch(f"/v1/events/{found[place]['event']}", json=other)
-        shown = await moved_later(house, series, 1, seats_per_registration=2)
-        by_hand = [each["event"] for each in shown["by_hand"]]
-        assert (shown["fields"], shown["mails"]) == (["seats_per_registration"], False)
-        assert by_hand == [found[3]["event"], found[4]["event"]]
+            await house.organizer.patch(f"/v1/events/{occurrences[index]['event']}", json=other)
+        preview = await moved_later(house, series, 1, seats_per_registration=2)
+        by_hand = [item["event"] for item in preview["by_hand"]]
+        assert (preview["fields"], preview["mails"]) == (["seats_per_registration"], False)
+        assert by_hand == [occurrences[3]["event"], occurrences[4]["event"]]
 
         async def limits_now():
-            events = [await house.organizer.get(f"/v1/events/{each['event']}") for each in found]
-            return [each.json()["seats_per_registration"] for each in events]
+            events = [await house.organizer.get(f"/v1/events/{item['event']}") for item in occurrences]
+            return [item.json()["seats_per_registration"] for item in events]
 
         assert await limits_now() == [10, 2, 2, 10, 10, 2]
         assert letters(house) == []
-        body = {"event": found[1]["event"], "also": by_hand[:1]}
+        body = {"event": occurrences[1]["event"], "also": by_hand[:1]}
         again = await house.organizer.post(f"/v1/series/{series}/changes", json=body)
         assert again.json()["errors"][0]["field"] == "/event", "it does not differ any more"
-        await house.organizer.patch(f"/v1/events/{found[1]['event']}", json={"seats_per_registration": 3})
-        begun = await house.organizer.post(f"/v1/series/{series}/changes", json=body)
-        assert begun.status_code == 201, begun.text
+        await house.organizer.patch(
+            f"/v1/events/{occurrences[1]['event']}", json={"seats_per_registration": 3}
+        )
+        response = await house.organizer.post(f"/v1/series/{series}/changes", json=body)
+        assert response.status_code == 201, response.text
         await settled(house, series)
         assert await limits_now() == [10, 3, 3, 3, 10, 3]
-        assert [each["by_hand"] for each in await dates(house, series)] == [False] * 3 + [True] * 2 + [False]
+        assert [item["by_hand"] for item in await dates(house, series)] == [False] * 3 + [True] * 2 + [False]
 
 
 async def test_the_rest_of_a_series_is_cancelled_with_one_mail():
-    """It then has no later dates."""
     async with a_house() as house:
         series = await a_series(house)
-        found = await dates(house, series)
-        for place in (1, 3, 4):
-            await house.register(found[place]["event"], person("Ada"))
-        body = {"event": found[3]["event"], "what": "cancel"}
-        begun = await house.organizer.post(f"/v1/series/{series}/changes", json=body)
-        assert begun.status_code == 201, begun.text
+        occurrences = await dates(house, series)
+        for index in (1, 3, 4):
+            await house.register(occurrences[index]["event"], person("Ada"))
+        body = {"event": occurrences[3]["event"], "what": "cancel"}
+        response = await house.organizer.post(f"/v1/series/{series}/changes", json=body)
+        assert response.status_code == 201, response.text
         await settled(house, series)
-        now = await dates(house, series)
-        assert [each["status"] for each in now] == ["open"] * 3 + ["cancelled"] * 3
-        assert not any(each["extra"] for each in now)
+        updated = await dates(house, series)
+        assert [item["status"] for item in updated] == ["open"] * 3 + ["cancelled"] * 3
+        assert not any(item["extra"] for item in updated)
         ((_, subject, text),) = letters(house)
         assert (subject, text.count("/r/r1")) == ("Cancelled: Party", 2)
         assert ("a refund of what you paid" in " ".join(text.split()), "give your ticket" in text) == (
@@ -148,22 +146,22 @@ async def test_the_rest_of_a_series_is_cancelled_with_one_mail():
         )
 
 
-async def test_online_refunds_for_the_rest_of_a_series_have_no_mail_each(monkeypatch):
-    """The one mail says that the money goes back, which it also does if the first attempt breaks off."""
-    cancel, troubles = SeriesUpdates._cancel, [Problem("overloaded")]
+async def test_cancelling_later_dates_refunds_online_payments_without_extra_mails(monkeypatch):
+    """The refund must also happen if the first attempt is interrupted."""
+    cancel, failures = SeriesUpdates._cancel, [Problem("overloaded")]
 
-    async def breaks_off(self, running, date, *, cancelled):
-        if troubles:
+    async def cancel_then_fail_once(self, running, date, *, cancelled):
+        if failures:
             await self._requests.send(running, "POST", f"/v1/events/{date.event}/cancel", key="first")
-            raise troubles.pop()
+            raise failures.pop()
         await cancel(self, running, date, cancelled=cancelled)
 
-    monkeypatch.setattr(SeriesUpdates, "_cancel", breaks_off)
+    monkeypatch.setattr(SeriesUpdates, "_cancel", cancel_then_fail_once)
     async with a_shop(**TIMES) as (house, provider, event):
         series = await a_series(house, event=event)
-        events = [each["event"] for each in await dates(house, series)][3:]
-        made = (await book(house, booking(events))).json()
-        payment = await begun_payment(house, made["dates"][0]["link"])
+        events = [item["event"] for item in await dates(house, series)][3:]
+        created = (await book(house, booking(events))).json()
+        payment = await begun_payment(house, created["dates"][0]["link"])
         assert provider.pay(payment["id"])
         await noticed(house, payment["id"])
 
@@ -175,37 +173,35 @@ async def test_online_refunds_for_the_rest_of_a_series_have_no_mail_each(monkeyp
         assert (await house.organizer.post(f"/v1/series/{series}/changes", json=body)).status_code == 201
         await settled(house, series)
 
-        async def returned():
-            found = [await registration(house, each["link"]) for each in made["dates"]]
-            return not any(each["payment"]["paid_minor"] for each in found)
+        async def is_refunded():
+            registrations = [await registration(house, item["link"]) for item in created["dates"]]
+            return not any(item["payment"]["paid_minor"] for item in registrations)
 
-        await eventually(returned)
+        await eventually(is_refunded)
         facts = await house.ledger.facts(0, 0, 1000)
-        assert NoticeKind.REFUNDED not in {told.kind for each in facts for told in addressees(each.fact)}
+        assert NoticeKind.REFUNDED not in {notice.kind for item in facts for notice in addressees(item.fact)}
         text = " ".join(letters(house)[-1][2].split())
         assert "What you paid will be refunded, unless your bank has already reversed it" in text
 
 
-async def test_cash_that_goes_back_for_the_rest_of_a_series_has_no_mail_each():
-    """It is owed for each date."""
+async def test_cancelling_later_dates_marks_cash_as_owed_without_extra_mails():
     async with a_house() as house:
         series = await a_series(house, event=await house.open_event(**TIMES, **PRICED))
-        events = [each["event"] for each in await dates(house, series)][3:]
+        events = [item["event"] for item in await dates(house, series)][3:]
         links = [
-            each["link"] for each in (await book(house, booking(events, payment="at_door"))).json()["dates"]
+            item["link"] for item in (await book(house, booking(events, payment="at_door"))).json()["dates"]
         ]
         first = (await registration(house, links[0]))["id"]
         await house.organizer.post(f"/v1/registrations/{first}/dates/payments", json={"amount_minor": 7500})
         body = {"event": events[0], "what": "cancel", "refund": True}
         assert (await house.organizer.post(f"/v1/series/{series}/changes", json=body)).status_code == 201
         await settled(house, series)
-        assert [(await registration(house, each))["payment"]["due_minor"] for each in links] == [-2500] * 3
+        assert [(await registration(house, item))["payment"]["due_minor"] for item in links] == [-2500] * 3
         assert NoticeKind.REFUND_OWED not in await notices_of(house)
-        assert not any(fan_out(each.fact) for each in await house.ledger.facts(0, 0, 1000))
+        assert not any(fan_out(item.fact) for item in await house.ledger.facts(0, 0, 1000))
 
 
-async def test_a_date_knows_when_it_was_before():
-    """So that people can be told which date moved. Other changes do not touch that."""
+async def test_rescheduled_date_records_its_previous_start():
     async with a_house() as house:
         series = await a_series(house)
         event = (await dates(house, series))[1]["event"]
@@ -221,8 +217,7 @@ async def test_a_date_knows_when_it_was_before():
         assert await moved_from(starts_at="2031-03-25T18:30") == "2031-03-25T18:00"
 
 
-async def test_a_new_link_for_later_dates_is_news_only_to_those_who_may_join():
-    """Not to the waitlist, and the mail is about the link."""
+async def test_new_join_link_is_not_mailed_to_the_waitlist():
     async with a_house() as house:
         await house.adopted()
         event = await house.open_event(**TIMES, pools=[{"key": "main", "capacity": 1}])
@@ -264,8 +259,7 @@ async def test_changes_in_quick_succession_reach_every_date(monkeypatch, delay_s
             assert (event["seats_per_registration"], event["venue"]["values"]["en"]) == (3, "Quay 12")
 
 
-async def test_later_dates_are_those_that_take_place_later():
-    """A postponed date follows changes to the dates before it, and its cancellation spares them."""
+async def test_later_dates_are_selected_by_actual_start_after_a_postponement():
     async with a_house() as house:
         series = await a_series(house)
         first, second, *_, last = [date["event"] for date in await dates(house, series)]

@@ -6,8 +6,7 @@ from veltrix.observability.logging import captured
 from veltrix.server.work_monitor import WorkMonitor
 
 
-async def test_a_task_that_an_error_ends_is_a_problem(monkeypatch):
-    """The error is logged, and the process goes on selling."""
+async def test_crashed_background_task_is_logged_and_reported_while_the_process_stays_ready(monkeypatch):
 
     async def fail(_):
         raise RuntimeError("a defect")

@@ -8,9 +8,9 @@ from tests.support.console.browsing import a_console
 from tests.support.house import person, strong_key
 
 
-async def test_a_body_that_is_not_there_has_no_type():
-    """Some clients, such as aiohttp, name one all the same. Operations that need no body take that."""
-    tried = []
+async def test_content_type_is_ignored_when_an_optional_body_is_absent():
+    """Some clients, such as aiohttp, send a Content-Type even without a body."""
+    results = []
     async with a_console() as (house, _, _browser):
         house.organizer = house.client(await house.new_key("admin", "write", "door"))
         paths = (await house.public.get("/openapi.json")).json()["paths"]
@@ -23,7 +23,7 @@ async def test_a_body_that_is_not_there_has_no_type():
                 known = {"event": event, "link": link, "ref": link, "registration": link}
                 url = re.sub(r"\{(\w+)\}", lambda name, known=known: known.get(name[1], "x"), path)
                 headers = {"content-type": "application/octet-stream", "idempotency-key": strong_key()}
-                answer = await house.organizer.request(method, url, headers=headers)
-                tried.append(f"{method} {path}: {answer.status_code}")
-    assert [each for each in tried if each.endswith(" 415")] == []
-    assert len(tried) > 10, tried
+                response = await house.organizer.request(method, url, headers=headers)
+                results.append(f"{method} {path}: {response.status_code}")
+    assert [result for result in results if result.endswith(" 415")] == []
+    assert len(results) > 10, results

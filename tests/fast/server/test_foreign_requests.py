@@ -1,4 +1,4 @@
-"""Requests as other clients write them: what HTTP, JSON and JSON Schema allow is understood."""
+"""The API accepts the variations of HTTP and JSON that third-party clients and proxies produce."""
 
 from __future__ import annotations
 
@@ -15,34 +15,33 @@ JSON = {"content-type": "application/json"}
 
 @pytest.mark.parametrize("body", [b"", b"null", b" null\n", b"\xef\xbb\xbf", b"\xef\xbb\xbfnull", b"{}"])
 async def test_an_optional_body_may_be_absent_empty_or_null(body):
-    """A generated client that has nothing to send writes one of these, and each cancels."""
+    """Generated clients send one of these forms when they have no body."""
     async with a_house() as house:
         link = (await house.register(await house.open_event())).json()["link"]
-        answer = await house.public.post(f"/v1/registrations/{link}/cancel", content=body, headers=JSON)
-        assert answer.status_code == 200, answer.text
+        response = await house.public.post(f"/v1/registrations/{link}/cancel", content=body, headers=JSON)
+        assert response.status_code == 200, response.text
 
 
-async def test_a_body_that_is_needed_may_not_be_null():
-    """Where something must be said, `null` names what was expected."""
+async def test_required_body_may_not_be_null():
     async with a_house() as house:
         event = await house.open_event()
-        answer = await house.public.post(f"/v1/events/{event}/registrations", content=b"null", headers=JSON)
-        assert answer.status_code == 422
-        assert answer.json()["errors"][0]["field"] == ""
+        response = await house.public.post(f"/v1/events/{event}/registrations", content=b"null", headers=JSON)
+        assert response.status_code == 422
+        assert response.json()["errors"][0]["field"] == ""
 
 
 @pytest.mark.parametrize("number", ["1.0", "1e0", "10E-1"])
 async def test_a_whole_number_is_an_integer_however_it_is_written(number):
-    """JSON Schema counts 1.0 as an integer, so every body may say it."""
+    """JSON Schema counts 1.0 as an integer."""
     async with a_house() as house:
         event = await house.open_event()
         sent = json.dumps(person(form_version="N")).replace('"N"', number)
         headers = JSON | {"idempotency-key": strong_key()}
-        made = await house.public.post(f"/v1/events/{event}/registrations", content=sent, headers=headers)
-        assert made.status_code == 201, made.text
-        path = f"/v1/registrations/{made.json()['link']}/cancel"
-        gone = await house.public.post(path, content=f'{{"seat": {number}}}', headers=JSON)
-        assert gone.status_code == 200, gone.text
+        created = await house.public.post(f"/v1/events/{event}/registrations", content=sent, headers=headers)
+        assert created.status_code == 201, created.text
+        path = f"/v1/registrations/{created.json()['link']}/cancel"
+        cancelled = await house.public.post(path, content=f'{{"seat": {number}}}', headers=JSON)
+        assert cancelled.status_code == 200, cancelled.text
         patch = f'{{"seats_per_registration": {number}, "waitlist": {{"size": {number}}}}}'
         changed = await house.organizer.patch(f"/v1/events/{event}", content=patch, headers=JSON)
         assert changed.status_code == 200, changed.text
@@ -53,15 +52,14 @@ async def test_a_whole_number_is_an_integer_however_it_is_written(number):
     ("number", "fault"),
     [("1.5", "has the wrong type"), ("0.0", "is too small"), ("1e300", "has the wrong type")],
 )
-async def test_other_numbers_are_refused_as_before(number, fault):
-    """A fraction is not an integer, a whole number may still be too small, and the fault names the field."""
+async def test_fractional_or_out_of_range_number_is_rejected_for_an_integer_field(number, fault):
     async with a_house() as house:
         link = (await house.register(await house.open_event())).json()["link"]
-        answer = await house.public.post(
+        response = await house.public.post(
             f"/v1/registrations/{link}/cancel", content=f'{{"seat": {number}}}', headers=JSON
         )
-        assert answer.status_code == 422
-        (error,) = answer.json()["errors"]
+        assert response.status_code == 422
+        (error,) = response.json()["errors"]
         assert error["field"] == "/seat"
         assert fault in error["fault"]
 
@@ -76,15 +74,14 @@ async def test_other_numbers_are_refused_as_before(number, fault):
         "",
     ],
 )
-async def test_json_goes_by_many_names(content_type):
-    """Letter case, parameters and suffixes of a media type do not matter; a byte-order mark is skipped."""
+async def test_json_media_type_variants_and_byte_order_mark_are_accepted(content_type):
     async with a_house() as house:
         event = await house.open_event()
         body = b"\xef\xbb\xbf" + json.dumps(person()).encode()
-        answer = await house.public.post(
+        response = await house.public.post(
             f"/v1/events/{event}/registrations", content=body, headers={"content-type": content_type}
         )
-        assert answer.status_code == 201, answer.text
+        assert response.status_code == 201, response.text
         patched = await house.organizer.patch(
             f"/v1/events/{event}", content=b'{"venue": "Hall"}', headers={"content-type": content_type}
         )
@@ -92,8 +89,8 @@ async def test_json_goes_by_many_names(content_type):
 
 
 @pytest.mark.parametrize("content_type", ["text/plain", "application/json-patch+json", "application/xml"])
-async def test_a_patch_of_another_type_is_told_which_are_understood(content_type):
-    """A 415 to a PATCH names the patches that are taken (RFC 5789, 2.2); JSON Patch is none of them."""
+async def test_unsupported_patch_type_returns_415_with_accept_patch(content_type):
+    """See RFC 5789, section 2.2."""
     async with a_house() as house:
         event = await house.open_event()
         link = (await house.register(event)).json()["link"]
@@ -104,37 +101,37 @@ async def test_a_patch_of_another_type_is_told_which_are_understood(content_type
             f"/v1/registrations/{link}/preferences",
             f"/v1/endpoints/{endpoint['endpoint']['id']}",
         ):
-            answer = await house.organizer.patch(path, content=b"[]", headers={"content-type": content_type})
-            assert answer.status_code == 415
-            assert answer.headers["accept-patch"] == PATCHES
-            assert PATCHES in answer.json()["detail"]
+            response = await house.organizer.patch(
+                path, content=b"[]", headers={"content-type": content_type}
+            )
+            assert response.status_code == 415
+            assert response.headers["accept-patch"] == PATCHES
+            assert PATCHES in response.json()["detail"]
 
 
-async def test_every_route_answers_options_and_head():
-    """OPTIONS names the methods, and the patches that a PATCH takes; HEAD is GET without a body."""
+async def test_every_route_supports_options_and_head():
     async with a_house(deciding=False) as house:
         for endpoint in house.service.app.paths.endpoints:
             path = endpoint.path.replace("{", "").replace("}", "")
-            answer = await house.public.options(path)
-            assert answer.status_code == 204
-            allowed = answer.headers["allow"].split(", ")
+            response = await house.public.options(path)
+            assert response.status_code == 204
+            allowed = response.headers["allow"].split(", ")
             assert set(allowed) >= {"OPTIONS", *endpoint.operations}
-            assert answer.headers.get("accept-patch") == (PATCHES if "PATCH" in allowed else None)
+            assert response.headers.get("accept-patch") == (PATCHES if "PATCH" in allowed else None)
             if "GET" in allowed and "stream" not in path:
                 assert "HEAD" in allowed
-                got, head = await house.organizer.get(path), await house.organizer.head(path)
-                assert (head.status_code, head.content) == (got.status_code, b"")
-                assert head.headers["content-type"] == got.headers["content-type"]
+                get_response, head = await house.organizer.get(path), await house.organizer.head(path)
+                assert (head.status_code, head.content) == (get_response.status_code, b"")
+                assert head.headers["content-type"] == get_response.headers["content-type"]
 
 
 @pytest.mark.parametrize("tag", ['"2"', 'W/"2"', '"2-gzip"', "*", ' "1", "2" '])
-async def test_entity_tags_match_as_proxies_hand_them_on(tag):
-    """A version matches strong or weak, with the ending of a proxy that compresses, in a list, and by `*`."""
+async def test_if_match_accepts_weak_gzip_suffixed_listed_and_wildcard_etags(tag):
     async with a_house() as house:
         event = await house.open_event()
         headers = {"if-match": tag, "accept": "text/html;q=0.1, */*; q=0.5"}
-        answer = await house.organizer.patch(f"/v1/events/{event}", json={"venue": "Hall"}, headers=headers)
-        assert answer.status_code == 200, answer.text
+        response = await house.organizer.patch(f"/v1/events/{event}", json={"venue": "Hall"}, headers=headers)
+        assert response.status_code == 200, response.text
 
 
 async def test_an_idempotency_key_is_the_same_quoted_or_not():
@@ -142,7 +139,7 @@ async def test_an_idempotency_key_is_the_same_quoted_or_not():
     async with a_house() as house:
         event, key = await house.open_event(), strong_key()
         first = await house.register(event, idempotency_key=key)
-        for same in (f'"{key}"', f" {key} "):
-            again: httpx.Response = await house.register(event, idempotency_key=same)
+        for variant in (f'"{key}"', f" {key} "):
+            again: httpx.Response = await house.register(event, idempotency_key=variant)
             assert again.headers["idempotent-replayed"] == "true"
             assert again.json()["registration"]["id"] == first.json()["registration"]["id"]

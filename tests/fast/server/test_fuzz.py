@@ -1,4 +1,4 @@
-"""Hostile input gets a problem as the answer, never a traceback."""
+"""Fuzz tests: arbitrary input never causes an internal server error."""
 
 from __future__ import annotations
 
@@ -30,7 +30,7 @@ HEADERS = st.dictionaries(
 
 
 class Doors:
-    """A house with a running loop of its own, for tests that Hypothesis calls many times."""
+    """A platform with its own event loop, so that synchronous Hypothesis tests can share it."""
 
     def __init__(self) -> None:
         self.runner = asyncio.Runner()
@@ -43,26 +43,25 @@ class Doors:
         await house.service.start()
         house.organizer = house.client(await house.new_key("read", "write", "check-in"))
         event = await house.open_event(pools=[{"key": "main", "capacity": 10_000}])
-        made = (await house.register(event)).json()
-        found = []
+        created = (await house.register(event)).json()
+        routes = []
         for endpoint in house.service.app.paths.endpoints:
             path = (
                 endpoint.path.replace("{event}", event)
-                .replace("{ref}", made["link"])
-                .replace("{link}", made["link"])
+                .replace("{ref}", created["link"])
+                .replace("{link}", created["link"])
             )
-            found += [(method, path) for method in endpoint.operations if not path.endswith("/stream")]
-        return found
+            routes += [(method, path) for method in endpoint.operations if not path.endswith("/stream")]
+        return routes
 
     def ask(self, method: str, path: str, content: bytes = b"", headers: Any = None) -> Any:
-        """One request of an organizer."""
+        """Send a request as the organizer."""
         sent = [(name, value.encode("latin-1")) for name, value in (headers or {}).items()]
         url = self.house.organizer.base_url.join(path)
         request = self.house.organizer.build_request(method, url, content=content, headers=sent)
         return self.runner.run(self.house.organizer.send(request))
 
     def close(self) -> None:
-        """Stop everything."""
         self.runner.run(self.house.service.stop())
         self.runner.run(self.house.pause())
         self.runner.close()
@@ -70,23 +69,21 @@ class Doors:
 
 @pytest.fixture(scope="module")
 def doors():
-    """One house for the whole module."""
-    found = Doors()
-    yield found
-    found.close()
+    target = Doors()
+    yield target
+    target.close()
 
 
-def holds(answer: Any) -> None:
-    """It is an answer of ours, and no mistake of ours."""
-    assert answer.status_code < 500 or answer.status_code == 503
-    if answer.headers.get("content-type") == "application/problem+json":
-        assert json.loads(answer.content)["status"] == answer.status_code
+def holds(response: Any) -> None:
+    """Assert that the status is below 500 or is 503, and matches the problem body if there is one."""
+    assert response.status_code < 500 or response.status_code == 503
+    if response.headers.get("content-type") == "application/problem+json":
+        assert json.loads(response.content)["status"] == response.status_code
 
 
 @given(data=st.data(), content=st.binary(max_size=200) | JSON.map(lambda value: json.dumps(value).encode()))
 @settings(suppress_health_check=[HealthCheck.function_scoped_fixture], max_examples=300)
-def test_no_body_breaks_anything(doors, data, content):
-    """Any bytes and any JSON, to any operation."""
+def test_arbitrary_body_causes_no_server_error(doors, data, content):
     method, path = data.draw(st.sampled_from(doors.paths))
     with captured(ERROR) as errors:
         holds(doors.ask(method, path, content, data.draw(HEADERS) | {"prefer": "wait=0"}))
@@ -95,8 +92,7 @@ def test_no_body_breaks_anything(doors, data, content):
 
 @given(data=st.data(), where=st.integers(0, 10), value=JSON)
 @settings(suppress_health_check=[HealthCheck.function_scoped_fixture], max_examples=300)
-def test_no_member_breaks_anything(doors, data, where, value):
-    """A sound body in which one member is anything at all."""
+def test_arbitrary_value_in_a_valid_body_causes_no_server_error(doors, data, where, value):
     method, path, body = data.draw(
         st.sampled_from(
             [
@@ -117,17 +113,17 @@ def test_no_member_breaks_anything(doors, data, where, value):
         )
     )
     changed = json.loads(json.dumps(body))
-    place, steps = changed, data.draw(st.integers(0, 3))
-    key = data.draw(st.sampled_from(sorted(place)))
+    container, steps = changed, data.draw(st.integers(0, 3))
+    key = data.draw(st.sampled_from(sorted(container)))
     for _ in range(steps):
-        inner = place[key]
+        inner = container[key]
         if isinstance(inner, dict) and inner:
-            place, key = inner, data.draw(st.sampled_from(sorted(inner)))
+            container, key = inner, data.draw(st.sampled_from(sorted(inner)))
         elif isinstance(inner, list) and inner:
-            place, key = inner, where % len(inner)
+            container, key = inner, where % len(inner)
         else:
             break
-    place[key] = value
+    container[key] = value
     with captured(ERROR) as errors:
         holds(doors.ask(method, path, json.dumps(changed).encode(), {"prefer": "wait=0"}))
     assert errors == []
@@ -135,8 +131,7 @@ def test_no_member_breaks_anything(doors, data, where, value):
 
 @given(path=st.text(max_size=40), query=st.text(max_size=40), data=st.data())
 @settings(suppress_health_check=[HealthCheck.function_scoped_fixture], max_examples=200)
-def test_no_address_breaks_anything(doors, path, query, data):
-    """Any path and any query, also ones that begin like ours."""
+def test_arbitrary_path_and_query_cause_no_server_error(doors, path, query, data):
     head = data.draw(
         st.sampled_from(["/", "/v1/events/", "/v1/registrations/", "/v1/decisions/", "/e/", "/r/", "/d/"])
     )
@@ -163,18 +158,16 @@ def test_no_address_breaks_anything(doors, path, query, data):
     ["name", "email", "seats", "key", "code", "form_version", "s0.category", "s0.attendee", "q.x", "seat"]
 ), st.text(max_size=30)), data=st.data())  # fmt: skip
 @settings(suppress_health_check=[HealthCheck.function_scoped_fixture], max_examples=100)
-def test_no_form_breaks_anything(doors, values, data):
-    """Any fields in any form of the pages."""
+def test_arbitrary_form_fields_cause_no_server_error(doors, values, data):
     forms = [path for method, path in doors.paths if method == "POST" and path.startswith(("/e/", "/r/"))]
     path = data.draw(st.sampled_from(forms))
     with captured(ERROR) as errors:
-        answer = doors.runner.run(doors.house.public.post(path, data=values))
-        holds(answer)
+        response = doors.runner.run(doors.house.public.post(path, data=values))
+        holds(response)
     assert errors == []
 
 
-async def test_a_client_that_goes_away_is_no_error():
-    """A connection that ends inside a body leaves nothing behind, and no line in the log."""
+async def test_disconnect_during_the_body_logs_no_error():
     async with a_house() as house:
         event = await house.open_event()
         messages = [{"type": "http.request", "body": b"{", "more_body": True}, {"type": "http.disconnect"}]
@@ -183,7 +176,7 @@ async def test_a_client_that_goes_away_is_no_error():
             return messages.pop(0)
 
         async def send(message: Any) -> None:
-            raise AssertionError("nobody is there to be answered")
+            raise AssertionError("no response is expected after a disconnect")
 
         scope = {
             "type": "http", "method": "POST", "path": f"/v1/events/{event}/registrations",
@@ -196,28 +189,31 @@ async def test_a_client_that_goes_away_is_no_error():
         assert house.service._middleware.active == 0
 
 
-async def test_a_body_without_a_length_is_bounded():
-    """A chunked body past the bound is 413 as soon as it is past, however it is cut."""
+async def test_chunked_body_returns_413_as_soon_as_it_exceeds_the_limit():
     async with a_house() as house:
         event = await house.open_event()
-        taken = 0
+        bytes_read = 0
 
         async def chunks() -> Any:
-            nonlocal taken
+            nonlocal bytes_read
             for _ in range(1_000):
-                taken += 1_000
+                bytes_read += 1_000
                 yield b" " * 1_000
 
         path = f"/v1/events/{event}/registrations"
-        answer = await house.public.post(path, content=chunks(), headers={"content-type": "application/json"})
-        assert answer.status_code == 413
-        assert answer.headers["connection"] == "close"
-        assert taken <= 70_000
-        fits = b" " * 60_000 + json.dumps(person()).encode()
+        response = await house.public.post(
+            path, content=chunks(), headers={"content-type": "application/json"}
+        )
+        assert response.status_code == 413
+        assert response.headers["connection"] == "close"
+        assert bytes_read <= 70_000
+        body_within_limit = b" " * 60_000 + json.dumps(person()).encode()
 
-        async def whole() -> Any:
-            for at in range(0, len(fits), 999):
-                yield fits[at : at + 999]
+        async def chunks_within_limit() -> Any:
+            for offset in range(0, len(body_within_limit), 999):
+                yield body_within_limit[offset : offset + 999]
 
-        answer = await house.public.post(path, content=whole(), headers={"content-type": "application/json"})
-        assert answer.status_code == 201
+        response = await house.public.post(
+            path, content=chunks_within_limit(), headers={"content-type": "application/json"}
+        )
+        assert response.status_code == 201

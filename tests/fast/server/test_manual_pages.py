@@ -1,4 +1,4 @@
-"""A server shows its own manual, and searches it."""
+"""The manual that the server serves at `/docs`, and its search."""
 
 import re
 from urllib.parse import urldefrag, urljoin
@@ -16,8 +16,7 @@ def links_of(html):
     return re.findall(r'<(?:a|img) [^>]*?(?:href|src)="([^"]+)"', html)
 
 
-async def test_every_link_into_the_manual_leads_to_its_place():
-    """Links of its own pages, of operators' alerts and of Prometheus' alerts, with their anchors."""
+async def test_links_and_anchors_from_manual_pages_and_alerts_resolve():
     links = {
         urljoin(f"/docs/{path}", link) for path, page in all_pages().items() for link in links_of(page.html)
     }
@@ -37,8 +36,7 @@ def test_pages_have_no_inline_styles_or_scripts():
 
 
 @pytest.mark.parametrize("path", ["conf.py", "operators", "%2E%2E/README.md", "api/none.md"])
-async def test_other_files_are_not_served(path):
-    """Neither the manual's build script nor a file outside its folder."""
+async def test_files_that_are_not_manual_pages_return_404(path):
     async with a_house() as house:
         assert (await house.public.get(f"/docs/{path}")).status_code == 404
 
@@ -53,8 +51,7 @@ async def test_the_search_finds_sections_and_operations():
         assert 'id="listOnlinePaymentProblems"' in page and 'id="register"' not in page
 
 
-async def test_a_search_without_results_says_so():
-    """The query stays text."""
+async def test_search_without_results_says_so_and_escapes_the_query():
     async with a_house() as house:
         page = (await house.public.get("/docs", params={"q": '"><xyzzy>'})).text
         assert "No results" in page and "<xyzzy>" not in page

@@ -1,4 +1,4 @@
-"""The description of the API, and the page to try it."""
+"""The OpenAPI description and the interactive API page."""
 
 from __future__ import annotations
 
@@ -24,10 +24,9 @@ DESCRIPTION = House().service.app
 
 
 async def described(house):
-    """The description as JSON."""
-    answer = await house.public.get("/openapi.json")
-    assert answer.status_code == 200
-    return answer.json()
+    response = await house.public.get("/openapi.json")
+    assert response.status_code == 200
+    return response.json()
 
 
 async def test_every_operation_is_described():
@@ -45,16 +44,14 @@ async def test_every_operation_is_described():
         assert all(path.startswith(("/v1/", "/livez", "/readyz")) for path, _ in listed)
 
 
-async def test_every_reference_leads_somewhere():
-    """Each $ref names a schema that is there, and each schema is referred to."""
+async def test_every_schema_reference_resolves_and_every_schema_is_used():
     async with a_house(deciding=False) as house:
         text = (await house.public.get("/openapi.json")).text
         named = set(re.findall(r'"#/components/schemas/(\w+)"', text))
         assert named == set(msgspec.json.decode(text)["components"]["schemas"])
 
 
-async def test_every_operation_says_what_it_may_answer():
-    """Each operation has an id of its own, a summary, a success, and for each problem an example."""
+async def test_every_operation_has_a_unique_id_a_summary_and_consistent_responses():
     async with a_house(deciding=False) as house:
         seen = set()
         for methods in (await described(house))["paths"].values():
@@ -70,9 +67,12 @@ async def test_every_operation_says_what_it_may_answer():
                         assert STATUS[code] == int(status) or code == "version_conflict"
 
 
-def test_every_problem_but_the_log_s_own_is_described():
-    """No problem of the edge is missing from the description of some operation."""
-    operations = [each for endpoint in DESCRIPTION.paths.endpoints for each in endpoint.operations.values()]
+def test_every_api_problem_code_is_documented_by_some_operation():
+    operations = [
+        route_operation
+        for endpoint in DESCRIPTION.paths.endpoints
+        for route_operation in endpoint.operations.values()
+    ]
     from veltrix.server.openapi import problem_codes
 
     codes = {code for operation in operations for code in problem_codes(operation)}
@@ -91,9 +91,12 @@ def test_every_problem_but_the_log_s_own_is_described():
     }
 
 
-async def test_the_examples_are_valid():
-    """Each example of a body is one that its operation takes."""
-    operations = [each for endpoint in DESCRIPTION.paths.endpoints for each in endpoint.operations.values()]
+async def test_request_examples_match_their_types():
+    operations = [
+        route_operation
+        for endpoint in DESCRIPTION.paths.endpoints
+        for route_operation in endpoint.operations.values()
+    ]
     bodies = [shape for operation in operations for shape in operation.body if shape.type is not None]
     assert bodies
     for shape in bodies:
@@ -101,20 +104,24 @@ async def test_the_examples_are_valid():
 
 
 def test_every_success_has_a_valid_example():
-    """Of its own schema, but for files that are no text; and nothing is left of a field that is gone."""
+    """Binary responses are exempt. `field_examples.toml` must not mention removed fields."""
     description = House(console=ConsolePorts(MemoryMembers())).service.description
     components = description["components"]
-    shown, wrong = set(), []
+    used_examples, errors = set(), []
     for methods in description["paths"].values():
         for operation in methods.values():
             for status, response in operation["responses"].items():
-                for media_type, each in response.get("content", {}).items() if status < "300" else ():
-                    where, schema = f"{operation['operationId']} {status} {media_type}", each["schema"]
+                for media_type, entry in response.get("content", {}).items() if status < "300" else ():
+                    where, schema = f"{operation['operationId']} {status} {media_type}", entry["schema"]
                     if not media_type.startswith(("application/json", "application/x-ndjson", "text/")):
                         continue
-                    shared = [value["$ref"].rpartition("/")[2] for value in each.get("examples", {}).values()]
-                    examples = [components["examples"][name]["value"] for name in shared] or [each["example"]]
-                    shown |= set(shared)
+                    shared = [
+                        value["$ref"].rpartition("/")[2] for value in entry.get("examples", {}).values()
+                    ]
+                    examples = [components["examples"][name]["value"] for name in shared] or [
+                        entry["example"]
+                    ]
+                    used_examples |= set(shared)
                     if "contentSchema" in schema:
                         schema = schema["contentSchema"]
                         examples = [json.loads(text.strip().removeprefix("data: ")) for text in examples]
@@ -122,22 +129,29 @@ def test_every_success_has_a_valid_example():
                         schema | {"components": components}, validate_formats=True
                     )
                     for example in examples:
-                        wrong += [f"{where}: {error.message}" for error in validator.iter_errors(example)]
-    assert wrong == []
+                        errors += [f"{where}: {error.message}" for error in validator.iter_errors(example)]
+    assert errors == []
     unknown = re.findall(f'"{MISSING_EXAMPLE_PREFIX} ([^"]+)"', json.dumps(components["examples"]))
     assert sorted(set(unknown)) == [], "add them to field_examples.toml"
-    assert shown == set(components["examples"])
-    known = tomllib.loads((files("veltrix.server") / "field_examples.toml").read_text("utf-8"))
+    assert used_examples == set(components["examples"])
+    field_examples = tomllib.loads((files("veltrix.server") / "field_examples.toml").read_text("utf-8"))
     schemas = components["schemas"]
-    for name, fields in known.items():
-        ours = [schemas[each] for each in (name, f"{name}Out", f"{name}In") if each in schemas]
-        there = {field for each in ours or schemas.values() for field in each.get("properties", ())}
-        named = {*fields.get("null", ()), *fields.get("left_out", ()), *fields} - {"null", "left_out"}
-        assert (ours or name == "every") and named <= there, (name, named - there)
+    for name, fields in field_examples.items():
+        matching_schemas = [schemas[entry] for entry in (name, f"{name}Out", f"{name}In") if entry in schemas]
+        schema_fields = {
+            field for entry in matching_schemas or schemas.values() for field in entry.get("properties", ())
+        }
+        example_fields = {*fields.get("null", ()), *fields.get("left_out", ()), *fields} - {
+            "null",
+            "left_out",
+        }
+        assert (matching_schemas or name == "every") and example_fields <= schema_fields, (
+            name,
+            example_fields - schema_fields,
+        )
 
 
-async def test_the_examples_work():
-    """The examples of an event, a registration and imports, sent as they are, do what they should."""
+async def test_request_examples_succeed_when_sent():
     async with a_house() as house:
         examples = {
             operation["operationId"]: operation["requestBody"]["content"]
@@ -151,8 +165,8 @@ async def test_the_examples_work():
         path = f"/v1/events/{event.json()['id']}"
         await house.organizer.post(f"{path}/open")
         body = examples["register"]["application/json"]["example"]
-        made = await house.public.post(f"{path}/registrations", json=body)
-        assert made.status_code == 201
+        created = await house.public.post(f"{path}/registrations", json=body)
+        assert created.status_code == 201
         for media_type in ("application/x-ndjson", "text/csv"):
             sample = examples["importRegistrations"][media_type]["example"]
             report = await house.organizer.post(
@@ -160,14 +174,13 @@ async def test_the_examples_work():
             )
             assert '"accepted":1' in report.text
         changed = examples["changeRegistration"]["application/json"]["example"]
-        link = made.json()["link"]
+        link = created.json()["link"]
         assert (await house.public.patch(f"/v1/registrations/{link}", json=changed)).status_code == 200
         patch = examples["changeEvent"]["application/merge-patch+json"]["example"]
         assert (await house.organizer.patch(path, json=patch)).status_code == 200
 
 
-async def test_the_page_to_try_it_has_every_operation():
-    """The page shows each operation with a form to send it."""
+async def test_interactive_page_has_a_form_for_every_operation():
     async with a_house(deciding=False) as house:
         page = (await house.public.get("/docs")).text
         for path, methods in (await described(house))["paths"].items():
@@ -178,11 +191,11 @@ async def test_the_page_to_try_it_has_every_operation():
 
 
 RELEASED = msgspec.json.decode((GOLDEN / "api" / "names.json").read_bytes())
-"""Names of the first release: operations with what they take and answer, schemas with fields or values."""
+"""The operations, parameters, media types, schemas and fields of the first release."""
 
 
-def test_released_names_stay():
-    """Whoever generated a client from the first release finds all names again, with at least their values."""
+def test_names_from_the_first_release_still_exist():
+    """Generated clients depend on these names."""
     description = House().service.description
     operations = {
         operation["operationId"]: (f"{method.upper()} {path}", operation)
@@ -190,9 +203,9 @@ def test_released_names_stay():
         for method, operation in methods.items()
     }
     for name, released in RELEASED["operations"].items():
-        at, operation = operations[name]
-        assert at == released["at"]
-        assert {each["name"] for each in operation["parameters"]} >= set(released["parameters"])
+        route, operation = operations[name]
+        assert route == released["at"]
+        assert {parameter["name"] for parameter in operation["parameters"]} >= set(released["parameters"])
         assert set(operation.get("requestBody", {"content": ()})["content"]) >= set(released["bodies"])
         for status, media_types in released["answers"].items():
             assert set(operation["responses"][status].get("content", ())) >= set(media_types)
@@ -201,26 +214,30 @@ def test_released_names_stay():
         assert set(schemas[name].get("enum", schemas[name].get("properties", ()))) >= set(released), name
 
 
-def test_a_patch_of_an_event_has_every_field():
-    """In a merge patch every field is optional, with `null` for what may be removed, also in objects."""
+def test_event_patch_schema_has_all_fields_as_optional():
     schemas = House().service.description["components"]["schemas"]
     patch, whole = schemas["EventPatch"], schemas["EventIn"]
     assert set(patch["properties"]) == set(whole["properties"])
     assert patch["required"] == []
     removable = {
-        name for name, each in patch["properties"].items() if {"type": "null"} in each.get("anyOf", ())
+        name
+        for name, field_schema in patch["properties"].items()
+        if {"type": "null"} in field_schema.get("anyOf", ())
     }
     assert removable == set(whole["properties"]) - set(whole["required"])
     assert schemas["TextPatch"]["required"] == schemas["WaitlistPatch"]["required"] == []
 
 
-def test_times_and_closed_sets_are_described():
-    """Every instant has its format; local times have none; statuses name their values."""
+def test_timestamps_have_a_format_and_statuses_are_enums():
     schemas = House().service.description["components"]["schemas"]
     for name, schema in schemas.items():
-        for field, each in schema.get("properties", {}).items():
-            texts = [one for one in each.get("anyOf", [each]) if one.get("type") == "string"]
-            of_dates = name in (
+        for field, field_schema in schema.get("properties", {}).items():
+            texts = [
+                variant
+                for variant in field_schema.get("anyOf", [field_schema])
+                if variant.get("type") == "string"
+            ]
+            has_local_times = name in (
                 *(
                     "DayIn",
                     "DayOut",
@@ -241,10 +258,10 @@ def test_times_and_closed_sets_are_described():
                 "OtherDateOut",
                 "OtherEvent",
             )
-            local = of_dates and field in ("starts_at", "ends_at", "next_at", "planned_at")
-            if field.endswith("_at") and not local:
-                assert [one["format"] for one in texts] == ["date-time"], (name, field)
-            assert not (local and "format" in texts[0])
+            is_local = has_local_times and field in ("starts_at", "ends_at", "next_at", "planned_at")
+            if field.endswith("_at") and not is_local:
+                assert [variant["format"] for variant in texts] == ["date-time"], (name, field)
+            assert not (is_local and "format" in texts[0])
     for name, field in FIELD_ENUMS:
         if name in schemas:
             assert schemas[name]["properties"][field]["enum"], (name, field)
@@ -252,8 +269,8 @@ def test_times_and_closed_sets_are_described():
     assert schemas["RegistrationOut"]["properties"]["status"]["enum"] == [*SHOWN]
 
 
-def test_no_two_sets_share_the_name_of_a_constant():
-    """Go has one namespace for the constants of all sets, so each value has a name of its own."""
+def test_enum_constant_names_are_globally_unique():
+    """Generated Go clients have one namespace for all enum constants."""
     schemas = House().service.description["components"]["schemas"]
     names = [
         name.upper()
@@ -263,28 +280,32 @@ def test_no_two_sets_share_the_name_of_a_constant():
     assert len(names) == len(set(names))
 
 
-def test_every_operation_says_who_may_ask():
-    """What needs no key says so, and what cannot be asked without a parameter requires it."""
+def test_operations_declare_security_and_required_parameters():
     paths = House().service.description["paths"]
     for methods in paths.values():
         for operation in methods.values():
             assert operation["security"] in ([], [{}, {"organizer": []}], [{"organizer": []}])
-    (email,) = [each for each in paths["/v1/people/export"]["get"]["parameters"] if each["name"] == "email"]
+    (email,) = [
+        parameter
+        for parameter in paths["/v1/people/export"]["get"]["parameters"]
+        if parameter["name"] == "email"
+    ]
     assert email["required"] is True
 
 
-def test_every_field_is_explained():
-    """In its own words, or by the type that it refers to. No explanation is left of a field that is gone."""
+def test_every_field_has_a_description_and_none_is_stale():
     components = House(console=ConsolePorts(MemoryMembers())).service.description["components"]["schemas"]
     fields = {
-        f"{name}.{field}": shown
+        f"{name}.{field}": field_schema
         for name, schema in components.items()
-        for field, shown in schema.get("properties", {}).items()
+        for field, field_schema in schema.get("properties", {}).items()
     }
-    silent = [
-        name for name, shown in fields.items() if "description" not in shown and "$ref" not in str(shown)
+    undocumented = [
+        name
+        for name, field_schema in fields.items()
+        if "description" not in field_schema and "$ref" not in str(field_schema)
     ]
-    assert silent == []
+    assert undocumented == []
     described = {f"{name}.{field}" for name, field in field_descriptions()}
     assert described <= fields.keys() | {name.replace("Patch.", ".") for name in fields}
     assert "commercial register" in fields["InvoiceDetails.registration"]["description"]

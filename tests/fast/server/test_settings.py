@@ -7,8 +7,7 @@ import asyncio
 from tests.support.house import a_house, quick, until
 
 
-async def test_a_rate_that_is_lowered_counts_at_once():
-    """A rate and a burst hold for the next request, also of an address that has asked before."""
+async def test_lowered_rate_limit_applies_to_the_next_request():
     async with a_house() as house:
         assert (await house.organizer.get("/v1/events")).status_code == 200
         house.service.reconfigure(quick(rate_per_address_per_s=0.001, rate_burst_per_address=1))
@@ -18,8 +17,7 @@ async def test_a_rate_that_is_lowered_counts_at_once():
         await until(lambda: house.service.settings.rate_burst_per_address > 1)
 
 
-async def test_how_long_and_how_many_wait_changes_at_once():
-    """A request that says nothing waits as long as is set by now; what waits already keeps its time."""
+async def test_changed_wait_limits_apply_only_to_new_requests():
     async with a_house() as house:
         event = await house.open_event()
         await house.pause()
@@ -34,8 +32,7 @@ async def test_how_long_and_how_many_wait_changes_at_once():
         assert (await waiting).status_code == 201
 
 
-async def test_the_bound_of_what_is_undecided_changes_at_once():
-    """A bound that is lowered below what is undecided turns newcomers away."""
+async def test_lowered_limit_on_undecided_commands_rejects_new_requests():
     async with a_house() as house:
         event = await house.open_event()
         await house.pause()

@@ -36,7 +36,7 @@ def database(monkeypatch):
 
 
 async def follow(client, path):
-    """The first page that does not reload itself. Fails at an error page."""
+    """Follow redirects and refreshes, and return the final page. Fail on an error page."""
     while True:
         page = await client.get(path, follow_redirects=True)
         assert page.status_code == 200 or "veltrix-waiting" in page.headers, page.text
@@ -193,20 +193,20 @@ async def test_a_long_outage_returns_the_fields_of_our_own_forms(database):
     async with a_console() as (house, _, sign_in):
         client, fields = await webhook_form(sign_in)
         database.fault = "refuses"
-        ours, foreign, upload = await asyncio.gather(
+        same_origin, foreign, upload = await asyncio.gather(
             client.post("/console/webhooks", data=fields),
             client.post("/console/webhooks", data=fields, headers={"sec-fetch-site": "same-site"}),
             client.post("/console/branding?lang=de", files={"logo": b"x" * 300_000}),
         )
         database.fault = ""
-        assert (ours.headers["veltrix-waiting"], carried(ours)) == ("1", fields)
+        assert (same_origin.headers["veltrix-waiting"], carried(same_origin)) == ("1", fields)
         assert (foreign.status_code, carried(foreign)) == (503, {})
         assert (upload.status_code, upload.headers["location"]) == (307, "/console/branding?lang=de")
         assert await webhook_count(house) == 0
 
 
 async def test_a_console_form_that_fails_midway_is_not_submitted_again_automatically(database, monkeypatch):
-    """It may have taken effect. The page keeps the fields and says so."""
+    """The form may have taken effect. The page says so and keeps the fields."""
     async with a_console() as (house, _, sign_in):
         client, fields = await webhook_form(sign_in)
         head = house.ledger.head
@@ -256,7 +256,7 @@ async def test_a_stopping_process_returns_the_fields():
 
 
 async def test_a_scan_fails_at_once_so_that_check_in_continues_offline(database):
-    """The page takes a 5xx response for a lost network, and only `X-Door: closed` for lost access."""
+    """The check-in page treats a 5xx response as being offline, and only `X-Door: closed` as lost access."""
     async with a_console() as (house, _, sign_in):
         event, owner = await house.open_event(), await sign_in()
         link = (await house.organizer.post(f"/v1/events/{event}/doors", json={})).json()

@@ -1,4 +1,4 @@
-"""Answers in lists, as people and spreadsheets write them."""
+"""Parsing form answers and names from the cells of imported spreadsheets."""
 
 from __future__ import annotations
 
@@ -19,31 +19,32 @@ DAYS = {"fri": "Friday", "sat": "Saturday", "eve": "Saturday, from 8 pm", "both"
 
 
 async def read(kind, cells, query="", separator=",", **question):
-    """What becomes of these cells: the answer, or the fault."""
+    """Import one row per cell, and return each row's stored answer or error message."""
     form = {"questions": [{"key": "it", "label": "It", "kind": kind} | question]}
     async with a_house() as house:
         event = await house.open_event(**ROOM, form=form)
         table = [["Name", "E-Mail", "Ticket", "It"]]
-        table += [[f"P{at}", f"p{at}@example.org", "std", cell] for at, cell in enumerate(cells)]
+        table += [[f"P{index}", f"p{index}@example.org", "std", cell] for index, cell in enumerate(cells)]
         rows, _ = await send(house, event, delimited(table, separator).encode(), query=query)
-        found = {name: answers.get("it") for name, _, answers in await people(house, event)}
-        return [found.get(f"P{at}", row.get("errors", [{}])[0].get("fault")) for at, row in enumerate(rows)]
+        imported = {name: answers.get("it") for name, _, answers in await people(house, event)}
+        return [
+            imported.get(f"P{index}", row.get("errors", [{}])[0].get("fault"))
+            for index, row in enumerate(rows)
+        ]
 
 
 @pytest.mark.parametrize("kind", ["boolean", "consent", "permission", "yes_no"])
-async def test_yes_and_no(kind):
-    """Of people, forms and spreadsheets in several languages."""
+async def test_yes_and_no_are_recognized_in_many_spellings(kind):
     yes = ["yes", "Ja", "x", "WAHR", "1", "TRUE", "✓", "It", "ja.", "1.0"]
     assert await read(kind, [*yes, "nein", "0", "FALSCH"]) == [True] * len(yes) + [False] * 3
 
 
-async def test_a_list_cannot_hold_a_file():
+async def test_file_answers_are_ignored_on_import():
     """Form tools export a link. The person is registered, and sends the file later."""
     assert await read("file", ["https://files.example/consent.pdf", ""]) == [None, None]
 
 
-async def test_several_choices_in_a_cell():
-    """By text or key, whatever is between them, and whole if the choice itself has a comma."""
+async def test_multiple_choices_are_split_without_breaking_labels_that_contain_separators():
     cells = {
         "Friday, Saturday": ["fri", "sat"],
         "Friday;Saturday": ["fri", "sat"],
@@ -59,8 +60,7 @@ async def test_several_choices_in_a_cell():
     assert await read("multiple", cells, choices=DAYS) == list(cells.values())
 
 
-async def test_countries_by_name():
-    """In both languages, and as they are abbreviated."""
+async def test_countries_are_recognized_by_english_or_german_name_or_code():
     cells = [
         *("Deutschland", "Germany", "de", "Österreich", "Oesterreich", "USA"),
         "Great Britain",
@@ -72,7 +72,7 @@ async def test_countries_by_name():
     ]
 
 
-async def test_countries_by_present_and_former_names():
+async def test_countries_are_recognized_by_former_names():
     """Release 0.7.0 exported other names for some countries than Babel has."""
     cells = {
         **{"Bosnia and Herzegovina": "BA", "Bosnia & Herzegovina": "BA", "Saint-Kitts-et-Nevis": "KN"},
@@ -81,8 +81,7 @@ async def test_countries_by_present_and_former_names():
     assert await read("country", cells, separator=";") == list(cells.values())
 
 
-async def test_phone_numbers():
-    """Also those that a spreadsheet took for numbers; lost digits are no number."""
+async def test_phone_numbers_are_normalized_unless_digits_were_lost():
     cells = [
         "+49 170 1234567",
         "4.91701234567E+11",
@@ -97,8 +96,7 @@ async def test_phone_numbers():
     ]  # fmt: skip
 
 
-async def test_numbers():
-    """Thousands and decimals are told by the other rows, or by the separator of the list."""
+async def test_decimal_separator_is_inferred_from_the_column_or_the_delimiter():
     assert await read("number", ["12", "1,250", "2,000.5", "-3"]) == ["12", "1250", "2000.5", "-3"]
     assert await read("number", ["1.250", "2,5"], separator=";") == ["1250", "2.5"]
     assert await read("number", ["1.250", "many"]) == ["“1.250” can be two numbers", "is not a number"]
@@ -117,13 +115,12 @@ async def test_numbers():
         (["5.3.90", "24.12.05"], "", ["1990-03-05", "2005-12-24"]),
     ],
 )
-async def test_dates_are_read_by_their_column(cells, query, days):
-    """Nothing is guessed: if no row tells day from month, somebody must say it."""
+async def test_day_month_order_is_inferred_from_the_column_or_must_be_given(cells, query, days):
     assert await read("date", cells, query) == days
 
 
 async def test_a_list_with_semicolons_has_days_first():
-    """Spreadsheet programs write them where the comma is the decimal sign."""
+    """Spreadsheet programs use semicolons in locales with a decimal comma."""
     assert await read("date", ["10/3/2031"], separator=";") == ["2031-03-10"]
 
 
@@ -148,26 +145,23 @@ async def test_a_list_with_semicolons_has_days_first():
         *("December 24th, 1990", "1990年12月24日", "24/12/90", "33231.0"),
     ],
 )
-def test_a_day_is_written_in_many_ways(text):
-    """Each of them is Christmas Eve 1990."""
+def test_date_is_parsed_from_many_formats(text):
     assert str(DateColumn([text], "2031-10-04").read(text)) == "1990-12-24"
 
 
 @pytest.mark.parametrize("text", ["1990", "12", "hello", "31/2/2030", "0.0.0000", "März 1990", ""])
-def test_what_is_no_day_is_none(text):
-    """Instead of a day that nobody meant."""
+def test_text_that_is_not_a_date_is_parsed_as_none(text):
     assert DateColumn([text], "2031-10-04").read(text) is None
 
 
-def test_columns_that_contradict_themselves_are_doubtful():
-    """Two people wrote them, so the other rows tell nothing."""
+def test_date_is_ambiguous_in_a_column_with_mixed_day_month_order():
     column = DateColumn(["13/3/2031", "3/13/2031", "10/3/2031"], "")
     with pytest.raises(AmbiguousDate):
         column.read("10/3/2031")
 
 
 def formatted(code, value):
-    """A workbook in which a number is shown by a format."""
+    """Return a workbook in which a number is shown by a format."""
     content = io.BytesIO()
     book = xlsxwriter.Workbook(content)
     sheet = book.add_worksheet("Gäste")
@@ -186,7 +180,7 @@ def formatted(code, value):
     ],
 )  # fmt: skip
 async def test_numbers_keep_the_zeros_that_a_workbook_shows(code, value, shown):
-    """A post code is a number with a format there."""
+    """Workbooks often store a postcode as a formatted number."""
     async with a_house() as house:
         event = await house.open_event(**ROOM, form={"questions": [{"key": "it", "label": "It"}]})
         await send(house, event, formatted(code, value), XLSX)
@@ -194,7 +188,7 @@ async def test_numbers_keep_the_zeros_that_a_workbook_shows(code, value, shown):
 
 
 async def test_numbers_keep_the_zeros_that_libreoffice_shows():
-    """Its files have the shown text beside the value."""
+    """ODS files store the displayed text beside the value."""
     table = [["Name", "E-Mail", "Ticket", "It"], ["Ada", "ada@example.org", "std", 1067]]
     content = ods(table, shown={1067: "01067"})
     async with a_house() as house:
@@ -203,8 +197,7 @@ async def test_numbers_keep_the_zeros_that_libreoffice_shows():
         assert [answers for _, _, answers in await people(house, event)] == [{"it": "01067"}]
 
 
-async def test_last_names_in_front_are_turned():
-    """People are greeted by their first name, if the whole column is written so."""
+async def test_last_name_first_is_reordered_if_the_whole_column_uses_it():
     async with a_house() as house:
         event = await house.open_event(**ROOM)
         table = [
@@ -221,8 +214,8 @@ async def test_last_names_in_front_are_turned():
 @pytest.mark.parametrize(
     ("heading", "last"), [("Name, Vorname", "Ada King"), ("Nachname und Vorname", "Ada King"), ("Name", "")]
 )
-async def test_a_total_below_the_names_does_not_keep_them_turned(heading, last):
-    """The heading may say how they are written; otherwise only rows with an address count."""
+async def test_total_row_does_not_prevent_reordering_names(heading, last):
+    """The heading may give the name order. Otherwise only rows with an e-mail address are considered."""
     async with a_house() as house:
         event = await house.open_event(**ROOM)
         table = [
@@ -235,8 +228,7 @@ async def test_a_total_below_the_names_does_not_keep_them_turned(heading, last):
         assert [name for name, _, _ in await people(house, event)] == ["Hans Müller", "Ada King"]
 
 
-async def test_people_without_required_answers_can_be_registered():
-    """If the organizer says so; the report says what is missing, and who is listed twice."""
+async def test_unanswered_accept_imports_incomplete_rows_with_warnings():
     async with a_house() as house:
         form = {"questions": [{"key": "rules", "label": "Rules", "kind": "consent", "required": True}]}
         event = await house.open_event(**ROOM, form=form)
@@ -245,11 +237,11 @@ async def test_people_without_required_answers_can_be_registered():
         assert [row["result"] for row in rows] == ["invalid", "invalid"]
         rows, _ = await send(house, event, content, query="?unanswered=accept")
         assert [row["result"] for row in rows] == ["accepted", "accepted"]
-        faults = [[each["fault"] for each in row["warnings"]] for row in rows]
+        faults = [[warning["fault"] for warning in row["warnings"]] for row in rows]
         assert faults == [["is not answered"], ["is not answered", "is also in row 2"]]
 
 
-def test_every_kind_of_question_is_tried():
-    """A new kind needs a way to be written in a list."""
-    tried = "text choice boolean long_text multiple number date country email phone consent permission"
-    assert {each.value for each in QuestionKind} == {*tried.split(), "yes_no", "file"}
+def test_every_question_kind_is_accounted_for():
+    """This fails when a kind is added, as a reminder to support it in imports."""
+    tested_kinds = "text choice boolean long_text multiple number date country email phone consent permission"
+    assert {kind.value for kind in QuestionKind} == {*tested_kinds.split(), "yes_no", "file"}

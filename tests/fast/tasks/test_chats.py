@@ -1,4 +1,4 @@
-"""Webhooks in the readable formats."""
+"""Sending organizers' open tasks to chat webhooks in the Slack and ntfy formats."""
 
 from __future__ import annotations
 
@@ -36,13 +36,12 @@ def test_ordinary_titles_stay_readable():
 
 
 def test_many_tasks_fit_one_push_message():
-    """The rest is behind a link."""
+    """Tasks that do not fit are replaced by a link to the console."""
     body, _ = chat_message(WebhookFormat.NTFY, [task("🎭" * 500)] * 50, URL)
     assert len(body) < 4096 and body.endswith(b"/console")
 
 
-async def test_a_chat_is_connected_in_the_console():
-    """It gets tasks and nothing else."""
+async def test_chat_webhook_created_in_the_console_receives_only_tasks():
     async with a_console() as (house, _, browser):
         owner = await browser()
         await owner.open("/console/webhooks/new")

@@ -1,4 +1,4 @@
-"""Entries of a draw whose address was mistyped."""
+"""The organizer's task for draw (lottery) entries whose confirmation mail bounced."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""An organizer hears of whatever waits for them."""
+"""Every kind of organizer task (a to-do item in the console) is listed, notified once, and resolved."""
 
 from __future__ import annotations
 

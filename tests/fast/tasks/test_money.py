@@ -1,4 +1,4 @@
-"""Tasks about money: their deadlines, links and place in the list."""
+"""Organizer tasks (to-do items in the console) about money: their reminders, links and order."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ async def _dispute(shop, name):
 
 
 @in_simulated_time
-async def test_each_dispute_is_recalled_before_its_response_is_due():
+async def test_each_dispute_gets_a_reminder_before_its_response_is_due():
     """Stripe allows ten days. The first mail names the day, and a missed deadline hides no later one."""
     async with an_organization() as shop:
         await _dispute(shop, "Ada")
@@ -39,7 +39,7 @@ async def test_each_dispute_is_recalled_before_its_response_is_due():
 @pytest.mark.parametrize(("ending", "deadlines"), [("win_dispute", []), ("lose_dispute", [None])])
 @in_simulated_time
 async def test_a_decided_dispute_needs_no_response(ending, deadlines):
-    """Only a loss is left to deal with."""
+    """Only a lost dispute leaves a task."""
     async with an_organization() as shop:
         getattr(shop.double, ending)((await _dispute(shop, "Ada")).page)
         await shop.settle()
@@ -49,7 +49,7 @@ async def test_a_decided_dispute_needs_no_response(ending, deadlines):
 
 @pytest.mark.parametrize("row", ["{reference};30,00", "Ticket Ada Berg;25,00"])
 @in_simulated_time
-async def test_an_unassigned_transfer_is_recalled_before_the_event(row):
+async def test_unmatched_transfer_gets_a_reminder_before_the_event(row):
     """Otherwise somebody who has paid comes to the door without a ticket."""
     async with an_organization() as shop:
         desk = Desk(shop.house, await shop.house.open_event(**TERMS, **causes.starting_in(shop, days=20)))
@@ -61,7 +61,7 @@ async def test_an_unassigned_transfer_is_recalled_before_the_event(row):
 
 @in_simulated_time
 async def test_a_statement_is_requested_before_reservations_expire():
-    """Orders of three days have ten days to pay. An import covers two of them, and a preview none."""
+    """Orders on three successive days each have ten days to pay. An import covers two, a dry run none."""
     async with an_organization() as shop:
         desk, treasurer = Desk(shop.house, await shop.house.open_event(**TERMS)), Treasurer(shop.house)
         await desk.send("Rent;1,00")
@@ -99,7 +99,6 @@ async def test_a_refused_checkout_is_a_task_although_closing_it_is_delayed(monke
 @pytest.mark.parametrize("kind", ["top_up", "stop_refunds"])
 @in_simulated_time
 async def test_waiting_refunds_lead_to_a_page_that_shows_them(kind):
-    """Also from a mail or the first page, which belong to no event."""
     async with an_organization() as shop:
         await anext(getattr(causes, kind)(shop))
         await shop.settle()
@@ -109,7 +108,7 @@ async def test_waiting_refunds_lead_to_a_page_that_shows_them(kind):
 
 @in_simulated_time
 async def test_one_kind_in_many_events_hides_no_other_kind():
-    """The first page and a push message show only the top of the list."""
+    """The console's home page and push messages show only the top of the list."""
     async with an_organization() as shop:
         await anext(causes.refunds(shop))
         for _ in range(3):

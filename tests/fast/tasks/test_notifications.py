@@ -1,4 +1,7 @@
-"""When members are mailed, and what each of them hears."""
+"""Mails and webhooks that notify team members of open tasks and daily sales.
+
+Tasks are found by a periodic review, which `let_review` triggers by advancing the simulated time.
+"""
 
 from __future__ import annotations
 
@@ -24,8 +27,8 @@ async def subjects(shop, role=Role.OWNER):
 
 
 @in_simulated_time
-async def test_a_rush_of_applications_is_collected(monkeypatch):
-    """The first is mailed at once, and the others together. They are enough for the shared index."""
+async def test_first_application_is_mailed_immediately_and_later_ones_in_a_batch(monkeypatch):
+    """The lowered limit makes the event use the shared index."""
     monkeypatch.setattr(limits, "SHARED_INDEX_MIN_ROWS", 10)
     async with an_organization(needs_approval=True) as shop:
         await register(shop, shop.event)
@@ -40,7 +43,7 @@ async def test_a_rush_of_applications_is_collected(monkeypatch):
 
 
 @in_simulated_time
-async def test_a_new_case_is_mailed_although_the_count_stays():
+async def test_new_application_is_mailed_even_if_the_count_is_unchanged():
     """One application is answered, and the next arrives before a review."""
     async with an_organization(needs_approval=True) as shop:
         ada = await register(shop, shop.event)
@@ -52,7 +55,7 @@ async def test_a_new_case_is_mailed_although_the_count_stays():
 
 
 @in_simulated_time
-async def test_a_task_is_recalled_once_before_its_deadline():
+async def test_task_gets_one_reminder_before_its_deadline():
     """An application must be answered before the event begins."""
     async with an_organization() as shop:
         await register(shop, await shop.house.open_event(needs_approval=True, **starting_in(shop, days=10)))
@@ -64,7 +67,6 @@ async def test_a_task_is_recalled_once_before_its_deadline():
 @pytest.mark.parametrize("after", [False, True])
 @in_simulated_time
 async def test_a_crash_around_the_mail_neither_loses_nor_repeats_it(after):
-    """The other process finishes."""
     async with an_organization(needs_approval=True) as shop:
         crashes = crash_once(shop.house.notification_settings, "add_action", after=after)
         await register(shop, shop.event)
@@ -75,8 +77,8 @@ async def test_a_crash_around_the_mail_neither_loses_nor_repeats_it(after):
 
 @pytest.mark.parametrize("has_snapshot", [False, True])
 @in_simulated_time
-async def test_a_cause_from_before_the_start_is_found(has_snapshot):
-    """The new process never sees its fact. Rules 11 are pinned, and the owner is from before the update."""
+async def test_task_that_arose_before_the_process_started_is_found(has_snapshot):
+    """The rules are pinned to version 11, and the owner's profile predates the upgrade."""
     async with a_restored_shop(rules_version=11, needs_approval=True) as shop:
         if has_snapshot:
             assert await listed(shop, "applications") == []
@@ -120,7 +122,7 @@ async def test_sales_are_summarized_once_a_day():
 
 @in_simulated_time
 async def test_a_summary_leaves_out_test_orders():
-    """Nor does their deletion lower the first real sales."""
+    """Deleting the test orders must not reduce the first real sales figure."""
     async with an_organization() as shop:
         await let_review()
         await shop.house.organizer.put("/v1/payment-account", json={"provider": "practice"})
@@ -146,7 +148,6 @@ async def test_an_ordinary_wait_for_the_sending_limit_is_no_task(limit):
 
 @in_simulated_time
 async def test_a_summary_lists_equal_sales_by_date():
-    """As for the dates of a series."""
     async with an_organization() as shop:
         await let_review()
         for days in (14, 7, 21):
@@ -159,21 +160,21 @@ async def test_a_summary_lists_equal_sales_by_date():
 
 
 @in_simulated_time
-async def test_members_hear_only_what_they_chose_and_may_see():
-    """The owner opts out, and the viewer never opts in. Endpoints for all facts get no tasks."""
+async def test_members_are_notified_only_if_opted_in_and_authorized():
+    """The owner opts out, and the viewer never opts in. General webhook endpoints get no tasks."""
     async with an_organization(needs_approval=True, title="Secret") as shop:
-        api, own = shop.house.organizer, await shop.house.open_event(needs_approval=True)
+        api, managed_event = shop.house.organizer, await shop.house.open_event(needs_approval=True)
         await api.post("/v1/endpoints", json={"url": "https://crm.example.org/hook"})
-        manager = await member(shop, Role.MANAGER, (own,))
+        manager = await member(shop, Role.MANAGER, (managed_event,))
         for role in (Role.VIEWER, Role.DOOR):
             await member(shop, role)
         ids = {row["role"]: row["id"] for row in (await shop.get("/v1/members"))["items"]}
         for role, is_on in (("owner", False), ("manager", True), ("door", True)):
-            wanted = {"tasks": is_on, "summary": is_on, "language": "de"}
-            changed = await api.patch(f"/v1/members/{ids[role]}", json={"notifications": wanted})
-            assert changed.json()["notifications"] == wanted
+            preferences = {"tasks": is_on, "summary": is_on, "language": "de"}
+            changed = await api.patch(f"/v1/members/{ids[role]}", json={"notifications": preferences})
+            assert changed.json()["notifications"] == preferences
         await let_review()
-        for event in (shop.event, own, await shop.house.open_event(title="Secret")):
+        for event in (shop.event, managed_event, await shop.house.open_event(title="Secret")):
             await register(shop, event)
         await api.delete("/v1/payment-account")
         await let_review(DAY)
@@ -182,8 +183,8 @@ async def test_members_hear_only_what_they_chose_and_may_see():
         assert [await mails(shop, role) for role in (Role.OWNER, Role.VIEWER, Role.DOOR)] == [[], [], []]
         ((_, text),) = await mails(shop, Role.MANAGER)
         assert "Feier" in text
-        for shown in (text, await manager.open("/console"), await manager.open("/console?q=ada")):
-            assert own in shown and "Secret" not in shown and "payment-account" not in shown
+        for content in (text, await manager.open("/console"), await manager.open("/console?q=ada")):
+            assert managed_event in content and "Secret" not in content and "payment-account" not in content
         assert sorted(task.kind for task in await posted(shop)) == [
             "applications",
             "applications",

@@ -11,8 +11,7 @@ from tests.support.tasks.stage import an_organization, let_review
 from veltrix.domain import limits
 
 
-async def test_the_first_page_finds_a_person_or_an_order():
-    """By name or payment reference. Another organizer finds neither them nor their event's tasks."""
+async def test_console_search_finds_own_orders_by_name_or_payment_reference():
     async with a_console() as (house, _, browser):
         event, owner = await house.open_event(**TERMS), await browser()
         ada = await paid_by_transfer(house, event, "Ada")
@@ -26,24 +25,23 @@ async def test_the_first_page_finds_a_person_or_an_order():
         assert (await other.get(f"/v1/search?q={'a' * 201}")).is_client_error
 
 
-async def test_a_search_that_runs_out_of_time_continues(monkeypatch):
-    """Each event is searched once."""
+async def test_timed_out_search_resumes_from_its_cursor(monkeypatch):
     monkeypatch.setattr(limits, "SEARCH_ALL_S", -1)
     async with a_console() as (house, _, browser):
-        events, found, query = [await house.open_event() for _ in range(3)], [], {"q": "ada"}
+        events, matched_events, query = [await house.open_event() for _ in range(3)], [], {"q": "ada"}
         for event in events:
             await house.register(event)
         while query.get("cursor", True):
             page = (await house.organizer.get("/v1/search", params=query)).json()
-            found += [match["event"] for match in page["events"]]
+            matched_events += [match["event"] for match in page["events"]]
             query["cursor"] = page["next_cursor"]
-        assert sorted(found) == sorted(events)
+        assert sorted(matched_events) == sorted(events)
         assert "Search the remaining events" in await (await browser()).open("/console?q=ada")
 
 
 @in_simulated_time
 async def test_an_invited_person_is_found_before_answering():
-    """After accepting, only the order is."""
+    """Once the person has registered, only the order is found."""
     async with an_organization() as shop:
         host = Host(shop.house, await shop.house.open_event(categories=[FREE]))
         await host.begin(f"{GRACE}, {ADA}")

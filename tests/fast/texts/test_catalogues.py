@@ -1,4 +1,4 @@
-"""Catalogues work with translators' tools, and no translation can break a page."""
+"""The gettext catalogues work with translators' tools, and a faulty translation cannot break a page."""
 
 import shutil
 from gettext import c2py
@@ -31,7 +31,7 @@ POLISH = {"pages/hello": ["Cześć {name}"], "pages/tickets": ["Bilet", "{count}
 
 @pytest.fixture
 def load(tmp_path, monkeypatch):
-    """Like `texts`, from the catalogues in `tmp_path` as they are now."""
+    """Return an uncached version of `texts` that reads the catalogues in `tmp_path`."""
 
     def uncached(language, part="pages"):
         with monkeypatch.context() as patch:
@@ -54,8 +54,7 @@ def polish(folder, translations=POLISH):
     return translate(folder, "pl", lambda key, *_: translations.get(key))
 
 
-def test_polish_needs_no_code(folder, load):
-    """A number may have separators."""
+def test_polish_plurals_work_from_the_catalogue_alone(folder, load):
     polish(folder)
     written = [load("pl")["tickets"].format(count=count) for count in (1, 2, 5, 12, 22, "1 002")]
     assert written == ["Bilet", "2 bilety", "5 biletów", "12 biletów", "22 bilety", "1 002 bilety"]
@@ -64,7 +63,7 @@ def test_polish_needs_no_code(folder, load):
 
 @pytest.mark.parametrize("language", ["ar", "cs", "es", "he", "it", "ja", "nl", "pt-BR", "ru", "uk"])
 def test_a_number_gets_the_form_that_gettext_would_choose(folder, load, language):
-    """Although texts have their forms by CLDR category, for scripts."""
+    """Forms are stored by CLDR category for use in JavaScript, so the mapping must match gettext's."""
     path = translate(folder, language, lambda _key, _english, count: [*map(str, range(count))])
     index_of, text = c2py(read(path).plural_expr), load(language)["tickets"]
     assert [int(text.format(count=count)) for count in range(1_200)] == [*map(index_of, range(1_200))]
@@ -94,8 +93,7 @@ def test_a_wrong_translation_is_reported_and_replaced_by_english(folder, load, w
 
 @given(st.lists(st.sampled_from(["{name}", "{", "}", "name", "%", "#", "<", "!r", " "])).map("".join))
 @example("{name}%")
-def test_a_usable_translation_only_places_its_values(translation):
-    """On pages, and in the syntax of organizers' messages."""
+def test_usable_translation_only_substitutes_its_placeholders(translation):
     if is_usable(Entry("pages/hello", ["Hello {name}"], [translation])):
         assert translation.format(name="Ada") == translation.replace("{name}", "Ada")
         assert not set("{}<") & set(as_message_template(translation).replace("{{ name }}", ""))
@@ -103,7 +101,7 @@ def test_a_usable_translation_only_places_its_values(translation):
 
 @pytest.mark.parametrize("formula", ["", "n/0+", "7; ", "((("])
 def test_a_wrong_plural_formula_is_reported_and_gives_english(folder, load, formula):
-    """Also a missing one, for which Babel would assume the language's."""
+    """A missing formula is an error too, although Babel would assume the language's default."""
     path = polish(folder)
     header = f" plural={formula}" if formula else " rule="
     path.write_text(path.read_text("utf-8").replace(" plural=", header), "utf-8")
@@ -131,8 +129,7 @@ def test_a_usual_mistake_is_reported_with_its_remedy(folder, right, wrong, encod
     assert expected in fault
 
 
-def test_a_file_from_a_windows_editor_is_read(folder, load):
-    """It has a byte order mark and CRLF."""
+def test_catalogue_with_byte_order_mark_and_crlf_is_read(folder, load):
     path = polish(folder)
     original = path.read_text("utf-8")
     path.write_text(original, "utf-8-sig", newline="\r\n")
@@ -149,7 +146,7 @@ def test_a_misnamed_file_is_reported(folder, name):
 
 
 def test_a_changed_english_text_needs_a_new_translation(folder, load):
-    """The translator keeps the old one as a suggestion."""
+    """The old translation is kept as a fuzzy suggestion."""
     path = polish(folder)
     (folder / SOURCE).write_text(TEMPLATE.replace("Hello", "Goodbye"), "utf-8")
     assert load("pl")["hello"] == "Goodbye {name}"
@@ -170,7 +167,7 @@ def test_texts_are_added_to_their_group_and_removed(folder, load):
 
 
 def test_every_text_is_the_same_after_a_round_trip_through_translate_toolkit(tmp_path, load):
-    """And Veltrix reads in the rewritten files exactly what Babel does."""
+    """Veltrix's parser must also agree with Babel on the rewritten files."""
     parts = set()
     for name in CATALOGUES:
         for path in shutil.copytree(FOLDER / name, tmp_path / name).iterdir():
@@ -181,8 +178,8 @@ def test_every_text_is_the_same_after_a_round_trip_through_translate_toolkit(tmp
                 if not message.fuzzy
             }
             parts |= {key.partition("/")[0] for key in by_babel}
-            ours = [entry for part in parts for entry in entries(path.read_text("utf-8"), part)]
-            assert {entry.key: (*entry.source, *entry.forms) for entry in ours} == by_babel
+            parsed_entries = [entry for part in parts for entry in entries(path.read_text("utf-8"), part)]
+            assert {entry.key: (*entry.source, *entry.forms) for entry in parsed_entries} == by_babel
     assert {"pages", "console"} < parts
     for language in LANGUAGES:
         assert [load(language, part) for part in parts] == [texts(language, part) for part in parts]

@@ -1,4 +1,4 @@
-"""Every kind of mail has one template for all languages, and every template is a mail that is sent."""
+"""Every kind of mail has one template, which renders in all languages with wording from the catalogues."""
 
 import re
 from dataclasses import replace
@@ -109,7 +109,7 @@ def parsed(template):
 
 
 def used_texts(template):
-    """The key of each text in any branch, with the names of its arguments."""
+    """Return the key of each text in any branch, with the names of its arguments."""
     for call in parsed(template).find_all(nodes.Call):
         if getattr(call.node, "name", "") == "_":
             for key in (
@@ -120,16 +120,15 @@ def used_texts(template):
 
 def forms(language, key):
     group, name = key.split("/")
-    found = texts(language, "mails")[group][name]
-    return [found] if isinstance(found, str) else list(found.values())
+    entry = texts(language, "mails")[group][name]
+    return [entry] if isinstance(entry, str) else list(entry.values())
 
 
 def is_shown(form, plain, html):
     return all(piece in plain and escape(piece) in html for piece in re.split(r"{\w+}", form))
 
 
-def test_every_template_has_a_row_and_is_tested():
-    """No template is missing, and each direct mail has an example."""
+def test_templates_match_the_notice_kinds_and_each_direct_mail_has_an_example():
     kinds = set(NoticeKind) - {NoticeKind.MESSAGE, NoticeKind.TEST, NoticeKind.LETTER}
     assert (
         set(TEMPLATES) == {kind.template for kind in kinds} == DIRECT | {kind.template for kind in TEMPLATED}
@@ -149,7 +148,6 @@ def test_all_wording_is_in_the_catalogues(template):
 
 @pytest.mark.parametrize("kind", TEMPLATED)
 def test_every_branch_of_a_notice_has_its_text_and_values(kind, monkeypatch):
-    """Also the branches that no other test renders."""
     variables = {}
 
     def recording(path, layout, language, values):
@@ -164,8 +162,7 @@ def test_every_branch_of_a_notice_has_its_text_and_values(kind, monkeypatch):
         assert needed <= arguments | variables[f"mails/{kind.template}.j2"], key
 
 
-def test_a_mail_from_right_to_left(monkeypatch):
-    """The layout is mirrored, and a title keeps its own direction."""
+def test_right_to_left_mail_mirrors_the_layout_and_isolates_the_title(monkeypatch):
     monkeypatch.setattr(mail_environment, "direction", lambda _: "rtl")
     letter = render_mail(CONFIRMED, "Ada")
     assert letter.html.count(' dir="rtl"') == 2
@@ -177,7 +174,7 @@ def test_a_mail_from_right_to_left(monkeypatch):
 @pytest.mark.parametrize("language", LANGUAGES)
 @pytest.mark.parametrize("kind", TEMPLATED)
 def test_mails_of_notices_are_rendered_in_every_language(kind, language):
-    """Each has a subject, the same heading in both parts, and at most one button."""
+    """Each mail has a subject, the same heading in text and HTML, and at most one button."""
     offering = event(holds=HOLDS, languages=(language,))
     mail = rendered(notice_data(kind, Person("Ada", "ada@example.org", language), of=offering))
     assert mail.message["subject"]
@@ -207,13 +204,11 @@ def test_direct_mails_show_all_their_wording(template, language):
 
 
 def test_french_wording_gets_no_break_spaces_and_values_do_not():
-    """A line never breaks before a colon of ours, and an organizer's title stays as it was typed."""
     mail = booking.BookingRefundedMail("fr", "Yoga !", AMOUNT, URL)
     assert render_mail(mail, "").subject == "Remboursement de €5.00\u00a0: Yoga !"
 
 
-def test_a_course_has_its_amount_first_and_one_button():
-    """The plain text of a whole mail, and the organizer's logo and colour in its HTML."""
+def test_course_confirmation_has_the_expected_text_and_branding():
     branding = Branding(
         "Club", "/logo.png", 80, 40, "#aa0000", "help@example.org", "https://example.org/imprint"
     )

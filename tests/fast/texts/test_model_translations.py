@@ -1,16 +1,15 @@
-"""Languages that a model translated are marked, and change nothing for organizers."""
+"""Machine-translated languages are marked as such, and are used only for attendees."""
 
 from tests.support.house import a_house
 from veltrix.texts import LANGUAGES, STANDARD_LANGUAGES, is_model_translated
 
 
-def test_the_catalogues_say_who_translated_them():
-    """The standard languages have no mark."""
+def test_all_but_the_standard_languages_are_marked_as_model_translated():
     assert tuple(tag for tag in LANGUAGES if not is_model_translated(tag)) == STANDARD_LANGUAGES
 
 
-async def test_organizers_keep_their_second_language():
-    """Their errors and exports have no Italian texts, so German is better than English."""
+async def test_organizer_falls_back_to_their_next_preferred_language():
+    """Texts for organizers have no Italian translation."""
     headers = {"accept-language": "it, de;q=0.5"}
     async with a_house() as house:
         for client, language in ((house.organizer, "de"), (house.public, "it")):

@@ -16,12 +16,12 @@ def english(parts):
     }
 
 
-def test_people_have_tickets_and_no_seats():
-    """A seat is numbered, and nobody should look for theirs. So only texts about spots say seat."""
-    said = {
+def test_attendee_texts_say_seat_only_for_numbered_seats():
+    """Texts about numbered seats have "spot" in their key."""
+    wording = {
         key: re.sub(r"{[^}]*}", "", text)
         for key, text in english(["pages", "problems", "mails"]).items()
         if "spot" not in key
     }
-    assert said
-    assert [key for key, text in said.items() if re.search(r"\bseats?\b", text, re.IGNORECASE)] == []
+    assert wording
+    assert [key for key, text in wording.items() if re.search(r"\bseats?\b", text, re.IGNORECASE)] == []

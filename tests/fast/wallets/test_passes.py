@@ -1,4 +1,4 @@
-"""Tickets for Apple Wallet and Google Wallet, with certificates made here; openssl checks the signatures."""
+"""Google Wallet pass contents, and validation of the Apple and Google Wallet settings."""
 
 from __future__ import annotations
 
@@ -17,13 +17,12 @@ from veltrix.wallets.pass_content import WalletPassContent
 
 @pytest.fixture(scope="module")
 def files(tmp_path_factory):
-    """The files that an operator has, and their settings."""
+    """Return a directory with wallet certificates and keys."""
     return wallet_files(tmp_path_factory.mktemp("wallet"))
 
 
-def test_links_to_google_wallet_fit_and_have_the_present_date(files):
-    """A usual event with a venue does not make them too long. Google changes nothing that it has, so an event
-    that was moved has another id there."""
+def test_google_wallet_link_fits_and_gets_new_ids_when_the_event_moves(files):
+    """A link cannot update an object that Google already has, so a moved event needs new ids."""
     place = "Great Hall of the Old University, Unter den Linden 6, 10117 Berlin, Germany"
     content = WalletPassContent(
         f"reg_{'0' * 32}", 1, 0, f"evt_{'0' * 32}", "Annual conference of the society for old instruments",
@@ -42,7 +41,6 @@ def test_links_to_google_wallet_fit_and_have_the_present_date(files):
 
 
 def test_an_updated_google_pass_of_a_course_shows_one_day(files):
-    """Not the time from the next day to the end of the course."""
     times = "2031-10-04T19:00:00+02:00", "2031-12-04T22:00:00+01:00", "2031-10-04T22:00:00+02:00"
     content = WalletPassContent("reg", 1, 0, "evt", "Clay", "", "", *times[:2], *[""] * 5, "en", times[2])
     ticket_class = configured(files).google_passes.objects(content)["eventTicketClass"]
@@ -50,7 +48,7 @@ def test_an_updated_google_pass_of_a_course_shows_one_day(files):
 
 
 @pytest.mark.parametrize(
-    ("changes", "said"),
+    ("changes", "message"),
     [
         ({"APPLE_CERTIFICATE_FILE": "own.pem"}, "lacks Apple's intermediate certificate"),
         ({"APPLE_CERTIFICATE_FILE": "authority.pem"}, "does not belong"),
@@ -59,15 +57,13 @@ def test_an_updated_google_pass_of_a_course_shows_one_day(files):
         ({"GOOGLE_ISSUER": "acme"}, "no number"),
     ],
 )
-def test_wrong_files_are_explained_at_the_start(files, changes, said):
-    """The message names the settings and what is wrong with the files."""
+def test_invalid_wallet_settings_are_explained_at_startup(files, changes, message):
     changes = {name: str(files / value) if "FILE" in name else value for name, value in changes.items()}
-    with pytest.raises(Rejected, match=said) as raised:
+    with pytest.raises(Rejected, match=message) as raised:
         configured(files, **changes)
     assert "wallet." in str(raised.value)
 
 
-def test_half_of_the_settings_are_refused(files):
-    """A certificate without a key makes no passes."""
+def test_certificate_without_a_key_is_rejected(files):
     with pytest.raises(ConfigError, match="only one of them is given"):
         configured(files, APPLE_KEY_FILE="")

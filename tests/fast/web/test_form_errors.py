@@ -1,4 +1,4 @@
-"""Faults as forms show them."""
+"""The wording of validation errors (faults) in HTML forms."""
 
 import re
 
@@ -20,7 +20,7 @@ def shown(code, language="en", field="/x", **params):
 
 @pytest.mark.parametrize("language", LANGUAGES)
 def test_every_error_is_a_sentence_without_names_of_the_api(language):
-    """It begins with a capital or a quoted value, and has one full stop at its end."""
+    """An error begins with a capital or a quoted value, and ends with one full stop."""
     wrong, stop = {}, texts(language, "form_errors")["full_stop"]
     for code in texts(language, "faults").keys() - NOT_IN_FORMS:
         text = shown(code, language)
@@ -46,8 +46,7 @@ def test_every_error_is_a_sentence_without_names_of_the_api(language):
         ("window_reversed", "en", "This ends before it starts: choose a later end."),
     ],
 )
-def test_a_fault_gets_a_subject_unless_it_has_one(code, language, sentence):
-    """And some have a wording of their own."""
+def test_fault_is_worded_as_a_complete_sentence(code, language, sentence):
     assert shown(code, language) == sentence
 
 

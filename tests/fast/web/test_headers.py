@@ -1,4 +1,4 @@
-"""Request headers, also hostile ones."""
+"""Parsing request headers, including malformed ones."""
 
 from __future__ import annotations
 
@@ -21,8 +21,8 @@ SHOWN = st.text(st.characters(min_codepoint=0x20, max_codepoint=0x7E), min_size=
 
 
 @given(BARE)
-def test_a_key_means_the_same_bare_and_quoted(key):
-    """The key in quotes (RFC 8941) is the key without them."""
+def test_quoted_idempotency_key_equals_the_bare_key(key):
+    """See RFC 8941."""
     quoted = '"' + key.replace("\\", "\\\\").replace('"', '\\"') + '"'
     assert (
         headers.parse_idempotency_key(key.encode()) == headers.parse_idempotency_key(quoted.encode()) == key
@@ -31,14 +31,13 @@ def test_a_key_means_the_same_bare_and_quoted(key):
 
 @given(SHOWN, st.sampled_from(["", ";a=1", '; b="c"']))
 def test_a_quoted_key_may_hold_any_printable_character(key, parameters):
-    """An sf-string is read whole; parameters behind it do not belong to the key."""
+    """Parameters after the quoted string (RFC 8941) are not part of the key."""
     quoted = '"' + key.replace("\\", "\\\\").replace('"', '\\"') + '"' + parameters
     assert headers.parse_idempotency_key(quoted.encode()) == key
 
 
 @given(st.binary(max_size=400))
-def test_any_bytes_are_a_key_or_a_fault(value):
-    """No value of the header raises anything but the fault that names it."""
+def test_arbitrary_idempotency_key_bytes_parse_or_raise_header_fault(value):
     try:
         key = headers.parse_idempotency_key(value)
     except HeaderFault as fault:
@@ -49,8 +48,7 @@ def test_any_bytes_are_a_key_or_a_fault(value):
 
 
 @pytest.mark.parametrize("value", [b"", b'""', b'"', b'"a', b"a b", b"k" * 257, b'"\xff"', b'"a\tb"', b'" "'])
-def test_faulty_keys_are_refused(value):
-    """What is empty, too long, unfinished or not printable is no key."""
+def test_empty_overlong_unterminated_or_unprintable_key_is_rejected(value):
     with pytest.raises(HeaderFault):
         headers.parse_idempotency_key(value)
 
@@ -80,8 +78,8 @@ def test_a_strong_key_has_room_for_128_bits():
         (b"x" * 500, Preference(None, b"")),
     ],
 )
-def test_preferences_are_read_or_ignored(value, expected):
-    """What RFC 7240 allows is understood, and everything else is as if it were not there."""
+def test_prefer_header_is_parsed_and_invalid_values_are_ignored(value, expected):
+    """See RFC 7240."""
     assert headers.parse_prefer(value) == expected
 
 
@@ -119,8 +117,7 @@ def test_the_best_language_is_chosen(value, expected):
         (b"zh-Hant-TW", "zh-Hant-TW"),
     ],
 )
-def test_a_locale_comes_from_the_browser(value, expected):
-    """Who gives no locale gets the best that the browser asks for and there is; else the event's language."""
+def test_locale_follows_accept_language_and_defaults_to_the_events_language(value, expected):
     assert headers.preferred_locale(value, Text("it", {"it": "Festa"})) == expected
 
 
@@ -128,21 +125,19 @@ def test_a_locale_comes_from_the_browser(value, expected):
     ("value", "expected"),
     [(None, None), (b"*", None), (b'"3"', {3}), (b'W/"3", "v4"', {3, 4})],
 )
-def test_entity_tags_name_versions(value, expected):
-    """If-Match names versions, or none in particular."""
+def test_if_match_is_parsed_into_versions(value, expected):
     assert headers.parse_if_match(value) == expected
 
 
 @pytest.mark.parametrize("value", [b"3", b'"x"', b'"3', b"", b'"3", 4', b'"9999999999"'])
 def test_faulty_entity_tags_are_refused(value):
-    """A precondition that cannot be read must not pass for none."""
+    """An unreadable precondition must not be treated as absent."""
     with pytest.raises(HeaderFault):
         headers.parse_if_match(value)
 
 
 @given(st.binary(max_size=300))
-def test_no_bytes_break_the_other_headers(value):
-    """Hostile bytes in any header are ignored or refused, and never raise anything else."""
+def test_arbitrary_header_bytes_raise_nothing_but_header_fault(value):
     headers.parse_prefer(value)
     assert headers.best_language(value) in CONSOLE_LANGUAGES
     assert headers.preferred_locale(value, Text("en", {"en": "Party"}))
@@ -163,12 +158,11 @@ def test_no_bytes_break_the_other_headers(value):
         ({}, []),
     ],
 )
-def test_forwarding_headers_are_read(given_headers, expected):
-    """Both forms name the addresses on the way, the client's first."""
+def test_forwarding_headers_yield_addresses_with_the_client_first(given_headers, expected):
     assert forwarded_for(given_headers) == expected
 
 
 @given(st.text(max_size=200))
-def test_addresses_stay_bounded(text):
-    """Whatever stands for an address is short enough to be a key of the table."""
+def test_address_length_is_bounded(text):
+    """Addresses are used as keys in the rate limiter."""
     assert len(bare_address(text)) <= 64

@@ -1,4 +1,6 @@
-"""The catalogue of problems and faults."""
+"""The text catalogue is complete for problems (API errors) and faults (field errors), and has no unused
+texts.
+"""
 
 from __future__ import annotations
 
@@ -27,8 +29,7 @@ def test_every_refusal_has_a_status():
 
 
 @pytest.mark.parametrize("language", CONSOLE_LANGUAGES)
-def test_every_problem_has_its_words(language):
-    """Each problem has a title and a whole sentence in each language."""
+def test_every_problem_has_a_title_and_a_detail_sentence(language):
     assert set(texts(language, "problems")) == set(STATUS)
     for code in STATUS:
         words = problem_text(code, language)
@@ -47,36 +48,35 @@ def test_every_fault_has_a_remedy(language):
         )
 
 
-def test_every_fault_in_the_code_has_its_words():
-    """A code without words would fail when somebody is to read about the fault."""
-    known, named = texts("en", "faults"), set()
-    for path in (each for each in PACKAGE.rglob("*.py") if "lab" not in each.parts):
+def test_every_fault_code_in_the_source_has_a_text():
+    known, used_codes = texts("en", "faults"), set()
+    for path in (source_file for source_file in PACKAGE.rglob("*.py") if "lab" not in source_file.parts):
         for node in ast.walk(ast.parse(path.read_text(encoding="utf-8"))):
             if isinstance(node, ast.Call) and ast.unparse(node.func).endswith(("Fault", "FaultAt", "_fault")):
-                named |= {each.value for each in node.args[1:2] if isinstance(each, ast.Constant)}
-    assert len(named) > 100
-    assert named <= set(known)
+                used_codes |= {
+                    argument.value for argument in node.args[1:2] if isinstance(argument, ast.Constant)
+                }
+    assert len(used_codes) > 100
+    assert used_codes <= set(known)
 
 
-def test_no_fault_is_idle():
-    """Every fault in the catalogue is used in the code."""
+def test_every_fault_text_is_used():
     code = "".join(path.read_text(encoding="utf-8") for path in PACKAGE.rglob("*.py"))
     assert [fault for fault in texts("en", "faults") if f'"{fault}"' not in code] == []
 
 
-def test_templates_find_every_text_of_the_pages():
-    """No text has the name of a dictionary's own method, which templates would find first."""
+def test_no_page_text_key_collides_with_a_dict_attribute():
+    """A template would get the attribute instead of the text."""
     assert [key for key in texts("en", "pages") if hasattr(dict, key)] == []
 
 
-def test_no_text_of_the_pages_is_idle():
-    """Every text is used by a template or by the code."""
+def test_every_page_text_is_used():
     sources = [
         *PACKAGE.glob("site/*/templates/*.html"),
         *PACKAGE.rglob("*.py"),
     ]
     used = "".join(path.read_text(encoding="utf-8") for path in sources)
-    families = [
+    dynamic_prefixes = [
         "status_",
         "lead_",
         "done_",
@@ -95,12 +95,14 @@ def test_no_text_of_the_pages_is_idle():
         "pay_transfer_",
         "several_whole_",
     ]
-    idle = [key for key in texts("en", "pages") if key not in used and not key.startswith(tuple(families))]
-    assert idle == []
+    unused = [
+        key for key in texts("en", "pages") if key not in used and not key.startswith(tuple(dynamic_prefixes))
+    ]
+    assert unused == []
 
 
 class Sized(msgspec.Struct):
-    """Something with bounds of each kind."""
+    """A struct with each kind of size constraint."""
 
     text: Annotated[str, Meta(min_length=3, max_length=254)] = "fine"
     name: Annotated[str, Meta(min_length=1)] = "fine"
@@ -111,7 +113,7 @@ class Sized(msgspec.Struct):
 
 
 @pytest.mark.parametrize(
-    ("field", "value", "told"),
+    ("field", "value", "message"),
     [
         ("text", "a" * 400, "is too long; use at most 254 characters"),
         ("text", "a", "is too short; use at least 3 characters"),
@@ -125,11 +127,10 @@ class Sized(msgspec.Struct):
         ("share", 0.1, "is too small; give at least 0.5"),
     ],
 )
-def test_sizes_are_told_in_words(field, value, told):
-    """What is beyond a bound is told as people say it, with the bound."""
+def test_size_violations_are_explained_with_their_limit(field, value, message):
     with pytest.raises(Problem) as problem:
         decode_body(msgspec.json.Decoder(Sized), msgspec.json.encode({field: value}))
     errors = problem.value.body("en", "").errors
     assert errors
     (explained,) = errors
-    assert f"{explained.field}: {explained.fault}; {explained.remedy}" == f"/{field}: {told}"
+    assert f"{explained.field}: {explained.fault}; {explained.remedy}" == f"/{field}: {message}"

@@ -1,4 +1,7 @@
-"""Every problem can be triggered, and has the fields that it must have."""
+"""Every API problem (error response) can be triggered, and has the required fields.
+
+For each problem code, the function of the same name provokes the problem and returns the response.
+"""
 
 from __future__ import annotations
 
@@ -41,8 +44,8 @@ PAST = {"opens_at": "2020-01-01T00:00:00Z", "closes_at": "2020-02-01T00:00:00Z"}
 FUTURE = {"opens_at": "2031-01-01T00:00:00Z"}
 HELD = {"holds": {"ttl_s": 600, "registrant_may_confirm": False}}
 
-# Refusals that no request of ours can lead to; they are shown as decided all the same.
 REFUSALS = {refusal.value for refusal in Refusal}
+# Problems that no API request can cause, or that are tested in the file named.
 NOT_BY_REQUEST = {
     "malformed",
     "unknown_version",
@@ -51,22 +54,22 @@ NOT_BY_REQUEST = {
     "invalid_change",
     "not_ended_yet",
     "hold_not_due",
-    "date_taken",  # of a page: test_rebooking.py
+    "date_taken",  # test_rebooking.py
     "only_together",  # test_booking_actions.py
-    "card_used_up",  # of a card: test_passes.py
+    "card_used_up",  # test_passes.py
     "card_too_early",
     "invitation_used",  # tests/fast/invitations/test_answers.py
     "unknown_invitation",
-    "unknown_choice",  # of a page: test_suppressions.py
-    "form_expired",  # of the console: tests/fast/console/people/test_people.py
-    "single_events_only",  # of the console: tests/fast/console/access/test_single_events.py
-    "openid_refused",  # of the console: tests/fast/console/access/test_openid.py
+    "unknown_choice",  # test_suppressions.py
+    "form_expired",  # tests/fast/console/people/test_people.py
+    "single_events_only",  # tests/fast/console/access/test_single_events.py
+    "openid_refused",  # tests/fast/console/access/test_openid.py
     "openid_unknown",
-    "passkey_refused",  # of the console: tests/fast/console/access/test_passkeys.py
+    "passkey_refused",  # tests/fast/console/access/test_passkeys.py
     "tickets_link_over",  # test_mail_limit.py
     "too_many_mails",  # test_mail_limit.py
     "too_many_passkeys",
-    "unknown_member",  # of the team: tests/fast/console/access/test_team.py, as the next three
+    "unknown_member",  # tests/fast/console/access/test_team.py, as the next three
     "already_member",
     "last_owner",
     "too_many_members",
@@ -74,39 +77,37 @@ NOT_BY_REQUEST = {
 
 
 async def link_of(house: House, event: str, name: str = "Ada", seats: int = 1) -> str:
-    """A new registration's link."""
+    """Return a new registration's link."""
     link: str = (await house.register(event, person(name, seats))).json()["link"]
     return link
 
 
 async def ticket_of(house: House, event: str, name: str = "Ada") -> str:
-    """A new registration's ticket."""
+    """Return a new registration's ticket."""
     ticket: str = (await house.register(event, person(name))).json()["registration"]["seats"][0]["ticket"]
     return ticket
 
 
 def post(client, path, **body):
-    """A POST with a JSON body."""
     return client.post(path, json=body)
 
 
-async def scan(house: House, event: str, ticket: str, scan_id: str, **more):
-    """A check-in."""
+async def scan(house: House, event: str, ticket: str, scan_id: str, **fields):
     return await post(
-        house.organizer, f"/v1/events/{event}/check-ins", ticket=ticket, scan_id=scan_id, **more
+        house.organizer, f"/v1/events/{event}/check-ins", ticket=ticket, scan_id=scan_id, **fields
     )
 
 
 async def transferred(house: House, event: str, seat: int | None = None) -> tuple[str, str]:
-    """A registration that was handed on: its old link and the old ticket of its first seat."""
-    made = (await house.register(event, person("Ada", 2))).json()
-    seats = made["registration"]["seats"]
+    """Register and transfer, and return the old link and the first ticket's old code."""
+    created = (await house.register(event, person("Ada", 2))).json()
+    seats = created["registration"]["seats"]
     body = {"contact": {"name": "Eve", "email": "eve@example.org"}}
     if seat is not None:
         body["seat"] = seats[seat]["number"]
-    answer = await house.public.post(f"/v1/registrations/{made['link']}/transfer", json=body)
-    assert answer.status_code == 200, answer.text
-    return made["link"], seats[0]["ticket"]
+    response = await house.public.post(f"/v1/registrations/{created['link']}/transfer", json=body)
+    assert response.status_code == 200, response.text
+    return created["link"], seats[0]["ticket"]
 
 
 async def unknown_event(house):
@@ -121,14 +122,14 @@ async def slug_taken(house):
 async def version_conflict(house):
     event = await house.open_event()
     await house.pause()
-    answers = [
+    responses = [
         await house.organizer.patch(
             f"/v1/events/{event}", json={"venue": venue}, headers={"prefer": "respond-async"}
         )
         for venue in ("one", "other")
     ]
     await house.decide()
-    return await house.public.get(answers[1].headers["location"])
+    return await house.public.get(responses[1].headers["location"])
 
 
 async def event_cancelled(house):
@@ -143,10 +144,10 @@ async def event_ended(house):
     times = {"starts_at": "2026-01-01T10:00", "ends_at": f"{end:%Y-%m-%dT%H:%M:%S}"}
     event = await house.open_event(time_zone="UTC", **times)
     wall_clock.resume()
-    answer = await house.register(event)
-    while answer.json().get("refusal") != "event_ended":  # the ticker ends it in its next round
-        answer = await house.register(event, person("Ada", 3))
-    return answer
+    response = await house.register(event)
+    while response.json().get("refusal") != "event_ended":  # the ticker ends it in its next round
+        response = await house.register(event, person("Ada", 3))
+    return response
 
 
 async def not_open(house):
@@ -222,8 +223,8 @@ async def slot_not_offered(house):
 
 
 async def spot_not_offered(house, spot="Z/1"):
-    made = await house.register(await house.open_event(**THEATRE), party("Ada", "A/1", "A/2"))
-    return await house.public.post(f"/v1/registrations/{made.json()['link']}/spots", json=moves(spot))
+    created = await house.register(await house.open_event(**THEATRE), party("Ada", "A/1", "A/2"))
+    return await house.public.post(f"/v1/registrations/{created.json()['link']}/spots", json=moves(spot))
 
 
 async def spot_taken(house):
@@ -272,9 +273,9 @@ async def unknown_batch(house):
 async def offer_over(house):
     link = await link_of(house, await house.open_event())
     seat = (await house.public.get(f"/v1/registrations/{link}")).json()["registration"]["seats"][0]["number"]
-    made = (await post(house.public, f"/v1/registrations/{link}/offers", seat=seat)).json()
+    created = (await post(house.public, f"/v1/registrations/{link}/offers", seat=seat)).json()
     await post(house.public, f"/v1/registrations/{link}/cancel")
-    return await house.public.get(f"/v1/offers/{made['offer']}")
+    return await house.public.get(f"/v1/offers/{created['offer']}")
 
 
 async def address_link_over(house):
@@ -356,9 +357,9 @@ async def unknown_seat(house):
 
 async def seat_checked_in(house):
     event = await house.open_event()
-    made = (await house.register(event)).json()
-    await scan(house, event, made["registration"]["seats"][0]["ticket"], "1")
-    return await post(house.public, f"/v1/registrations/{made['link']}/cancel")
+    created = (await house.register(event)).json()
+    await scan(house, event, created["registration"]["seats"][0]["ticket"], "1")
+    return await post(house.public, f"/v1/registrations/{created['link']}/cancel")
 
 
 async def ticket_replaced(house):
@@ -370,10 +371,10 @@ async def ticket_replaced(house):
 async def practice_ticket(house):
     await house.organizer.put("/v1/payment-account", json={"provider": "practice"})
     event = await house.open_event(payment={"online": {}})
-    made = (await house.register(event)).json()
-    paying = await post(house.public, f"/v1/registrations/{made['link']}/online-payments")
+    created = (await house.register(event)).json()
+    paying = await post(house.public, f"/v1/registrations/{created['link']}/online-payments")
     await house.public.post(f"/practice-payments/{paying.json()['id']}", data={"do": "pay"})
-    await house.public.get(f"/r/{made['link']}/paid")
+    await house.public.get(f"/r/{created['link']}/paid")
     return await scan(house, event, house.signer.ticket(event, 1, 1), "1")
 
 
@@ -479,13 +480,13 @@ async def unknown_message(house):
 
 
 async def a_message(house, status, number=1):
-    """An event with messages of this status, the path to them, and the body of another one."""
+    """Store messages with this status. Return their path, the first id, and a body for another message."""
     event = await house.open_event()
     body = {"texts": {"en": {"subject": "Hello", "text": "Hello"}}}
     records = RecordStore(house.documents, house.signer, house.entropy, "message", Message)
     message = Message(msgspec.convert(body, MessageIn), 1, status=status)
-    ids = [f"msg_{each:032d}" for each in range(number)]
-    await records.add(*(records.new("acme", each, message, 1, event=event) for each in ids))
+    ids = [f"msg_{index:032d}" for index in range(number)]
+    await records.add(*(records.new("acme", message_id, message, 1, event=event) for message_id in ids))
     return f"/v1/events/{event}/messages", ids[0], body
 
 
@@ -522,7 +523,6 @@ async def unknown_order(house):
 
 
 async def unknown_series(house):
-    """A series that is not there."""
     return await house.organizer.get(f"/v1/series/srs_{'0' * 32}")
 
 
@@ -548,7 +548,7 @@ async def method_not_allowed(house):
 
 
 async def stalled(house: House, path: str) -> httpx.Response:
-    """The answer to a client that begins a body and never ends it."""
+    """Start a request body without finishing it, and return the response."""
     sent: list[Any] = []
     messages = [{"type": "http.request", "body": b"{", "more_body": True}]
 
@@ -572,11 +572,11 @@ async def stalled(house: House, path: str) -> httpx.Response:
 async def request_timeout(house):
     event = await house.open_event()
     timeout: float = requests.BODY_TIMEOUT_S
-    requests.BODY_TIMEOUT_S = 0.01  # type: ignore[misc]  # a test does not wait as long as people may
+    requests.BODY_TIMEOUT_S = 0.01  # type: ignore[misc]  # shorten the timeout
     try:
         return await stalled(house, f"/v1/events/{event}/registrations")
     finally:
-        requests.BODY_TIMEOUT_S = timeout  # type: ignore[misc]  # as it was
+        requests.BODY_TIMEOUT_S = timeout  # type: ignore[misc]  # restore the timeout
 
 
 async def wrong_mail_code(house):
@@ -586,9 +586,9 @@ async def wrong_mail_code(house):
 
 async def person_erased(house):
     event = await house.open_event()
-    made = (await house.register(event)).json()
-    await house.vault.destroy([(await house.ledger.registration(made["registration"]["id"])).box.key_id])
-    return await house.public.patch(f"/v1/registrations/{made['link']}", json={"contact": {"name": "Eve"}})
+    created = (await house.register(event)).json()
+    await house.vault.destroy([(await house.ledger.registration(created["registration"]["id"])).box.key_id])
+    return await house.public.patch(f"/v1/registrations/{created['link']}", json={"contact": {"name": "Eve"}})
 
 
 async def precondition_failed(house):
@@ -719,9 +719,9 @@ async def too_many_api_keys(house):
 
 
 async def an_endpoint(house, number=0):
-    """A new endpoint, and the path to it."""
-    made = await house.organizer.post("/v1/endpoints", json={"url": f"https://crm.example.org/{number}"})
-    return made, f"/v1/endpoints/{made.json()['endpoint']['id']}" if made.status_code == 201 else ""
+    """Create a webhook endpoint, and return the response and the endpoint's path."""
+    created = await house.organizer.post("/v1/endpoints", json={"url": f"https://crm.example.org/{number}"})
+    return created, f"/v1/endpoints/{created.json()['endpoint']['id']}" if created.status_code == 201 else ""
 
 
 async def unknown_secret(house):
@@ -730,9 +730,9 @@ async def unknown_secret(house):
 
 
 async def last_secret(house):
-    made, path = await an_endpoint(house)
-    only = made.json()["endpoint"]["secrets"][0]["id"]
-    return await house.organizer.delete(f"{path}/secrets/{only}")
+    created, path = await an_endpoint(house)
+    secret_id = created.json()["endpoint"]["secrets"][0]["id"]
+    return await house.organizer.delete(f"{path}/secrets/{secret_id}")
 
 
 async def no_payment_account(house):
@@ -766,7 +766,7 @@ async def no_refund_by_file(house):
 
 
 async def a_refund_file(house):
-    """The path of a file, and the registration in it."""
+    """Create a refund file, and return its path and the refunded registration."""
     office = Office(house, await house.open_event(**TERMS))
     ada = await office.paid("Ada", IBAN)
     await office.refund(ada)
@@ -816,7 +816,7 @@ async def no_invoice_details(house):
 
 
 async def a_receipt(house, **event):
-    """The path of somebody's receipts, and the answer to whoever asks for one."""
+    """Register and request a receipt. Return the invoices path and the response."""
     await house.organizer.put("/v1/invoice-details", json={"name": "River Trust", "receipts": True})
     gala = {"key": "std", "title": "Gala", "price": {"amount_minor": 2500}}
     event = await house.open_event(categories=[gala], **event)
@@ -837,11 +837,11 @@ async def receipt_unpaid(house):
 async def too_many_invoices(house):
     """A buyer rewrites their invoice five times; after that only the organizer can."""
     await house.organizer.put("/v1/invoice-details", json=SELLER)
-    made = (await house.register(await house.open_event(**TAXED))).json()
+    created = (await house.register(await house.open_event(**TAXED))).json()
     for number in range(6):
-        await invoiced(house, made["link"], {"name": f"Company {number}"})
-    await invoiced(house, made["registration"]["id"], {"name": "Company by the organizer"})
-    path, headers = f"/v1/registrations/{made['link']}/invoices", {"idempotency-key": strong_key()}
+        await invoiced(house, created["link"], {"name": f"Company {number}"})
+    await invoiced(house, created["registration"]["id"], {"name": "Company by the organizer"})
+    path, headers = f"/v1/registrations/{created['link']}/invoices", {"idempotency-key": strong_key()}
     return await house.public.post(path, json={"buyer": {"name": "Company 7"}}, headers=headers)
 
 
@@ -880,8 +880,8 @@ async def too_many_endpoints(house):
 
 async def too_many_templates(house):
     for number in range(limits.TEMPLATES_PER_ORGANIZER_MAX):
-        made = NoticeTemplate("acme", "reminder", f"x-{number}", 1, "Soon", "Soon", "", 1)
-        await house.notification_settings.save_template(made)
+        template = NoticeTemplate("acme", "reminder", f"x-{number}", 1, "Soon", "Soon", "", 1)
+        await house.notification_settings.save_template(template)
     return await house.organizer.put("/v1/templates/reminder/en", json={"subject": "Soon", "text": "Soon"})
 
 
@@ -891,29 +891,27 @@ OTHER_STATUS = {"version_conflict": 409}  # without If-Match
 
 
 @pytest.mark.parametrize("code", WAYS)
-async def test_every_problem_can_be_had(code):
-    """Each problem is reached by a request, in the reader's language, as its operation's description says."""
+async def test_problem_response_is_well_formed_localized_and_documented(code):
     provider = SimulatedProvider()
     provider.busy = 1
     async with a_house(FEW, payment_providers={"stripe": provider}) as house:
         house.public.headers["accept-language"] = house.organizer.headers["accept-language"] = "de"
-        answer = await WAYS[code](house)
-        problem = answer.json()
+        response = await WAYS[code](house)
+        problem = response.json()
         assert problem["type"] == f"urn:veltrix:problem:{code}"
-        assert answer.status_code == problem["status"] == OTHER_STATUS.get(code, STATUS[code])
-        assert answer.headers["content-type"] == "application/problem+json"
-        assert answer.headers["cache-control"] == "no-store"
-        assert answer.headers["content-language"] == "de"
-        assert len(answer.headers["x-trace-id"]) == 32
+        assert response.status_code == problem["status"] == OTHER_STATUS.get(code, STATUS[code])
+        assert response.headers["content-type"] == "application/problem+json"
+        assert response.headers["cache-control"] == "no-store"
+        assert response.headers["content-language"] == "de"
+        assert len(response.headers["x-trace-id"]) == 32
         assert problem["title"] == problem_text(code, "de").title
         assert (code in REFUSALS) == ("refusal" in problem and "decision" in problem) or code in EDGE_TOO
-        if answer.status_code in (429, 503):
-            assert int(answer.headers["retry-after"]) >= 1
-        described(house, answer.request, code)
+        if response.status_code in (429, 503):
+            assert int(response.headers["retry-after"]) >= 1
+        described(house, response.request, code)
 
 
 def a_call() -> HttpRequest:
-    """A call of nobody in particular."""
 
     async def receive() -> Any:
         return {"type": "http.disconnect"}
@@ -921,12 +919,12 @@ def a_call() -> HttpRequest:
     return HttpRequest({"method": "GET", "headers": []}, receive, {}, "0" * 32)
 
 
-# Refused by the decider, and by the edge where it has read the ledger.
+# The web layer also raises these after reading the ledger. Such a response has no decision.
 EDGE_TOO = {"unknown_event", "unknown_registration", "link_replaced"}
 
 
 def described(house: House, request: httpx.Request, code: str) -> None:
-    """The operation's description names the problem."""
+    """Assert that the operation's OpenAPI description lists the problem."""
     if code in ("not_found", "method_not_allowed"):
         return
     endpoint, _ = house.service.app.paths.find(request.url.path)
@@ -934,50 +932,45 @@ def described(house: House, request: httpx.Request, code: str) -> None:
 
 
 @pytest.mark.parametrize("code", sorted(NOT_BY_REQUEST & REFUSALS))
-async def test_what_no_request_leads_to_is_shown_all_the_same(code):
-    """A refusal of a damaged record, or of a command of our own, is a problem like any other."""
+async def test_refusal_without_a_trigger_still_maps_to_a_problem(code):
     async with a_house() as house:
         decision = Decision(0, 1, Outcome.REFUSED, 0, 1, refusal=Refusal(code))
-        call = a_call()
-        problem = house.service.base.submitter.refused(call, DecidedCommand(decision, None, False))
+        request = a_call()
+        problem = house.service.base.submitter.refused(request, DecidedCommand(decision, None, False))
         assert problem.body("en", "").type.endswith(code)
         assert problem.status == STATUS[code]
 
 
-async def test_a_quarantined_command_is_answered():
-    """A command whose decision raised is answered as quarantined, not left waiting."""
+async def test_quarantined_command_raises_a_problem():
     async with a_house() as house:
         decision = Decision(0, 1, Outcome.QUARANTINED, 0, 1)
-        call = a_call()
+        request = a_call()
         with pytest.raises(Problem, match="quarantined"):
-            await house.service.base.submitter.decided(call, DecidedCommand(decision, None, False))
+            await house.service.base.submitter.decided(request, DecidedCommand(decision, None, False))
 
 
-async def test_what_is_too_large_for_the_log_is_refused():
-    """A body that fits and becomes too large a command is 413, not a mistake of ours."""
+async def test_body_that_expands_to_an_oversized_command_is_refused():
     async with a_house() as house:
         choices = {f"c{number}": "x" for number in range(50)}
         questions = [
             {"key": f"q{number}", "label": "x", "kind": "choice", "choices": choices} for number in range(50)
         ]
-        answer = await post(house.organizer, "/v1/events", **EVENT, form={"questions": questions})
-        assert answer.json()["type"].endswith("body_too_large")
+        response = await post(house.organizer, "/v1/events", **EVENT, form={"questions": questions})
+        assert response.json()["type"].endswith("body_too_large")
 
 
 @pytest.mark.parametrize(
     ("body", "byte"), [(b'{"contact": {"name": "Ada",}}', 27), (b'{"contact": {"name": "Ada"', 26)]
 )
-async def test_broken_json_says_where(body: bytes, byte: int):
-    """A comma too many in a long body is found by its place."""
+async def test_malformed_json_reports_the_byte_offset(body: bytes, byte: int):
     async with a_house() as house:
         path = f"/v1/events/{await house.open_event()}/registrations"
-        answer = await house.public.post(path, content=body, headers={"content-type": "application/json"})
-        assert answer.status_code == 400
-        assert answer.json()["errors"][0]["fault"] == f"cannot be read from byte {byte} on"
+        response = await house.public.post(path, content=body, headers={"content-type": "application/json"})
+        assert response.status_code == 400
+        assert response.json()["errors"][0]["fault"] == f"cannot be read from byte {byte} on"
 
 
-async def test_who_comes_twice_is_told_since_when_they_are_in():
-    """At the door it matters whether a ticket came in a second ago or an hour; no one reads milliseconds."""
+async def test_second_check_in_reports_the_time_of_the_first():
     async with a_house() as house:
         event = await house.open_event()
         ticket = await ticket_of(house, event)
@@ -986,12 +979,11 @@ async def test_who_comes_twice_is_told_since_when_they_are_in():
         assert second["explanation"] == f"checked in at {first['checked_in_at']}"
 
 
-async def test_organizers_are_told_more():
-    """The engineer's explanation of a refusal is for organizers, not for the public."""
+async def test_only_organizers_get_the_technical_explanation_of_a_refusal():
     async with a_house() as house:
         event = await house.open_event()
         path = f"/v1/events/{event}/registrations"
-        of_public = await house.public.post(path, json=person(seats=11))
-        of_organizer = await house.organizer.post(path, json=person(seats=11))
-        assert "explanation" not in of_public.json()
-        assert "11 seats" in of_organizer.json()["explanation"]
+        public_response = await house.public.post(path, json=person(seats=11))
+        organizer_response = await house.organizer.post(path, json=person(seats=11))
+        assert "explanation" not in public_response.json()
+        assert "11 seats" in organizer_response.json()["explanation"]

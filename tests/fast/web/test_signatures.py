@@ -1,4 +1,4 @@
-"""An operation's signature decides what its method gets, what it responds, and how it is described."""
+"""A handler's signature determines its injected arguments, its response and its OpenAPI description."""
 
 from __future__ import annotations
 
@@ -87,7 +87,6 @@ async def call(method, body=b"", query=b"", shelf="top"):
 
 
 def test_the_description_follows_from_the_signature():
-    """The body's type, the response's type and the status are declared only there."""
     add, clear = bound(Library().add), bound(Library().clear)
     assert add.body == (BodySchema(Book, example={"name": "Emma"}),)
     assert add.answers == {201: BodySchema(Book, meaning="The book")}
@@ -98,8 +97,8 @@ async def test_results_become_responses():
     """A struct is sent as JSON, and None as 204. A missing optional body has its defaults."""
     added = await call(Library().add, b'{"name": "Emma"}')
     assert (added.status, added.body, added.headers) == (201, b'{"name":"Emma"}', [(b"location", b"/top")])
-    found = await call(Library().search, query=b"cursor=7")
-    assert (found.status, found.body) == (200, b'{"name":"untitled 7"}')
+    searched = await call(Library().search, query=b"cursor=7")
+    assert (searched.status, searched.body) == (200, b'{"name":"untitled 7"}')
     assert (await call(Library().clear)).status == 204
 
 
@@ -139,6 +138,5 @@ def test_an_argument_without_a_source_fails_at_start(method, name):
     ],
 )
 def test_an_unusable_signature_fails_at_start(method, error):
-    """Not at the first request, and not by a wrong description."""
     with pytest.raises(AssertionError, match=error):
         bound(getattr(Library(), method))

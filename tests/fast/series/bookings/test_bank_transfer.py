@@ -1,4 +1,4 @@
-"""A course that is paid by one bank transfer."""
+"""Paying for a course (a series whose dates are sold only together) with one bank transfer."""
 
 import re
 
@@ -23,8 +23,8 @@ pytestmark = pytest.mark.usefixtures("nothing_is_cached")
 async def test_page_mail_and_invoice_ask_for_the_same_transfer():
     """One sum and one reference, also on the pages of later dates."""
     async with a_school() as house:
-        own, ids, _ = await booked(house, invoice="true")
-        page = (await house.public.get(own)).text
+        page_path, ids, _ = await booked(house, invoice="true")
+        page = (await house.public.get(page_path)).text
         reference = reference_on(page)
         assert "Scan with your banking app" in page
         assert re.findall(r"Please transfer (\S+)", page) == ["€150"]
@@ -34,108 +34,104 @@ async def test_page_mail_and_invoice_ask_for_the_same_transfer():
         text = " ".join(mail.get_body(("plain",)).get_content().split())
         assert ("Please transfer €150 " in text, reference in text) == (True, True)
         pdf = await house.organizer.get(f"/v1/registrations/{ids[0]}/invoices/1/pdf")
-        said = words(pdf.content)
-        assert ("Please pay €150.00 before" in said, reference in said) == (True, True)
+        invoice_text = words(pdf.content)
+        assert ("Please pay €150.00 before" in invoice_text, reference in invoice_text) == (True, True)
 
 
-async def test_what_an_invoice_lacks_is_said_only_at_its_fields():
-    """Above the form it would not say which field is meant."""
+async def test_invoice_errors_are_shown_at_their_fields():
     async with a_school() as house:
         series, events = await a_course(house, payment={"transfer": ACCOUNT})
         form = {"ticket": "std", "invoice": "true", "invoice.name": "Example Engines Ltd"}
         form |= {"key": strong_key(), "name": "Ada Lovelace", "email": "ada@example.org"}
-        form |= {f"d.{each}": "1" for each in events} | {"invoice.vat_id": "DE1"}
+        form |= {f"d.{event}": "1" for event in events} | {"invoice.vat_id": "DE1"}
         page = (await house.public.post(f"/e/acme/{series}/dates", data=form)).text
         assert re.search(r'id="invoice\.\w+-error">\w', page)
         assert re.search(r"</b> Please check the marked fields.\s*</p>", page)
 
 
-async def test_a_banks_file_pays_for_all_dates_once():
-    """In two parts here, each with one mail. The same file again records nothing."""
+async def test_bank_statement_pays_all_dates_and_reimport_records_nothing():
     async with a_school() as house:
-        own, ids, desk = await booked(house)
-        reference = reference_on((await house.public.get(own)).text)
+        page_path, ids, desk = await booked(house)
+        reference = reference_on((await house.public.get(page_path)).text)
         first, second = f"{reference} first;60,00", f"{reference} rest;90,00"
-        assert [each["result"] for each in (await desk.send(first))["payments"]] == ["recorded"]
+        assert [item["result"] for item in (await desk.send(first))["payments"]] == ["recorded"]
         assert await balances(house, ids) == [2500, 2500, 1000, 0, 0, 0]
-        assert "Please transfer €90 " in (await house.public.get(own)).text
+        assert "Please transfer €90 " in (await house.public.get(page_path)).text
         assert "To pay: €90" in mails(house)[-1][1].get_body(("plain",)).get_content()
         for results in (["known", "recorded"], ["known", "known"]):
-            assert [each["result"] for each in (await desk.send(first, second))["payments"]] == results
+            assert [item["result"] for item in (await desk.send(first, second))["payments"]] == results
         assert await balances(house, ids) == [2500] * 6
         assert [mail["subject"].split(":")[0] for _, mail in mails(house)[1:]] == ["Payment received"] * 2
         rest = mails(house)[-1][1].get_body(("plain",)).get_content()
-        assert "4 dates, Tuesdays" in rest, "the first two dates got nothing of it"
+        assert "4 dates, Tuesdays" in rest, "the first two dates were already paid"
 
 
 @pytest.mark.parametrize("typed", [[60], [150], [25, 30, 20]])
-async def test_what_was_recorded_by_hand_for_all_dates_is_not_recorded_again(typed):
-    """Each date has only a share of it."""
+async def test_import_skips_course_payments_already_recorded_manually(typed):
     async with a_console() as (house, _, browser):
-        own, ids, desk = await booked(house)
-        reference, ada = reference_on((await house.public.get(own)).text), await browser()
+        page_path, ids, desk = await booked(house)
+        reference, member = reference_on((await house.public.get(page_path)).text), await browser()
         for euros in typed:
-            await ada.open(f"/console/events/{desk.event}/people/{ids[0]}")
-            await ada.send({"action": "paid_all", "amount": str(euros), "source": "transfer"})
+            await member.open(f"/console/events/{desk.event}/people/{ids[0]}")
+            await member.send({"action": "paid_all", "amount": str(euros), "source": "transfer"})
         report = await desk.send(*(f"{reference};{euros},00" for euros in typed))
-        assert [each.get("reason") for each in report["payments"]] == ["recorded_before"] * len(typed)
+        assert [item.get("reason") for item in report["payments"]] == ["recorded_before"] * len(typed)
         assert sum(await balances(house, ids)) == sum(typed) * 100
 
 
-async def test_a_course_that_is_given_back_has_one_sum_and_one_account():
-    """Also if only a part was paid, and when the refund is in a file or sent."""
+async def test_cancelled_course_has_one_refund_total_and_one_refund_account():
     async with a_school() as house:
         rules = {"returning": True, "refund_steps": [{"hours": 0, "percent": 50}]}
-        own, ids, desk = await booked(house, rules)
-        await desk.send(f"{reference_on((await house.public.get(own)).text)};85,00")
-        own = own.partition("?")[0]
-        await house.public.post(f"{own}/dates/cancel", data={"key": strong_key()})
-        page = (await house.public.get(own)).text
+        page_path, ids, desk = await booked(house, rules)
+        await desk.send(f"{reference_on((await house.public.get(page_path)).text)};85,00")
+        page_path = page_path.partition("?")[0]
+        await house.public.post(f"{page_path}/dates/cancel", data={"key": strong_key()})
+        page = (await house.public.get(page_path)).text
         assert sums(page) == {"Fee": "€75.00", "Paid": "€85.00", "You get back": "€10.00"}
 
         account = {"account_holder": "Ada Lovelace", "iban": "DE02120300000000202051"}
-        assert (await house.public.post(f"{own}/refund-account", data=account)).status_code == 303
-        for each in ids[:4]:
-            known = await house.organizer.get(f"/v1/registrations/{each}/refund-account")
-            assert account["iban"] in known.text
+        assert (await house.public.post(f"{page_path}/refund-account", data=account)).status_code == 303
+        for registration_id in ids[:4]:
+            response = await house.organizer.get(f"/v1/registrations/{registration_id}/refund-account")
+            assert account["iban"] in response.text
 
         files = f"/v1/events/{desk.event}/refund-files"
         file = (await house.organizer.post(files)).json()["id"]
-        assert "can’t be changed" in (await house.public.get(own)).text
+        assert "can’t be changed" in (await house.public.get(page_path)).text
         assert (await house.organizer.post(f"{files}/{file}/sent")).is_success
-        page = (await house.public.get(own)).text
+        page = (await house.public.get(page_path)).text
         assert (sums(page)["Refunded"], sums(page).get("You get back")) == ("€10.00", None)
 
 
-async def test_the_page_names_each_way_in_which_a_course_comes_back():
+async def test_page_shows_the_part_of_a_refund_sent_by_bank_transfer():
     """Here two dates were paid by transfer, and the others in cash."""
     async with a_school() as house:
         rules = {"returning": True, "refund_steps": [{"hours": 0, "percent": 100}]}
         _, events = await a_course(house, **rules)
         link = (await book(house, booking(events, payment="at_door"))).json()["dates"][-1]["link"]
         dates = (await house.public.get(f"/v1/registrations/{link}/dates")).json()["dates"]
-        for each, source in zip(dates, ["transfer"] * 2 + ["at_door"] * 4, strict=True):
+        for item, source in zip(dates, ["transfer"] * 2 + ["at_door"] * 4, strict=True):
             paid = await house.organizer.post(
-                f"/v1/registrations/{each['registration']}/payments",
+                f"/v1/registrations/{item['registration']}/payments",
                 json={"amount_minor": 2500, "source": source},
             )
             assert paid.is_success, paid.text
-        own = f"/r/{link}"
-        await house.public.post(f"{own}/dates/cancel", data={"key": strong_key()})
-        page = (await house.public.get(own)).text
+        page_path = f"/r/{link}"
+        await house.public.post(f"{page_path}/dates/cancel", data={"key": strong_key()})
+        page = (await house.public.get(page_path)).text
         assert sums(page)["You get back"] == "€150.00"
         assert "€50 by bank transfer." in page
         assert "Which account should a refund by bank transfer go to?" in page
 
 
 async def test_a_payment_without_a_reference_is_suggested_for_all_dates():
-    """By its amount, which no single date costs."""
+    """The payment is matched by its amount, which is the total of all dates."""
     async with a_school() as house:
         _, ids, desk = await booked(house)
         await desk.send("pottery;150,00")
         path = f"/v1/events/{desk.event}/payment-questions"
         (question,) = (await house.organizer.get(path)).json()["items"]
-        assert [(each["registration"], each["due_minor"]) for each in question["suggestion"]] == [
+        assert [(item["registration"], item["due_minor"]) for item in question["suggestion"]] == [
             (ids[0], 15000)
         ]
         for _ in range(2):
@@ -143,67 +139,69 @@ async def test_a_payment_without_a_reference_is_suggested_for_all_dates():
         assert await balances(house, ids) == [2500] * 6
 
 
-async def test_whoever_is_chosen_for_a_payment_owes_all_dates():
-    """And the answer does not say that only this date has changed."""
+async def test_console_assigns_an_unmatched_payment_to_the_whole_course():
     async with a_console() as (house, _, browser):
         _, ids, desk = await booked(house)
         await desk.send("pottery;150,00")
         (question,) = await desk.questions()
-        ada = await browser()
-        page = await ada.open(f"/console/events/{desk.event}/payments?payment={question['id']}")
+        member = await browser()
+        page = await member.open(f"/console/events/{desk.event}/payments?payment={question['id']}")
         assert ("owes €150" in page, "€25" in page) == (True, False)
-        done = await ada.send({"action": "divide", "payment": question["id"], f"amount.{ids[0]}": "150"})
-        assert ("Saved." in done, "Only this date has changed" in done) == (True, False)
+        result_page = await member.send(
+            {"action": "divide", "payment": question["id"], f"amount.{ids[0]}": "150"}
+        )
+        assert ("Saved." in result_page, "Only this date has changed" in result_page) == (True, False)
 
 
 @pytest.mark.parametrize("text", ["{reference}", "pottery"])
-async def test_a_transfer_has_the_day_of_the_bank(text):
-    """Also if it needs a decision: the books of a month have what came in it."""
+async def test_imported_transfer_keeps_the_bank_statement_date(text):
     async with a_school() as house:
-        own, ids, desk = await booked(house)
+        page_path, ids, desk = await booked(house)
         wall_clock.move_to("2031-02-02T12:00")
-        await desk.send(text.format(reference=reference_on((await house.public.get(own)).text)) + ";150,00")
+        await desk.send(
+            text.format(reference=reference_on((await house.public.get(page_path)).text)) + ";150,00"
+        )
         for question in await desk.questions():
             assert (await desk.answer(question)).is_success
-        for each in (ids[0], ids[-1]):
-            found = (await house.organizer.get(f"/v1/registrations/{each}")).json()["registration"]
-            assert [money.get("day") for money in found["payment"]["money"]] == ["2031-01-04"]
+        for registration_id in (ids[0], ids[-1]):
+            registration = (await house.organizer.get(f"/v1/registrations/{registration_id}")).json()[
+                "registration"
+            ]
+            assert [money.get("day") for money in registration["payment"]["money"]] == ["2031-01-04"]
 
 
-async def test_the_books_name_the_invoice_with_the_money_of_all_dates():
-    """It is stored with the first one."""
+async def test_accounting_export_links_the_course_payment_to_its_invoice():
     async with a_school() as house:
-        own, _, desk = await booked(house, invoice="true")
-        await desk.send(f"{reference_on((await house.public.get(own)).text)};150,00")
+        page_path, _, desk = await booked(house, invoice="true")
+        await desk.send(f"{reference_on((await house.public.get(page_path)).text)};150,00")
         (invoice,), money, _, _ = await sheets_of_month(house)
         assert [row[3] for row in money] == [invoice[0]]
 
 
-async def test_the_organizer_reminds_of_the_whole_sum_and_records_it():
-    """On the page of any date."""
+async def test_console_reminds_of_and_records_the_course_total():
     async with a_console() as (house, _, browser):
         _, ids, desk = await booked(house)
-        ada, path = await browser(), f"/console/events/{desk.event}/people/{ids[0]}"
-        assert "€150 has not arrived yet" in await ada.open(path)
-        await ada.send({"action": "remind"})
+        member, path = await browser(), f"/console/events/{desk.event}/people/{ids[0]}"
+        assert "€150 has not arrived yet" in await member.open(path)
+        await member.send({"action": "remind"})
 
         async def messages():
             return (await house.organizer.get(f"/v1/events/{desk.event}/messages")).json()["items"]
 
         assert "€150 is still due for your dates" in str(await eventually(messages))
-        await ada.send({"action": "paid_all", "amount": "150", "source": "transfer", "day": "2026-01-05"})
+        await member.send({"action": "paid_all", "amount": "150", "source": "transfer", "day": "2026-01-05"})
         last = (await house.organizer.get(f"/v1/registrations/{ids[-1]}")).json()["registration"]["payment"]
-        assert [(each["source"], each["amount_minor"]) for each in last["money"]] == [("transfer", 2500)]
+        assert [(item["source"], item["amount_minor"]) for item in last["money"]] == [("transfer", 2500)]
 
 
-async def test_under_rules_12_dates_that_are_sold_alone_share_no_transfer():
-    """They would be confirmed without their money, and single ones are not."""
+async def test_rules_12_refuse_one_transfer_for_individually_sold_dates():
+    """The dates would be confirmed before payment, unlike a single date."""
     async with a_house(rules_version=12) as house:
         refused = await book(house, booking(await open_dates(house, [3, 3], **PRICED), payment="transfer"))
         assert refused.json()["type"].endswith("dates_refused")
 
 
-async def test_a_course_that_nobody_can_pay_for_has_no_button():
+async def test_course_without_a_usable_payment_method_has_no_booking_button():
     """It is too late for a transfer, and there is no other way."""
     async with a_house() as house:
         series, _ = await a_course(house, payment={"transfer": ACCOUNT | {"ends_days": 3}})

@@ -1,4 +1,4 @@
-"""What somebody does for all dates that were booked together: pay once, look at them, and give them back."""
+"""Actions on all dates of a booking at once: paying, refunding, viewing and cancelling."""
 
 import re
 
@@ -11,10 +11,9 @@ from tests.support.series.series import a_series
 from tests.support.series.series import dates as dates_of
 
 
-async def test_one_payment_is_for_all_dates():
-    """Each event's books have their part, together the amount to the cent, and one mail tells of it."""
+async def test_one_payment_is_split_across_all_dates_with_one_mail():
     async with a_house(partitions=3) as house:
-        made, ids = await a_course(house)
+        created, ids = await a_course(house)
         before, path = len(mails(house)), f"/v1/registrations/{ids[1]}/dates/payments"
         key = {"idempotency-key": strong_key()}
         for _ in range(2):  # a repeated request records nothing again
@@ -23,41 +22,39 @@ async def test_one_payment_is_for_all_dates():
         assert await balances(house, ids) == [2500, 2500, 1000]
         rest = await house.organizer.post(path, json={"amount_minor": 1600})
         assert rest.json()["due_minor"] == 0
-        assert await balances(house, ids) == [2500, 2600, 2500], "the one in the path has the rest"
+        assert await balances(house, ids) == [2500, 2600, 2500], "the addressed registration gets the excess"
         listed = [
-            (await house.organizer.get(f"/v1/events/{each['event']}/payments")).json()["items"]
-            for each in made["dates"]
+            (await house.organizer.get(f"/v1/events/{item['event']}/payments")).json()["items"]
+            for item in created["dates"]
         ]
-        assert sum(each["amount_minor"] for items in listed for each in items) == 7600
-        told = [mail for _, mail in mails(house)[before:]]
-        assert [mail["subject"].startswith("Payment received: ") for mail in told] == [True, True]
-        assert "To pay: €15" in told[0].get_body(("plain",)).get_content()
+        assert sum(item["amount_minor"] for items in listed for item in items) == 7600
+        new_mails = [mail for _, mail in mails(house)[before:]]
+        assert [mail["subject"].startswith("Payment received: ") for mail in new_mails] == [True, True]
+        assert "To pay: €15" in new_mails[0].get_body(("plain",)).get_content()
         history = (await house.organizer.get(f"/v1/registrations/{ids[0]}/history")).json()["items"]
-        (entry,) = [each for each in history if each.get("amount_minor")]
+        (entry,) = [item for item in history if item.get("amount_minor")]
         assert (entry["amount_minor"], entry["by"]) == (2500, "organizer")
 
 
-async def test_a_refund_by_hand_is_for_all_dates():
-    """What is owed goes back first."""
+async def test_manual_refund_is_split_across_dates_starting_with_amounts_owed():
     async with a_house() as house:
         _, ids = await a_course(house)
         path = f"/v1/registrations/{ids[0]}/dates/payments"
         assert (await house.organizer.post(path, json={"amount_minor": 7500})).status_code == 200
         await house.organizer.post(f"/v1/registrations/{ids[1]}/cancel", json={})
         await house.organizer.post(f"/v1/registrations/{ids[1]}/money-returns", json={})
-        back = await house.organizer.post(path, json={"amount_minor": -3000})
-        assert back.status_code == 200, back.text
+        refund = await house.organizer.post(path, json={"amount_minor": -3000})
+        assert refund.status_code == 200, refund.text
         assert await balances(house, ids) == [2500, 0, 2000]
         refused = await house.organizer.post(path, json={"amount_minor": -4600})
         assert refused.status_code == 422, refused.text
-        assert await balances(house, ids) == [2500, 0, 2000], "nothing is taken back if not everything can be"
+        assert await balances(house, ids) == [2500, 0, 2000], "a refused refund changes nothing"
 
 
-async def test_a_helper_takes_cash_for_all_dates():
-    """With a key for the door of one date. The cash can be taken back, and no scan counts twice."""
+async def test_door_payment_covers_all_dates_and_is_idempotent_and_reversible():
     async with a_house() as house:
-        made, ids = await a_course(house)
-        event = made["dates"][0]["event"]
+        created, ids = await a_course(house)
+        event = created["dates"][0]["event"]
         door = house.client(await house.new_key("door"))
         (ticket,) = (await door.get(f"/v1/events/{event}/check-ins")).json()["tickets"]
         assert (ticket["due_minor"], ticket["dates_due_minor"]) == (2500, 7500)
@@ -73,16 +70,18 @@ async def test_a_helper_takes_cash_for_all_dates():
         assert await balances(house, ids) == [0, 0, 0]
 
 
-async def test_everything_is_given_back_at_once():
-    """By the link of any date. One mail tells of it, and whoever got one of the dates keeps it."""
+async def test_link_of_any_date_cancels_all_dates_with_one_mail():
     async with a_house() as house:
-        made, ids = await a_course(house)
-        before, link = len(mails(house)), made["dates"][1]["link"]
+        created, ids = await a_course(house)
+        before, link = len(mails(house)), created["dates"][1]["link"]
         key = {"idempotency-key": strong_key()}
-        gone = await house.public.post(f"/v1/registrations/{link}/dates/cancel", headers=key)
-        assert gone.status_code == 200, gone.text
-        found = [(await house.organizer.get(f"/v1/registrations/{each}")).json() for each in ids]
-        assert [each["registration"]["status"] for each in found] == ["cancelled"] * 3
+        cancelled = await house.public.post(f"/v1/registrations/{link}/dates/cancel", headers=key)
+        assert cancelled.status_code == 200, cancelled.text
+        views = [
+            (await house.organizer.get(f"/v1/registrations/{registration_id}")).json()
+            for registration_id in ids
+        ]
+        assert [view["registration"]["status"] for view in views] == ["cancelled"] * 3
         ((_, mail),) = mails(house)[before:]
         assert mail["subject"].startswith("Order cancelled: ")
         assert "3 dates" in mail.get_body(("plain",)).get_content()
@@ -92,64 +91,66 @@ async def test_everything_is_given_back_at_once():
         assert again.status_code == 409
 
 
-async def test_a_person_leads_to_their_other_dates():
-    """Their own page and the console's show each date with a link, and what all cost. Also after one was
-    exchanged."""
+async def test_page_and_console_link_to_the_other_dates_after_a_rebooking():
     async with a_console() as (house, _, browser):
-        ada = await browser()
+        member = await browser()
         event = await house.open_event(**TIMES, **PRICED)
         series = await a_series(house, event=event, changeable_until=24)
-        events = [each["event"] for each in await dates_of(house, series)]
-        made = (await book(house, booking(events[:3], payment="at_door"))).json()["dates"]
-        moved = await take(house, made[1]["link"], events[4])
+        events = [date["event"] for date in await dates_of(house, series)]
+        created = (await book(house, booking(events[:3], payment="at_door"))).json()["dates"]
+        moved = await take(house, created[1]["link"], events[4])
         new = moved.headers["location"].split("/r/")[1].partition("?")[0]
-        links = [made[0]["link"], made[2]["link"], new]
+        links = [created[0]["link"], created[2]["link"], new]
         for link in links:
             page = (await house.public.get(f"/r/{link}?all=1")).text
             part = re.search(r"Booked together.*?</section>", page, re.DOTALL)[0]
-            assert re.findall(r'href="/r/(\w+)', part) == [each for each in links if each != link]
+            assert re.findall(r'href="/r/(\w+)', part) == [
+                other_link for other_link in links if other_link != link
+            ]
             assert "€75<" in part
         ids = [(await registration(house, link))["id"] for link in links]
         path = f"/console/events/{events[0]}/people/{ids[0]}"
-        page = await ada.open(path)
+        page = await member.open(path)
         assert re.findall(r'<li>\s*<div>\s*<a href="/console/events/\w+/people/(\w+)"', page) == ids[1:]
-        done = await ada.send({"action": "paid_all", "amount": "75.00"})
-        assert ("Saved." in done, "Only this date has changed" in done) == (True, False)
+        result_page = await member.send({"action": "paid_all", "amount": "75.00"})
+        assert ("Saved." in result_page, "Only this date has changed" in result_page) == (True, False)
         assert await balances(house, ids) == [2500] * 3
 
 
-async def test_a_course_is_sold_and_given_back_only_as_a_whole():
-    """By the API and on the pages. The organizer still decides about single dates."""
+async def test_public_can_book_and_cancel_a_course_only_as_a_whole():
     async with a_house() as house:
         event = await house.open_event(**TIMES, **PRICED, returning=True)
         endless = {"event": event, "rule": "FREQ=WEEKLY", "only_together": True}
         refused = (await house.organizer.post("/v1/series", json=endless)).json()
         assert refused["errors"][0]["field"] == "/only_together"
         series = await a_series(house, event=event, only_together=True)
-        events = [each["event"] for each in await dates_of(house, series)]
+        events = [date["event"] for date in await dates_of(house, series)]
         alone = await house.register(events[1])
         assert (alone.status_code, alone.json()["type"][-13:]) == (409, "only_together")
         assert (await book(house, booking(events[1:], payment="at_door"))).status_code == 409
-        of_date = (await house.public.get(f"/e/{events[1]}")).text
-        assert ("All dates are booked together." in of_date, "See the whole course" in of_date) == (
+        date_page = (await house.public.get(f"/e/{events[1]}")).text
+        assert ("All dates are booked together." in date_page, "See the whole course" in date_page) == (
             True,
             True,
         )
         assert "Book the course" in (await house.public.get(f"/e/acme/{series}")).text
         page = f"/e/acme/{series}/dates"
-        shown = (await house.public.get(page)).text
-        assert (re.findall(r'name="d\.(\w+)"', shown), "checkbox" in shown) == (events, False)
-        assert "€150" in shown, "the price of the course"
+        html = (await house.public.get(page)).text
+        assert (re.findall(r'name="d\.(\w+)"', html), "checkbox" in html) == (events, False)
+        assert "€150" in html, "the price of the course"
         form = {"ticket": "std", "key": strong_key(), "name": "Ada", "email": "ada@example.org"}
-        form |= {f"d.{each}": "1" for each in events}
+        form |= {f"d.{event_id}": "1" for event_id in events}
         booked = await house.public.post(page, data=form | {"payment": "at_door"})
         assert booked.status_code == 303, booked.text
-        own = (await house.public.get(booked.headers["location"])).text
-        assert ("Give back all dates" in own, "Give back ticket" in own) == (True, False)
+        registration_page = (await house.public.get(booked.headers["location"])).text
+        assert ("Give back all dates" in registration_page, "Give back ticket" in registration_page) == (
+            True,
+            False,
+        )
         link = booked.headers["location"].split("/r/")[1].partition("?")[0]
         single = await house.public.post(f"/v1/registrations/{link}/cancel", json={})
         assert (single.status_code, single.json()["type"][-13:]) == (409, "only_together")
-        gone = await house.public.post(f"/r/{link}/dates/cancel", data={"key": strong_key()})
-        assert "Your dates are cancelled." in (await house.public.get(gone.headers["location"])).text
+        cancelled = await house.public.post(f"/r/{link}/dates/cancel", data={"key": strong_key()})
+        assert "Your dates are cancelled." in (await house.public.get(cancelled.headers["location"])).text
         assert (await house.organizer.post(f"/v1/events/{events[0]}/registrations", json=person())).is_success
         assert (await house.public.get(f"/e/acme/{series}")).status_code == 200

@@ -1,4 +1,4 @@
-"""A booking has one confirmation, which says what the confirmations of its dates would say."""
+"""The single confirmation mail for a booking of several dates."""
 
 import icalendar
 import pytest
@@ -44,8 +44,7 @@ async def test_the_mail_and_its_one_calendar_file_have_the_times_of_the_tickets(
 
 
 @pytest.mark.parametrize(("kind", "payment"), [("confirmed", "at_door"), ("held", "transfer")])
-async def test_the_organizers_text_is_used_with_all_dates_as_seats(kind, payment):
-    """Readers of another language get the standard text, as for one date."""
+async def test_custom_template_lists_all_dates_and_applies_only_to_its_language(kind, payment):
     async with a_house() as house:
         text = "Hello {{ name }}, the door code is 4711.\n{{ seats }}\n{{ link }} {{ deadline }}"
         saved = await house.organizer.put(
@@ -68,7 +67,7 @@ async def test_the_organizers_text_is_used_with_all_dates_as_seats(kind, payment
 
 
 async def test_a_booking_with_an_event_that_needs_approval_is_refused():
-    """An application is no seat. The organizer needs no approval."""
+    """Bookings made by the organizer need no approval."""
     async with a_house() as house:
         events = await open_dates(house, [3]) + await open_dates(house, [3], "jury", needs_approval=True)
         refused = await book(house, booking(events))

@@ -1,4 +1,6 @@
-"""The money of a course is one sum: its fee, what the organizer decides, and the transfer back."""
+"""Cancellation fees and refunds for a course (a series sold only as a whole) apply to the total of its
+dates.
+"""
 
 import re
 from datetime import date
@@ -31,29 +33,31 @@ def _corrected_soon(monkeypatch):
     monkeypatch.setattr(limits, "INVOICE_QUIET_S", 0.5)
 
 
-async def paid(house, euros, rules=HALF, **more):
-    """Somebody has transferred so much for six dates of €25.00: their page, the ids of their dates, the desk
-    of the first one, and their reference."""
-    own, ids, desk = await booked(house, rules, **more)
-    reference = reference_on((await house.public.get(own)).text)
+async def paid(house, euros, rules=HALF, **form_fields):
+    """Book six dates at €25 each and pay `euros` by bank transfer.
+
+    Return the page path, the registration ids, the first date's payment desk and the payment reference.
+    """
+    page_path, ids, desk = await booked(house, rules, **form_fields)
+    reference = reference_on((await house.public.get(page_path)).text)
     if euros:
         await desk.send(f"{reference};{euros},00")
-    return own.partition("?")[0], ids, desk, reference
+    return page_path.partition("?")[0], ids, desk, reference
 
 
-async def given_back(house, own):
-    """The sums on the page of somebody who has given the course back."""
-    await house.public.post(f"{own}/dates/cancel", data={"key": strong_key()})
-    return sums((await house.public.get(own)).text)
+async def given_back(house, page_path):
+    """Cancel all dates as the buyer and return the totals on the registration page."""
+    await house.public.post(f"{page_path}/dates/cancel", data={"key": strong_key()})
+    return sums((await house.public.get(page_path)).text)
 
 
 async def invoiced(house, first, total_minor):
-    """The invoice that holds, once it has this sum."""
+    """Wait until the current invoice has this total, and return the invoice."""
 
-    async def written():
+    async def has_total():
         return (await invoices(house, first))[-1] == (False, total_minor)
 
-    await eventually(written)
+    await eventually(has_total)
     return (await house.service.base.ports.queries.registration(first)).invoices[-1]
 
 
@@ -65,23 +69,22 @@ async def move(house, registration, day):
 
 
 def kept_on(page):
-    """The amount that the console offers to keep."""
+    """Return the amount that the console offers to keep."""
     return re.search(r'name="amount" value="([^"]+)">\s*<input[^>]*>\s*<button[^>]*value="keep_all"', page)[1]
 
 
 def last_mail(house):
-    """The text of the newest mail about several dates."""
+    """Return the text of the newest mail about several dates."""
     return " ".join(mails(house)[-1][1].get_body(("plain",)).get_content().split())
 
 
-async def test_what_is_kept_names_the_days_that_somebody_had(monkeypatch):
-    """Also if dates move before the invoice is corrected. A later move needs no invoice."""
+async def test_fee_invoice_keeps_the_original_days_when_dates_are_rescheduled(monkeypatch):
     async with a_school() as house:
-        own, ids, _, _ = await paid(house, 150, invoice="true")
+        page_path, ids, _, _ = await paid(house, 150, invoice="true")
         days = [line.day for line in (await invoiced(house, ids[0], 15000)).lines]
         queries = house.service.base.ports.queries
         monkeypatch.setattr(limits, "INVOICE_QUIET_S", 60.0)
-        await given_back(house, own)
+        await given_back(house, page_path)
         await move(house, ids[0], "2031-03-19")
         await move(house, ids[1], "2031-03-26")
         reconciler, first = house.service.base.billing.reconciler, await queries.registration(ids[0])
@@ -103,38 +106,36 @@ async def test_what_is_kept_names_the_days_that_somebody_had(monkeypatch):
 
 
 @pytest.mark.parametrize(("euros", "kept", "back"), [(60, "€60.00", None), (85, "€75.00", "€10.00")])
-async def test_the_fee_is_that_of_the_whole_course(euros, kept, back):
-    """As far as it was paid. Question, page, mail, invoice and books say the same."""
+async def test_fee_is_based_on_the_course_total_and_capped_at_the_amount_paid(euros, kept, back):
     async with a_school() as house:
-        own, ids, _, _ = await paid(house, euros, invoice="true")
-        offer = await give_back_offer(house, own)
+        page_path, ids, _, _ = await paid(house, euros, invoice="true")
+        offer = await give_back_offer(house, page_path)
         assert (offer["Fee"], offer.get("You get back")) == (kept, back)
-        shown = await given_back(house, own)
-        assert (shown["Fee"], shown.get("You get back")) == (kept, back)
+        totals = await given_back(house, page_path)
+        assert (totals["Fee"], totals.get("You get back")) == (kept, back)
         assert (f"To be refunded: {back[:-3]} " if back else f"a fee of {kept[:-3]}.") in last_mail(house)
         await invoiced(house, ids[0], min(euros, 75) * 100)
         assert [row[-1] for row in (await sheets_of_month(house))[2][4:]] == [0, 0, max(0, euros - 75), 0]
 
 
 @pytest.mark.parametrize(("more_minor", "back"), [(0, "€123.45"), (310, "€126.55")])
-async def test_people_get_back_what_they_read_before(more_minor, back):
-    """Half of six times €41.15 is rounded once. What they paid too much comes with it."""
+async def test_refund_matches_the_amount_shown_before_cancelling(more_minor, back):
+    """Half of six times €41.15 is rounded once. An overpayment is refunded too."""
     async with a_school() as house:
         ticket = PRICED["categories"][0]
         odd = [ticket | {"price": {"amount_minor": 4115, "currency": "EUR"}}]
-        own, ids, _, _ = await paid(house, 0, HALF | {"categories": odd}, invoice="true")
+        page_path, ids, _, _ = await paid(house, 0, HALF | {"categories": odd}, invoice="true")
         money = {"amount_minor": 24690 + more_minor}
         await house.organizer.post(f"/v1/registrations/{ids[0]}/dates/payments", json=money)
-        assert (await give_back_offer(house, own))["You get back"] == back
-        shown = await given_back(house, own)
-        assert (shown["Fee"], shown["You get back"]) == ("€123.45", back)
+        assert (await give_back_offer(house, page_path))["You get back"] == back
+        totals = await given_back(house, page_path)
+        assert (totals["Fee"], totals["You get back"]) == ("€123.45", back)
         await invoiced(house, ids[0], 12345)
 
 
-async def test_what_was_kept_before_is_no_part_of_what_comes_back():
-    """One of two tickets of a date was cancelled, and the organizer has kept its fee."""
+async def test_previously_retained_fee_is_excluded_from_the_refund():
     async with a_school() as house:
-        own, ids, _, _ = await paid(house, 300, seats="2")
+        page_path, ids, _, _ = await paid(house, 300, seats="2")
         first = f"/v1/registrations/{ids[0]}"
         seat = (await house.service.base.ports.queries.registration(ids[0])).seats[-1].number
         for path, body in (
@@ -142,51 +143,51 @@ async def test_what_was_kept_before_is_no_part_of_what_comes_back():
             ("money-returns", {"keep": True}),
             ("payments", {"amount_minor": -1250}),
         ):
-            done = await house.organizer.post(f"{first}/{path}", json=body)
-            assert done.is_success, done.text
-        assert await give_back_offer(house, own) == {"You get back": "€137.50", "Fee": "€137.50"}
-        assert (await given_back(house, own))["You get back"] == "€137.50"
+            response = await house.organizer.post(f"{first}/{path}", json=body)
+            assert response.is_success, response.text
+        assert await give_back_offer(house, page_path) == {"You get back": "€137.50", "Fee": "€137.50"}
+        assert (await given_back(house, page_path))["You get back"] == "€137.50"
 
 
-async def test_the_page_asks_for_a_transfer_by_the_day_of_the_invoice():
-    """A correction gives people their days anew."""
+async def test_page_shows_the_due_date_of_the_corrected_invoice():
     async with a_school() as house:
         jump(house, "2031-01-10T12:00")
-        own, ids, _, _ = await paid(house, 0, invoice="true")
+        page_path, ids, _, _ = await paid(house, 0, invoice="true")
         before = await invoiced(house, ids[0], 15000)
         jump(house, "2031-01-12T12:00")
         await house.organizer.post(f"/v1/registrations/{ids[-1]}/cancel", json={})
         due = (await invoiced(house, ids[0], 12500)).due
         assert due != before.due
         day = Formatter("en", house.clock.now_ms()).day(date.fromisoformat(due))
-        assert f"Please transfer €125 by {day}<" in (await house.public.get(own)).text
+        assert f"Please transfer €125 by {day}<" in (await house.public.get(page_path)).text
 
 
-async def test_a_date_that_stays_leads_to_the_cancelled_ones_and_their_money():
-    """The organizer cancels the others after the first evening, refunds them, and finds the bank file."""
+async def test_remaining_date_shows_the_cancelled_dates_and_their_refund():
     async with a_console() as (house, _, browser):
-        own, ids, _, _ = await paid(house, 150)
-        ada, now_ms = await browser(), wall_clock.now_ms()
+        page_path, ids, _, _ = await paid(house, 150)
+        member, now_ms = await browser(), wall_clock.now_ms()
         jump(house, "2031-03-20T12:00")
         await house.organizer.post(f"/v1/registrations/{ids[0]}/dates/cancel")
-        page = (await house.public.get(f"{own}?all=1")).text
-        gone = page.partition("Cancelled dates")[2].partition("</section>")[0]
-        assert (gone.count('href="/r/'), sums(gone)) == (5, {"Not decided yet": "€125.00"})
+        page = (await house.public.get(f"{page_path}?all=1")).text
+        cancelled_section = page.partition("Cancelled dates")[2].partition("</section>")[0]
+        assert (cancelled_section.count('href="/r/'), sums(cancelled_section)) == (
+            5,
+            {"Not decided yet": "€125.00"},
+        )
         assert (await house.organizer.post(f"/v1/registrations/{ids[1]}/dates/money-returns")).is_success
-        wall_clock.move_to(now_ms)  # her session would be over
+        wall_clock.move_to(now_ms)  # otherwise the console session would have expired
         second = (await house.service.base.ports.queries.registration(ids[1])).event
-        page = await ada.open(f"/console/events/{second}/people/{ids[1]}")
+        page = await member.open(f"/console/events/{second}/people/{ids[1]}")
         (link,) = re.findall(r'href="([^"]+/payments/refunds)"', page)
-        assert "€125.00" in await ada.open(link)
+        assert "€125.00" in await member.open(link)
 
 
 @pytest.mark.parametrize(("before", "late"), [(0, 100), (60, 40)])
-async def test_the_fee_can_be_kept_of_a_transfer_that_is_recorded_late(before, late):
-    """The pages speak of the course, and one decision has one mail and one invoice."""
+async def test_fee_can_be_retained_from_a_transfer_recorded_after_cancellation(before, late):
     async with a_console() as (house, _, browser):
         await house.organizer.put("/v1/invoice-details", json=SELLER)
-        own, ids, desk, reference = await paid(house, before, invoice="true")
-        await given_back(house, own)
+        page_path, ids, desk, reference = await paid(house, before, invoice="true")
+        await given_back(house, page_path)
 
         async def corrected():
             return len(await invoices(house, ids[0])) > 1
@@ -196,59 +197,56 @@ async def test_the_fee_can_be_kept_of_a_transfer_that_is_recorded_late(before, l
         await desk.send(f"{reference} late;{late},00")
         (question,) = await desk.questions()
         assert (await desk.answer(question)).is_success
-        assert "23 April" not in last_mail(house), "they never had that day"
-        page = (await house.public.get(own)).text
+        assert "23 April" not in last_mail(house), "the date was moved after the cancellation"
+        page = (await house.public.get(page_path)).text
         assert ("For all 6 dates" in page, "not decided yet" in page) == (True, True)
         assert sums(page)["You get back"] == "€25.00"
-        ada, told = await browser(), len(mails(house))
+        member, mail_count = await browser(), len(mails(house))
         series = (await house.organizer.get(f"/v1/events/{desk.event}")).json()["series"]
-        page = await ada.open(f"/console/series/{series}/money")
+        page = await member.open(f"/console/series/{series}/money")
         assert words_on(page).endswith(f"Of which undecided €{75 - before}")
-        page = await ada.open(f"/console/events/{desk.event}/people/{ids[0]}")
+        page = await member.open(f"/console/events/{desk.event}/people/{ids[0]}")
         assert "for all dates" in page
         assert kept_on(page) == f"{75 - before}.00"
-        await ada.send({"action": "keep_all", "amount": kept_on(page)})
-        assert "for all dates that were cancelled together" in ada.asked
-        shown = sums((await house.public.get(own)).text)
-        assert shown == {"Fee": "€75.00", "Paid": "€100.00", "You get back": "€25.00"}
+        await member.send({"action": "keep_all", "amount": kept_on(page)})
+        assert "for all dates that were cancelled together" in member.asked
+        totals = sums((await house.public.get(page_path)).text)
+        assert totals == {"Fee": "€75.00", "Paid": "€100.00", "You get back": "€25.00"}
         assert "will be refunded by bank transfer. The organizer keeps a fee of €75." in last_mail(house)
-        assert (len(mails(house)), "23 April" in last_mail(house)) == (told + 1, False)
+        assert (len(mails(house)), "23 April" in last_mail(house)) == (mail_count + 1, False)
         assert (await invoiced(house, ids[0], 7500)).ends == "2031-04-22"
         assert len(await invoices(house, ids[0])) == (5 if before else 3)
 
 
 @pytest.mark.parametrize(("keep", "back"), [(True, "€10.00"), (False, "€85.00")])
-async def test_one_decision_is_for_all_dates_that_the_organizer_cancelled(keep, back):
-    """What was promised counts for the whole course."""
+async def test_one_refund_decision_covers_all_dates_cancelled_by_the_organizer(keep, back):
     async with a_console() as (house, _, browser):
-        own, ids, desk, _ = await paid(house, 85)
+        page_path, ids, desk, _ = await paid(house, 85)
         await house.organizer.post(f"/v1/registrations/{ids[0]}/dates/cancel")
-        ada = await browser()
-        page = await ada.open(f"/console/events/{desk.event}/people/{ids[0]}")
+        member = await browser()
+        page = await member.open(f"/console/events/{desk.event}/people/{ids[0]}")
         assert ("Refund €75, or keep it?" in page, "€10 was promised" in page) == (True, True)
         if keep:
-            await ada.send({"action": "keep_all", "amount": kept_on(page)})
-            assert ada.asked.startswith("Keep €75 of what Ada")
+            await member.send({"action": "keep_all", "amount": kept_on(page)})
+            assert member.asked.startswith("Keep €75 of what Ada")
         else:
             assert (await house.organizer.post(f"/v1/registrations/{ids[-1]}/dates/money-returns")).is_success
-        assert sums((await house.public.get(own)).text)["You get back"] == back
-        await ada.send({"action": "paid_all", "amount": back[1:], "refund": "1"})
-        assert (f"{back[:-3]} " in ada.asked, f"been refunded {back[:-3]} " in last_mail(house)) == (
+        assert sums((await house.public.get(page_path)).text)["You get back"] == back
+        await member.send({"action": "paid_all", "amount": back[1:], "refund": "1"})
+        assert (f"{back[:-3]} " in member.asked, f"been refunded {back[:-3]} " in last_mail(house)) == (
             True,
             True,
         )
-        assert "You get back" not in sums((await house.public.get(own)).text)
+        assert "You get back" not in sums((await house.public.get(page_path)).text)
 
 
 @pytest.mark.parametrize(("euros", "back"), [(150, 75), (110, 35)])
-async def test_a_course_goes_back_with_one_transfer(euros, back):
-    """It is listed with the first date, also if that owes nothing, and is in no second file. One mail tells
-    of it, and the books have one row each way."""
+async def test_course_is_refunded_with_one_bank_transfer_and_one_mail(euros, back):
     async with a_console() as (house, _, browser):
-        own, ids, desk, reference = await paid(house, euros)
-        await given_back(house, own)
+        page_path, ids, desk, reference = await paid(house, euros)
+        await given_back(house, page_path)
         assert "/payments/refunds" in await (await browser()).open(f"/console/events/{desk.event}/payments")
-        await house.public.post(f"{own}/refund-account", data=ACCOUNT)
+        await house.public.post(f"{page_path}/refund-account", data=ACCOUNT)
         first, api = f"/v1/events/{desk.event}", house.organizer
         fifth = "/v1/events/" + (await house.service.base.ports.queries.registration(ids[4])).event
         for path in (first, fifth):
@@ -259,28 +257,26 @@ async def test_a_course_goes_back_with_one_transfer(euros, back):
         assert (await api.post(f"{fifth}/refund-files")).json()["type"].endswith("no_refund_by_file")
         xml = (await api.get(f"{first}/refund-files/{file['id']}")).text
         assert (re.findall(r"<InstdAmt[^>]*>([^<]+)", xml), reference in xml) == ([f"{back}.00"], True)
-        told = len(mails(house))
+        mail_count = len(mails(house))
         for _ in range(2):
             assert not (await api.post(f"{first}/refund-files/{file['id']}/sent")).json()["refused"]
-        assert sums((await house.public.get(own)).text)["Refunded"] == f"€{back}.00"
-        assert (len(mails(house)), f"been refunded €{back} " in last_mail(house)) == (told + 1, True)
+        assert sums((await house.public.get(page_path)).text)["Refunded"] == f"€{back}.00"
+        assert (len(mails(house)), f"been refunded €{back} " in last_mail(house)) == (mail_count + 1, True)
         assert [row[-1] for row in (await sheets_of_month(house))[1]] == [euros, -back]
 
 
-async def test_the_series_and_its_cancellation_name_sums():
-    """Of all dates, and of those that are cancelled."""
+async def test_series_money_and_cancellation_pages_show_totals():
     async with a_console() as (house, _, browser):
         _, ids, _, _ = await paid(house, 85)
         second = (await house.service.base.ports.queries.registration(ids[1])).event
-        ada, series = await browser(), (await house.organizer.get("/v1/series")).json()["items"][0]["id"]
-        page = await ada.open(f"/console/series/{series}/money")
+        member, series = await browser(), (await house.organizer.get("/v1/series")).json()["items"][0]["id"]
+        page = await member.open(f"/console/series/{series}/money")
         assert ("€85<" in page, "€65<" in page) == (True, True)
-        page = await ada.open(f"/console/series/{series}/later?what=cancel&event={second}")
+        page = await member.open(f"/console/series/{series}/later?what=cancel&event={second}")
         assert "Refund €60 " in words_on(page)
 
 
-async def test_a_card_gets_everything_back_with_one_decision():
-    """Where nothing was promised."""
+async def test_one_decision_refunds_a_card_payment_for_all_dates():
     async with a_shop(partitions=3) as (house, provider, _):
         links = await a_course(house, provider)
         first = (await house.public.get(f"/v1/registrations/{links[0]}")).json()["registration"]["id"]
@@ -290,14 +286,13 @@ async def test_a_card_gets_everything_back_with_one_decision():
         assert (await house.organizer.post(f"{dates}/money-returns")).is_success
         assert "€75 will be refunded to the card" in last_mail(house)
 
-        async def returned():
+        async def is_refunded():
             return "refund" not in (await house.organizer.get(dates)).json()
 
-        await eventually(returned)
+        await eventually(is_refunded)
 
 
 async def test_dates_that_are_over_are_not_offered_for_cancelling():
-    """The button could only be refused."""
     async with a_console() as (house, _, browser):
         _, ids, desk = await booked(house)
         path = f"/console/events/{desk.event}/people/{ids[0]}"

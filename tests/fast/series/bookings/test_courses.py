@@ -1,4 +1,7 @@
-"""Courses and several dates as people read them: what they cost, and which dates they are."""
+"""Prices, refunds and pages of multi-date bookings and courses.
+
+A course is a series whose dates are sold only together.
+"""
 
 import re
 from functools import partial
@@ -24,31 +27,28 @@ pytestmark = pytest.mark.usefixtures("nothing_is_cached")
 
 
 async def priced(house, event, price_minor):
-    """Give a date another price."""
     tickets = (await house.organizer.get(f"/v1/events/{event}")).json()["categories"]
     tickets[0]["price"]["amount_minor"] = price_minor
     changed = await house.organizer.patch(f"/v1/events/{event}", json={"categories": tickets})
     assert changed.status_code == 200, changed.text
 
 
-async def test_the_total_is_what_dates_with_different_prices_cost():
-    """Above the button, with the date that costs something else."""
+async def test_total_adds_up_dates_with_different_prices():
     async with a_house() as house:
         series, events = await a_course(house)
         await priced(house, events[-1], 10000)
         page = f"/e/acme/{series}/dates"
         assert "€225" in (await house.public.get(page)).text, "the price of the course"
-        chosen = {"ticket": "std"} | {f"d.{each}": "1" for each in events}
-        shown = (await house.public.get(page, params=chosen)).text
-        assert "Total €225.00" in words_on(shown)
-        assert "1 × Standard, 6 dates €225.00 Total" in words_on(shown)
-        assert re.findall(r"<li>\s*([^<]+) · €100", shown) == ["Tuesday 22\xa0April 2031, 19:00"]
-        booked = await house.public.post(page, data=hidden(shown) | ADA)
+        chosen = {"ticket": "std"} | {f"d.{item}": "1" for item in events}
+        html = (await house.public.get(page, params=chosen)).text
+        assert "Total €225.00" in words_on(html)
+        assert "1 × Standard, 6 dates €225.00 Total" in words_on(html)
+        assert re.findall(r"<li>\s*([^<]+) · €100", html) == ["Tuesday 22\xa0April 2031, 19:00"]
+        booked = await house.public.post(page, data=hidden(html) | ADA)
         assert "€225 " in (await house.public.get(booked.headers["location"])).text
 
 
-async def test_nobody_orders_more_than_they_have_seen():
-    """A date that was added, and a price that went up, are shown before anything is booked."""
+async def test_added_date_or_raised_price_must_be_reviewed_before_booking():
     async with a_house() as house:
         series, events = await a_course(house)
         page, chosen = f"/e/acme/{series}/dates", {"ticket": "std"} | {"all": "1", "d.": "1"}
@@ -56,26 +56,25 @@ async def test_nobody_orders_more_than_they_have_seen():
         added = {"dates": ["2031-05-06T19:00"]}
         assert (await house.organizer.patch(f"/v1/series/{series}", json=added)).status_code == 200
         await settled(house, series)
-        asked = await house.public.post(page, data=form)
-        assert (asked.status_code, "Nothing is booked yet." in asked.text) == (409, True)
-        assert "Total €175.00" in words_on(asked.text)
-        form = hidden(asked.text) | ADA
+        review = await house.public.post(page, data=form)
+        assert (review.status_code, "Nothing is booked yet." in review.text) == (409, True)
+        assert "Total €175.00" in words_on(review.text)
+        form = hidden(review.text) | ADA
         await priced(house, events[0], 3000)
-        asked = await house.public.post(page, data=form)
-        assert "Total €180.00" in words_on(asked.text)
-        booked = await house.public.post(page, data=hidden(asked.text) | ADA | {"key": strong_key()})
+        review = await house.public.post(page, data=form)
+        assert "Total €180.00" in words_on(review.text)
+        booked = await house.public.post(page, data=hidden(review.text) | ADA | {"key": strong_key()})
         assert booked.status_code == 303, booked.text
 
 
 async def a_draft_course(house, **changes):
-    """A course whose first date is a draft."""
+    """Return a course whose first date is a draft."""
     event = (await house.organizer.post("/v1/events", json=EVENT | TIMES | PRICED)).json()["id"]
     series = await a_series(house, event=event, only_together=True, **changes)
-    return series, [each["event"] for each in await dates_of(house, series)]
+    return series, [item["event"] for item in await dates_of(house, series)]
 
 
-async def test_nobody_books_the_only_date_of_a_course_that_is_open():
-    """The others open a moment later."""
+async def test_course_cannot_be_booked_while_only_one_date_is_open():
     async with a_house() as house:
         series, events = await a_draft_course(house)
         assert (await house.organizer.post(f"/v1/events/{events[0]}/open")).is_success
@@ -86,74 +85,82 @@ async def test_nobody_books_the_only_date_of_a_course_that_is_open():
         assert ("not on sale yet" in page, "Book the course" in page) == (True, False)
 
 
-async def test_nobody_books_a_course_without_its_first_date():
-    """Where only that one is still a draft."""
+async def test_course_cannot_be_booked_while_its_first_date_is_a_draft():
     async with a_house() as house:
         series, events = await a_draft_course(house, open=True)
-        some = await book(house, booking(events[1:], payment="at_door"))
-        assert (some.status_code, some.json()["type"][-13:]) == (409, "only_together")
+        partial_booking = await book(house, booking(events[1:], payment="at_door"))
+        assert (partial_booking.status_code, partial_booking.json()["type"][-13:]) == (409, "only_together")
         assert (await book(house, booking(events, payment="at_door"))).status_code == 409
         assert (await house.organizer.post(f"/v1/events/{events[0]}/open")).is_success
         assert "Book the course" in (await house.public.get(f"/e/acme/{series}")).text
-        made = await book(house, booking(events, "Bo", payment="at_door"))
-        assert len(made.json()["dates"]) == len(events), made.text
+        created = await book(house, booking(events, "Bo", payment="at_door"))
+        assert len(created.json()["dates"]) == len(events), created.text
 
 
 async def test_a_course_promises_refunds_only_until_it_begins():
-    """On the page of each date, before people order, and on their own page."""
     async with a_house() as house:
         steps = [{"hours": 0, "percent": 100}]
         series, events = await a_course(house, returning=True, refund_steps=steps)
-        chosen = {"ticket": "std"} | {f"d.{each}": "1" for each in events}
+        chosen = {"ticket": "std"} | {f"d.{item}": "1" for item in events}
         order = (await house.public.get(f"/e/acme/{series}/dates", params=chosen)).text
         booked = await house.public.post(f"/e/acme/{series}/dates", data=hidden(order) | ADA)
-        own = re.findall(r'href="(/r/\w+)', (await house.public.get(booked.headers["location"])).text)
-        for page in (f"/e/{events[0]}", f"/e/{events[-1]}", *(f"{path}/cancel" for path in set(own))):
-            shown = (await house.public.get(f"{page}?all=1")).text
-            promised = set(re.findall(r"Full refund until ([^,]+), 19:00", shown))
+        registration_paths = re.findall(
+            r'href="(/r/\w+)', (await house.public.get(booked.headers["location"])).text
+        )
+        for page in (
+            f"/e/{events[0]}",
+            f"/e/{events[-1]}",
+            *(f"{path}/cancel" for path in set(registration_paths)),
+        ):
+            html = (await house.public.get(f"{page}?all=1")).text
+            promised = set(re.findall(r"Full refund until ([^,]+), 19:00", html))
             assert promised == {"18\xa0March 2031"}, page
         assert order.count("Full refund until") == 1
 
 
-async def test_one_mail_tells_of_all_refunds_of_a_course():
-    """It names the sum that comes back, and so does the page of each date."""
+async def test_cancelled_course_has_one_provider_refund_and_one_mail():
     steps = [{"hours": 0, "percent": 100}]
     async with a_shop(returning=True, refund_steps=steps, **TIMES) as (house, provider, event):
         series = await a_series(house, event=event, only_together=True)
-        events = [each["event"] for each in await dates_of(house, series)]
-        made = (await book(house, booking(events))).json()
-        payment = await begun(house, link := made["dates"][0]["link"])
+        events = [item["event"] for item in await dates_of(house, series)]
+        created = (await book(house, booking(events))).json()
+        payment = await begun(house, link := created["dates"][0]["link"])
         assert provider.pay(payment["id"])
         await noticed(house, payment["id"])
 
-        async def told():
+        async def confirmation_mails():
             return [mail for _, mail in mails(house) if "6 dates" in mail["subject"]]
 
-        await eventually(told)
+        await eventually(confirmation_mails)
         before = len(mails(house))
-        gone = await house.public.post(f"/r/{link}/dates/cancel", data={"key": strong_key()})
-        assert gone.status_code == 303, gone.text
+        cancelled = await house.public.post(f"/r/{link}/dates/cancel", data={"key": strong_key()})
+        assert cancelled.status_code == 303, cancelled.text
 
-        async def returned():
-            return sums((await house.public.get(gone.headers["location"])).text).get("Refunded") == "€150.00"
+        async def is_refunded():
+            return (
+                sums((await house.public.get(cancelled.headers["location"])).text).get("Refunded")
+                == "€150.00"
+            )
 
-        await eventually(returned)
+        await eventually(is_refunded)
         assert [(len(page.refunds), page.refunded_minor) for page in provider.pages.values()] == [(1, 15000)]
         ((_, mail),) = mails(house)[before:]
         assert "€150 will be refunded to the card" in mail.get_body(("plain",)).get_content()
-        page = (await house.public.get(gone.headers["location"])).text
+        page = (await house.public.get(cancelled.headers["location"])).text
         assert sums(page) == {"Paid": "€150.00", "Refunded": "€150.00"}
         assert re.findall(r"(€\S+) was refunded", page) == ["€150"]
         assert "For all 6 dates" in page
 
 
-async def test_a_courses_refund_survives_a_lost_answer_and_fails_as_a_whole(monkeypatch):
-    """The provider makes it once. When the bank returns it, the money of every date is owed again."""
+async def test_course_refund_survives_a_lost_response_and_fails_as_a_whole(monkeypatch):
+    """The provider refunds only once. If the refund later fails, the money for every date is owed again."""
     async with a_shop(returning=True, refund_steps=[{"hours": 0, "percent": 100}], **TIMES) as shop:
         house, provider, event = shop
         series = await a_series(house, event=event, only_together=True)
-        made = (await book(house, booking([date["event"] for date in await dates_of(house, series)]))).json()
-        links = [date["link"] for date in made["dates"]]
+        created = (
+            await book(house, booking([date["event"] for date in await dates_of(house, series)]))
+        ).json()
+        links = [date["link"] for date in created["dates"]]
         payment = (await begun(house, links[0]))["id"]
         assert provider.pay(payment)
         await noticed(house, payment)
@@ -163,14 +170,14 @@ async def test_a_courses_refund_survives_a_lost_answer_and_fails_as_a_whole(monk
             dates = [await registration(house, link) for link in links]
             return all(date["payment"]["paid_minor"] == paid_minor for date in dates)
 
-        async def lose_first_answer(account, order):
+        async def lose_first_response(account, order):
             is_first, result = not page.refunds, await refund(account, order)
             if is_first:
                 raise OutcomeUnknown("no answer")
             return result
 
         await eventually(partial(all_dates_have, 2500))
-        monkeypatch.setattr(provider, "refund", lose_first_answer)
+        monkeypatch.setattr(provider, "refund", lose_first_response)
         await house.public.post(f"/r/{links[0]}/dates/cancel", data={"key": strong_key()})
         await eventually(partial(all_dates_have, 0))
         (name,) = page.refunds
@@ -181,8 +188,7 @@ async def test_a_courses_refund_survives_a_lost_answer_and_fails_as_a_whole(monk
         assert list(page.refunds) == [name]
 
 
-async def test_the_mail_for_a_course_has_what_that_for_one_date_has():
-    """Where it is, how it is paid, and who answers questions. The refund terms are on its page."""
+async def test_course_mail_has_venue_payment_and_contact_details():
     async with a_house() as house:
         about = {"contact": "clay@example.org", "imprint": "https://example.org/imprint"}
         assert (await house.organizer.put("/v1/branding", json=about)).is_success
@@ -197,12 +203,11 @@ async def test_the_mail_for_a_course_has_what_that_for_one_date_has():
         assert "Imprint: https://example.org/imprint" in text
 
 
-async def test_a_cancelled_date_is_no_part_of_the_course_any_more():
-    """Nobody pays for it, its pages say that it is only this date, and the others can still be given back."""
+async def test_cancelled_date_is_excluded_from_the_course_total():
     async with a_house() as house:
         _, events = await a_course(house)
         links = [
-            each["link"] for each in (await book(house, booking(events, payment="at_door"))).json()["dates"]
+            item["link"] for item in (await book(house, booking(events, payment="at_door"))).json()["dates"]
         ]
         assert (await house.organizer.post(f"/v1/events/{events[0]}/cancel")).is_success
         for page in (f"/r/{links[0]}", f"/e/{events[0]}"):
@@ -219,13 +224,12 @@ async def test_a_cancelled_date_is_no_part_of_the_course_any_more():
         assert "All dates together: €125<" in page
         assert re.findall(r"€100 ([^<]+)", page) == ["to pay at the door for all dates"]
         paid = (await house.organizer.post(path, json={"amount_minor": 10000})).json()
-        assert [each["due_minor"] for each in paid["dates"]] == [0] * 5
-        gone = await house.public.post(f"/r/{links[1]}/dates/cancel", data={"key": strong_key()})
-        assert gone.status_code == 303, gone.text
+        assert [item["due_minor"] for item in paid["dates"]] == [0] * 5
+        cancelled = await house.public.post(f"/r/{links[1]}/dates/cancel", data={"key": strong_key()})
+        assert cancelled.status_code == 303, cancelled.text
 
 
-async def test_a_parent_books_several_dates_with_a_child():
-    """Each has their kind of ticket. A date that is nearly full limits only those who choose it."""
+async def test_booking_with_two_ticket_types_checks_capacity_only_on_chosen_dates():
     kinds = [
         {"key": key, "title": key.title(), "price": {"amount_minor": price_minor}}
         for key, price_minor in (("std", 2500), ("child", 1000))
@@ -233,42 +237,41 @@ async def test_a_parent_books_several_dates_with_a_child():
     async with a_house() as house:
         room = {"categories": kinds, "pools": [{"key": "main", "capacity": 2}]}
         series = await a_series(house, event=await house.open_event(**TIMES, **(PRICED | room)))
-        events, page = [each["event"] for each in await dates_of(house, series)], f"/e/acme/{series}/dates"
+        events, page = [item["event"] for item in await dates_of(house, series)], f"/e/acme/{series}/dates"
         assert (await house.register(events[0])).status_code == 201
         assert re.findall(r'name="n\.(\w+)"[^>]*max="2"', (await house.public.get(page)).text) == [
             "std",
             "child",
         ]
         chosen = {"n.std": "1", "n.child": "1", f"d.{events[1]}": "1", f"d.{events[2]}": "1"}
-        for other, said in (
+        for other, message in (
             ({f"d.{events[0]}": "1"}, "Tuesday 18\xa0March 2031, 19:00: only 1 left."),
             ({"n.std": "0", "n.child": ""}, "Please choose a ticket."),
         ):
-            shown = (await house.public.get(page, params=chosen | other)).text
-            assert (said in shown, 'name="email"' in shown) == (True, False)
-        shown = (await house.public.get(page, params=chosen)).text
-        assert "1 × Std, 2 dates €50.00 1 × Child, 2 dates €20.00" in words_on(shown)
-        assert "Total €70.00" in words_on(shown)
-        booked = await house.public.post(page, data=hidden(shown) | ADA)
+            html = (await house.public.get(page, params=chosen | other)).text
+            assert (message in html, 'name="email"' in html) == (True, False)
+        html = (await house.public.get(page, params=chosen)).text
+        assert "1 × Std, 2 dates €50.00 1 × Child, 2 dates €20.00" in words_on(html)
+        assert "Total €70.00" in words_on(html)
+        booked = await house.public.post(page, data=hidden(html) | ADA)
         assert "All dates together: €70<" in (await house.public.get(booked.headers["location"])).text
 
 
-async def test_refunds_for_a_course_count_from_its_first_date():
-    """Three days before it begins, half comes back for every date, as all pages said before."""
+async def test_course_refund_deadlines_count_from_the_first_date():
     steps = [{"hours": 168, "percent": 100}, {"hours": 24, "percent": 50}]
     async with a_house() as house:
         series, events = await a_course(house, returning=True, refund_steps=steps)
-        chosen = {"n.std": "1"} | {f"d.{each}": "1" for each in events}
+        chosen = {"n.std": "1"} | {f"d.{item}": "1" for item in events}
         order = (await house.public.get(f"/e/acme/{series}/dates", params=chosen)).text
         links = [
-            each["link"] for each in (await book(house, booking(events, payment="at_door"))).json()["dates"]
+            item["link"] for item in (await book(house, booking(events, payment="at_door"))).json()["dates"]
         ]
-        for shown in (
+        for html in (
             order,
-            *[(await house.public.get(each)).text for each in (f"/e/{events[-1]}", f"/r/{links[-1]}/cancel")],
+            *[(await house.public.get(item)).text for item in (f"/e/{events[-1]}", f"/r/{links[-1]}/cancel")],
         ):
-            assert re.findall(r"refund until (\d+)\sMarch", shown) == ["11", "17"]
-        ids = [(await registration(house, each))["id"] for each in links]
+            assert re.findall(r"refund until (\d+)\sMarch", html) == ["11", "17"]
+        ids = [(await registration(house, item))["id"] for item in links]
         paid = await house.organizer.post(
             f"/v1/registrations/{ids[0]}/dates/payments", json={"amount_minor": 15000}
         )
@@ -277,33 +280,31 @@ async def test_refunds_for_a_course_count_from_its_first_date():
         assert (await give_back_offer(house, f"/r/{links[-1]}"))["You get back"] == "€75.00"
 
 
-async def test_a_date_that_was_taken_away_is_sold_no_more():
-    """Its people keep it. Others get the course without it, until it is in the calendar again."""
+async def test_excluded_date_keeps_its_registrations_and_is_off_sale_until_restored():
     async with a_house() as house:
         series, events = await a_course(house)
         assert (await book(house, booking(events, payment="at_door"))).json()["state"] == "confirmed"
         await house.organizer.patch(f"/v1/series/{series}", json={"without": ["2031-03-25"]})
         await settled(house, series)
-        taken_away = (await dates_of(house, series))[1]
-        assert (taken_away["status"], taken_away["taken"]) == ("closed", 1)
+        excluded = (await dates_of(house, series))[1]
+        assert (excluded["status"], excluded["taken"]) == ("closed", 1)
         for page in ("", "/dates", "/calendar.ics"):
-            shown = (await house.public.get(f"/e/acme/{series}{page}")).text
-            assert (events[1] in shown, "25 March" in shown.replace("\xa0", " ")) == (False, False), page
+            html = (await house.public.get(f"/e/acme/{series}{page}")).text
+            assert (events[1] in html, "25 March" in html.replace("\xa0", " ")) == (False, False), page
         others = booking([events[0], *events[2:]], "Bo", payment="at_door")
         assert (await book(house, others)).json()["state"] == "confirmed"
         await house.organizer.patch(f"/v1/series/{series}", json={"without": []})
         await settled(house, series)
-        assert [each["status"] for each in await dates_of(house, series)] == ["open"] * 6
+        assert [item["status"] for item in await dates_of(house, series)] == ["open"] * 6
         assert events[1] in (await house.public.get(f"/e/acme/{series}/dates")).text
 
 
-async def test_who_chose_to_pay_at_the_door_pays_all_dates_online_at_once():
-    """From the page of any date, also of one that is paid. One mail tells of it."""
+async def test_pay_at_door_booking_can_be_paid_online_from_any_date():
     async with a_shop(payment={"online": {}, "at_door": True}, **TIMES) as (house, provider, event):
         series = await a_series(house, event=event, only_together=True)
-        events = [each["event"] for each in await dates_of(house, series)]
-        made = (await book(house, booking(events, payment="at_door"))).json()
-        links = [each["link"] for each in made["dates"]]
+        events = [item["event"] for item in await dates_of(house, series)]
+        created = (await book(house, booking(events, payment="at_door"))).json()
+        links = [item["link"] for item in created["dates"]]
         first = (await registration(house, links[0]))["id"]
         cash = {"amount_minor": 2500, "source": "by_hand"}
         assert (await house.organizer.post(f"/v1/registrations/{first}/payments", json=cash)).is_success
@@ -311,36 +312,34 @@ async def test_who_chose_to_pay_at_the_door_pays_all_dates_online_at_once():
             assert "Pay €125 now for 5 dates" in (await house.public.get(f"/r/{link}")).text
             assert (await house.public.post(f"/r/{link}/pay", data={"key": strong_key()})).status_code == 200
         payment, before = await begun(house, links[1]), len(mails(house))
-        known = await notices_of(house)
+        notices_before = await notices_of(house)
         assert (payment["amount_minor"], len(provider.pages)) == (12500, 1)
         assert provider.pay(payment["id"])
         assert (await house.public.get(f"/r/{links[1]}/paid")).headers["location"].endswith("done=paid")
         assert (await house.public.get(f"/v1/registrations/{links[0]}/dates")).json()["due_minor"] == 0
         ((_, mail),) = mails(house)[before:]
         assert "We’ve received €125\r\n" in mail.get_body(("plain",)).get_content()
-        assert await notices_of(house) == known
+        assert await notices_of(house) == notices_before
 
 
 @pytest.mark.parametrize(("changed", "received"), [(1, ["€25.00"]), (2, [])])
-async def test_money_for_a_date_that_was_changed_meanwhile_counts_for_no_other(changed, received):
-    """The provider's page was still open. What goes back has a mail of its own."""
+async def test_payment_for_a_date_rebooked_during_checkout_is_not_applied_to_others(changed, received):
     async with a_shop(payment={"online": {}, "at_door": True}, **TIMES) as (house, provider, event):
         series = await a_series(house, event=event, changeable_until=2)
-        events = [each["event"] for each in await dates_of(house, series)]
-        made = (await book(house, booking(events[:2], payment="at_door"))).json()
-        links = [each["link"] for each in made["dates"]]
+        events = [item["event"] for item in await dates_of(house, series)]
+        created = (await book(house, booking(events[:2], payment="at_door"))).json()
+        links = [item["link"] for item in created["dates"]]
         await house.public.post(f"/r/{links[0]}/pay", data={"key": strong_key()})
         payment, before = await begun(house, links[0]), len(mails(house))
         for link, other in zip(links[:changed], events[2:], strict=False):
             assert (await take(house, link, other)).status_code == 303
         assert provider.pay(payment["id"])
         assert (await house.public.get(f"/r/{links[1]}/paid")).status_code == 303
-        told = " ".join(mail.get_body(("plain",)).get_content() for _, mail in mails(house)[before:])
-        assert [f"{amount}.00" for amount in re.findall(r"We’ve received (\S+)", told)] == received
+        mail_text = " ".join(mail.get_body(("plain",)).get_content() for _, mail in mails(house)[before:])
+        assert [f"{amount}.00" for amount in re.findall(r"We’ve received (\S+)", mail_text)] == received
 
 
-async def test_the_page_of_a_course_says_what_it_costs():
-    """Before people begin to book it."""
+async def test_course_page_shows_the_total_price_per_ticket_type():
     async with a_house() as house:
         series, events = await a_course(house)
         await priced(house, events[-1], 10000)
@@ -353,27 +352,25 @@ async def test_the_page_of_a_course_says_what_it_costs():
 
 
 async def a_season(house):
-    """Six dates, of which Ada has booked the first three: all events, and her links."""
+    """Book the first three of six dates, and return all event ids and the registration links."""
     event = await house.open_event(**TIMES, **PRICED)
     series = await a_series(house, event=event, changeable_until=24)
-    events = [each["event"] for each in await dates_of(house, series)]
-    made = (await book(house, booking(events[:3], payment="at_door"))).json()
-    return events, [each["link"] for each in made["dates"]]
+    events = [item["event"] for item in await dates_of(house, series)]
+    created = (await book(house, booking(events[:3], payment="at_door"))).json()
+    return events, [item["link"] for item in created["dates"]]
 
 
-async def test_people_give_back_only_the_dates_that_the_page_names():
-    """Not one that has begun."""
+async def test_cancelling_all_dates_skips_a_date_that_has_begun():
     async with a_house() as house:
         _, links = await a_season(house)
         wall_clock.move_to("2031-03-18T19:30")
-        gone = await house.public.post(f"/r/{links[1]}/dates/cancel", data={"key": strong_key()})
-        assert gone.status_code == 303, gone.text
-        found = [(await registration(house, each))["status"] for each in links]
-        assert found == ["confirmed", "cancelled", "cancelled"]
+        cancelled = await house.public.post(f"/r/{links[1]}/dates/cancel", data={"key": strong_key()})
+        assert cancelled.status_code == 303, cancelled.text
+        statuses = [(await registration(house, item))["status"] for item in links]
+        assert statuses == ["confirmed", "cancelled", "cancelled"]
 
 
-async def test_the_page_of_a_date_that_was_changed_counts_the_new_one():
-    """In the sum of all dates, and among those that are given back together."""
+async def test_page_of_a_rebooked_date_includes_its_replacement():
     async with a_house() as house:
         events, links = await a_season(house)
         assert (await take(house, links[0], events[4])).status_code == 303
@@ -382,49 +379,45 @@ async def test_the_page_of_a_date_that_was_changed_counts_the_new_one():
         assert "Tuesday 15 April 2031, 19:00" in await read(house, f"/r/{links[0]}/cancel")
 
 
-async def test_who_finds_no_free_date_is_led_to_the_series():
-    """They do not read that there is no such event."""
+async def test_booking_page_redirects_to_the_series_when_no_date_is_open():
     async with a_house() as house:
         event = await house.open_event(**TIMES, **PRICED)
         series = await a_series(house, event=event, rule="FREQ=WEEKLY;COUNT=2")
-        for each in await dates_of(house, series):
-            assert (await house.organizer.post(f"/v1/events/{each['event']}/close")).is_success
-        answer = await house.public.get(f"/e/acme/{series}/dates")
-        assert answer.headers["location"].startswith(f"/e/acme/{series}?")
+        for item in await dates_of(house, series):
+            assert (await house.organizer.post(f"/v1/events/{item['event']}/close")).is_success
+        response = await house.public.get(f"/e/acme/{series}/dates")
+        assert response.headers["location"].startswith(f"/e/acme/{series}?")
 
 
-async def test_a_moved_date_of_a_course_is_given_back_alone():
-    """As the mail about it promises. The others stay together."""
+async def test_rescheduled_course_date_can_be_cancelled_individually():
     async with a_house() as house:
         _, events = await a_course(house)
-        made = (await book(house, booking(events, payment="at_door"))).json()["dates"]
+        created = (await book(house, booking(events, payment="at_door"))).json()["dates"]
         moved = {"starts_at": "2031-03-27T19:00", "ends_at": "2031-03-27T21:00"}
         assert (await house.organizer.patch(f"/v1/events/{events[1]}", json=moved)).is_success
-        for date, may in ((made[2], False), (made[1], True)):
-            assert ("Give back this date" in await read(house, f"/r/{date['link']}/cancel")) == may
+        for date, is_allowed in ((created[2], False), (created[1], True)):
+            assert ("Give back this date" in await read(house, f"/r/{date['link']}/cancel")) == is_allowed
             path, key = f"/v1/registrations/{date['link']}/cancel", {"idempotency-key": strong_key()}
-            assert (await house.public.post(path, json={}, headers=key)).is_success == may
+            assert (await house.public.post(path, json={}, headers=key)).is_success == is_allowed
 
 
-async def test_whoever_drops_out_keeps_the_dates_that_are_over():
-    """The organizer cancels all dates of somebody. What those cost that they had is still owed."""
+async def test_organizer_cancelling_all_dates_keeps_the_past_ones():
     async with a_house() as house:
         _, events = await a_course(house)
-        made = (await book(house, booking(events, payment="at_door"))).json()["dates"]
-        path = f"/v1/registrations/{(await registration(house, made[1]['link']))['id']}/dates"
+        created = (await book(house, booking(events, payment="at_door"))).json()["dates"]
+        path = f"/v1/registrations/{(await registration(house, created[1]['link']))['id']}/dates"
         wall_clock.move_to("2031-03-20T12:00")
         left = await house.organizer.post(f"{path}/cancel", json={})
         assert left.is_success, left.text
-        found = [(await registration(house, each["link"]))["status"] for each in made]
-        assert found == ["confirmed", *["cancelled"] * 5]
+        statuses = [(await registration(house, item["link"]))["status"] for item in created]
+        assert statuses == ["confirmed", *["cancelled"] * 5]
 
 
-async def test_a_date_that_is_added_to_a_course_can_be_taken_instead_of_a_cancelled_one():
-    """What was paid goes along. Until there is one, the page offers none."""
+async def test_cancelled_course_date_can_be_rebooked_to_an_added_date():
     async with a_house() as house:
         series, events = await a_course(house)
         links = [
-            each["link"] for each in (await book(house, booking(events, payment="at_door"))).json()["dates"]
+            item["link"] for item in (await book(house, booking(events, payment="at_door"))).json()["dates"]
         ]
         first = (await registration(house, links[0]))["id"]
         await house.organizer.post(f"/v1/registrations/{first}/dates/payments", json={"amount_minor": 15000})
@@ -447,27 +440,25 @@ async def test_a_date_that_is_added_to_a_course_can_be_taken_instead_of_a_cancel
         assert (dates["dates"][-1]["event"], dates["total_minor"], dates["due_minor"]) == (new, 15000, 0)
 
 
-async def test_a_date_that_ended_with_others_does_not_say_that_they_stay():
-    """Only the first of several that are cancelled is alone."""
+async def test_other_dates_unaffected_notice_is_shown_only_for_a_single_cancellation():
     async with a_house() as house:
         _, events = await a_course(house)
         dates = (await book(house, booking(events, payment="at_door"))).json()["dates"]
-        said = []
-        for each in dates[-2:]:
-            id_ = (await house.public.get(f"/v1/registrations/{each['link']}")).json()["registration"]["id"]
+        has_notice = []
+        for item in dates[-2:]:
+            id_ = (await house.public.get(f"/v1/registrations/{item['link']}")).json()["registration"]["id"]
             path, key = f"/v1/registrations/{id_}/cancel", {"idempotency-key": strong_key()}
             assert (await house.organizer.post(path, json={}, headers=key)).is_success
-            said.append(
-                "Your other dates are not affected." in (await house.public.get(f"/r/{each['link']}")).text
+            has_notice.append(
+                "Your other dates are not affected." in (await house.public.get(f"/r/{item['link']}")).text
             )
-        assert said == [True, False]
+        assert has_notice == [True, False]
 
 
-async def test_booking_a_course_reads_each_date_a_few_times(monkeypatch):
-    """Not once for every other date."""
+async def test_booking_a_course_needs_a_linear_number_of_event_reads(monkeypatch):
     async with a_house() as house:
         series = await a_series(house, rule="FREQ=DAILY;COUNT=40", only_together=True)
-        events = [each["event"] for each in await dates_of(house, series)]
+        events = [item["event"] for item in await dates_of(house, series)]
         queries = house.service.base.ports.queries
         read = AsyncMock(wraps=queries.event)
         monkeypatch.setattr(queries, "event", read)

@@ -1,4 +1,6 @@
-"""After a corrected address, the same person goes on with their invoices, all their dates and their card."""
+"""An e-mail correction applies to all dates of a booking or pass, and keeps the buyer's access to
+invoices.
+"""
 
 import json
 from dataclasses import replace
@@ -24,78 +26,81 @@ RIGHT = "ada@example.com"
 
 
 async def id_of(house, link):
-    """The id of the registration behind a link."""
+    """Return the id of the registration behind a link."""
     return (await house.public.get(f"/v1/registrations/{link}")).json()["registration"]["id"]
 
 
 async def link_of(house, registration):
-    """The present link of a registration."""
+    """Return the present link of a registration."""
     return house.signer.link(registration, (await house.ledger.registration(registration)).holder)
 
 
 async def correct(house, registration, client=None):
-    """The organizer corrects the address; the new link."""
+    """Correct the address as the organizer and return the new link."""
     body = {"contact": {"email": RIGHT}}
-    answer = await (client or house.organizer).patch(f"/v1/registrations/{registration}", json=body)
-    assert answer.status_code == 200, answer.text
+    response = await (client or house.organizer).patch(f"/v1/registrations/{registration}", json=body)
+    assert response.status_code == 200, response.text
     return await link_of(house, registration)
 
 
 async def pass_on(house, registration):
-    """Bo gets a registration; his link."""
+    """Transfer the registration to Bo and return his link."""
     body = {"contact": person("Bo")["contact"]}
-    answer = await house.organizer.post(f"/v1/registrations/{registration}/transfer", json=body)
-    assert answer.status_code == 200, answer.text
+    response = await house.organizer.post(f"/v1/registrations/{registration}/transfer", json=body)
+    assert response.status_code == 200, response.text
     return await link_of(house, registration)
 
 
 async def addresses(house, ids):
-    """To which address the mails of each registration go."""
-    found = [(await house.organizer.get(f"/v1/registrations/{each}")).json() for each in ids]
-    return [each["contact"]["email"] for each in found]
+    """Return the contact address of each registration."""
+    views = [
+        (await house.organizer.get(f"/v1/registrations/{registration_id}")).json() for registration_id in ids
+    ]
+    return [view["contact"]["email"] for view in views]
 
 
 async def led_to(house, link):
-    """The registrations to which a link leads, with its own."""
+    """Return the ids of all registrations that the link gives access to."""
     dates = (await house.public.get(f"/v1/registrations/{link}/dates")).json()["dates"]
-    return [each["registration"] for each in dates]
+    return [item["registration"] for item in dates]
 
 
 @pytest.mark.parametrize(("rules_version", "seen"), [(8, []), (9, [(False, 2500)])])
-async def test_the_buyer_keeps_their_invoice(rules_version, seen):
-    """Whoever gets the ticket from them does not see it, also after a correction of their own. Old rules
-    decide as they did."""
+async def test_invoice_stays_visible_after_a_correction_but_not_after_a_transfer(rules_version, seen):
+    """Rules version 8 also hid the invoice after a correction."""
     async with a_house(rules_version=rules_version) as house:
         await house.adopted()
         await house.organizer.put("/v1/invoice-details", json=SELLER)
-        made = await house.register(await house.open_event(**PRICED), person(payment="at_door", invoice={}))
-        ada = made.json()["registration"]["id"]
+        created = await house.register(
+            await house.open_event(**PRICED), person(payment="at_door", invoice={})
+        )
+        ada = created.json()["registration"]["id"]
         assert await invoices(house, await correct(house, ada)) == seen
         assert await invoices(house, await pass_on(house, ada)) == []
         assert await invoices(house, await correct(house, ada)) == []
 
 
-async def test_a_receipt_that_was_ordered_still_comes():
-    """It is written when the money arrives."""
+async def test_requested_receipt_is_still_issued_after_a_correction():
     async with a_house() as house:
         await house.organizer.put("/v1/invoice-details", json=SELLER | {"receipts": True})
-        made = await house.register(await house.open_event(**PRICED), person(payment="at_door", invoice={}))
-        ada = made.json()["registration"]["id"]
+        created = await house.register(
+            await house.open_event(**PRICED), person(payment="at_door", invoice={})
+        )
+        ada = created.json()["registration"]["id"]
         link = await correct(house, ada)
         await house.organizer.post(f"/v1/registrations/{ada}/payments", json={"amount_minor": 2500})
         assert await invoices(house, link) == [(False, 2500)]
 
 
-async def test_one_correction_is_for_all_dates():
-    """Also for one that was given back, which has the invoice, but not for one that was passed on. One mail
-    has the new links, no job has the address, and an erasure finds what was sealed under the wrong one."""
+async def test_correction_applies_to_cancelled_dates_but_not_transferred_ones():
+    """One mail has the new links, no job stores the address, and an erasure also destroys the old data."""
     async with a_house(partitions=3) as house:
         await house.organizer.put("/v1/invoice-details", json=SELLER)
         events = await open_dates(house, [3] * 4, **PRICED)
-        made = (await book(house, booking(events, payment="at_door", invoice=COMPANY))).json()
-        old = [each["link"] for each in made["dates"]]
-        ids = [await id_of(house, each) for each in old]
-        await eventually(lambda: invoices(house, old[0]))
+        created = (await book(house, booking(events, payment="at_door", invoice=COMPANY))).json()
+        old_links = [item["link"] for item in created["dates"]]
+        ids = [await id_of(house, item) for item in old_links]
+        await eventually(lambda: invoices(house, old_links[0]))
         await house.organizer.post(f"/v1/registrations/{ids[0]}/cancel", json={})
         bo, before = await pass_on(house, ids[3]), len(mails(house))
         wrong_key = (await house.ledger.registration(ids[2])).box.key_id
@@ -103,12 +108,12 @@ async def test_one_correction_is_for_all_dates():
         assert await addresses(house, ids) == [RIGHT, RIGHT, RIGHT, "bo@example.org"]
         assert (await led_to(house, link), await led_to(house, bo)) == (ids[1:3], ids[3:])
         assert (bool(await invoices(house, link)), await invoices(house, bo)) == (True, [])
-        for each in old:
-            assert "link_replaced" in (await house.public.get(f"/v1/registrations/{each}/dates")).text
+        for item in old_links:
+            assert "link_replaced" in (await house.public.get(f"/v1/registrations/{item}/dates")).text
         ((to, mail),) = mails(house)[before:]
         text = mail.get_body(("plain",)).get_content()
         assert to == RIGHT
-        assert [await link_of(house, each) in text for each in ids] == [False, True, True, False]
+        assert [await link_of(house, item) in text for item in ids] == [False, True, True, False]
         assert "example.com" not in json.dumps((await house.organizer.get("/v1/jobs")).json())
         await house.organizer.post(f"/v1/events/{events[2]}/erasures", json={"email": RIGHT})
 
@@ -118,11 +123,11 @@ async def test_one_correction_is_for_all_dates():
         await eventually(destroyed)
 
 
-async def test_people_change_it_for_all_dates():
-    """The page says so before. A cancelled date follows, and one where the address has a ticket already."""
+async def test_self_service_email_change_applies_to_all_dates():
+    """This includes a cancelled date, and a date for which the new address already has a ticket."""
     async with a_house() as house:
-        made, ids = await a_course(house)
-        link, events = made["dates"][0]["link"], [each["event"] for each in made["dates"]]
+        created, ids = await a_course(house)
+        link, events = created["dates"][0]["link"], [item["event"] for item in created["dates"]]
         await house.organizer.post(f"/v1/events/{events[1]}/cancel", json={})
         await house.register(events[2], person(payment="at_door", contact={"name": "Ada", "email": RIGHT}))
         assert "all your dates" in (await house.public.get(f"/r/{link}/address")).text
@@ -133,55 +138,52 @@ async def test_people_change_it_for_all_dates():
         assert await addresses(house, ids) == [RIGHT] * 3
 
 
-async def test_the_wrong_address_does_not_lead_to_the_right_one(monkeypatch):
-    """While the other dates are not corrected yet, their links show neither the new one nor its invoice.
-    They follow, although the request did not live to say that it was decided."""
+async def test_old_links_do_not_reveal_the_new_link_while_the_correction_job_is_pending(monkeypatch):
     async with a_house() as house:
         await house.organizer.put("/v1/invoice-details", json=SELLER)
         events = await open_dates(house, [3] * 3, **PRICED)
-        made = (await book(house, booking(events, payment="at_door", invoice=COMPANY))).json()
-        old = [each["link"] for each in made["dates"]]
-        ids = [await id_of(house, each) for each in old]
-        await eventually(lambda: invoices(house, old[0]))
+        created = (await book(house, booking(events, payment="at_door", invoice=COMPANY))).json()
+        old_links = [item["link"] for item in created["dates"]]
+        ids = [await id_of(house, item) for item in old_links]
+        await eventually(lambda: invoices(house, old_links[0]))
 
-        async def later(record, _wait_s):
+        async def postpone_job(record, _wait_s):
             return record
 
-        monkeypatch.setattr(house.service.jobs, "run_now", later)
+        monkeypatch.setattr(house.service.jobs, "run_now", postpone_job)
         link = await correct(house, ids[0])
-        assert (await led_to(house, old[1]), await invoices(house, old[1])) == (ids[1:], [])
-        assert link not in (await house.public.get(f"/r/{old[1]}?all=1")).text
+        assert (await led_to(house, old_links[1]), await invoices(house, old_links[1])) == (ids[1:], [])
+        assert link not in (await house.public.get(f"/r/{old_links[1]}?all=1")).text
         (job,) = await house.service.jobs.records.page("acme", 1, event=events[0])
         await JobRunner.run_now(house.service.jobs, job, 30)
         assert await led_to(house, link) == ids
 
 
-async def test_a_key_corrects_only_the_dates_that_it_sees():
-    """Otherwise it could have the links of other events sent to itself."""
+async def test_restricted_api_key_corrects_only_its_own_events():
+    """Otherwise the key's owner could obtain the links for other events."""
     async with a_house() as house:
-        made, ids = await a_course(house)
+        created, ids = await a_course(house)
         key, text = new_api_key("acme", [Scope.WRITE], house.entropy, house.clock)
-        await house.access.add(replace(key, events=frozenset(each["event"] for each in made["dates"][:2])))
+        await house.access.add(replace(key, events=frozenset(item["event"] for item in created["dates"][:2])))
         link = await correct(house, ids[0], house.client(text))
         assert await addresses(house, ids) == [RIGHT, RIGHT, "ada@example.org"]
-        assert (await led_to(house, link), await led_to(house, made["dates"][2]["link"])) == (
+        assert (await led_to(house, link), await led_to(house, created["dates"][2]["link"])) == (
             ids[:2],
             ids[2:],
         )
 
 
 @pytest.mark.parametrize("corrected", [0, 1], ids=["card", "visit"])
-async def test_a_card_and_its_visits_stay_together(corrected):
-    """Wherever the address is corrected."""
+async def test_correcting_a_pass_or_a_visit_updates_the_pass_and_all_visits(corrected):
     async with a_house(partitions=2) as house:
         series, sale = await a_sale(house)
         links = [await a_card(house, sale)]
         for date in (await dates_of(house, series))[:2]:
             links.append((await visit(house, links[0], date["event"])).json()["link"])
-        ids = [await id_of(house, each) for each in links]
+        ids = [await id_of(house, item) for item in links]
         await correct(house, ids[corrected])
         assert await addresses(house, ids) == [RIGHT] * 3
-        card, *visits = [await link_of(house, each) for each in ids]
-        found = (await house.public.get(f"/v1/registrations/{card}/visits")).json()["items"]
-        assert {each["link"] for each in found} == set(visits)
+        card, *visits = [await link_of(house, item) for item in ids]
+        views = (await house.public.get(f"/v1/registrations/{card}/visits")).json()["items"]
+        assert {item["link"] for item in views} == set(visits)
         assert card in mails(house)[-1][1].get_body(("plain",)).get_content()

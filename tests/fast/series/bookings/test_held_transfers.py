@@ -23,7 +23,10 @@ REQUEST, RECEIPT, CONFIRMATION = "Please pay", "Payment received", "You are regi
 
 
 async def held_dates(house, **changes):
-    """Three events at €25, the first date of their booking, and its payment reference."""
+    """Book three €25 events by transfer.
+
+    Return the events, the first booked date and the payment reference.
+    """
     events = await open_dates(house, [3] * 3, **PRICED | changes)
     held = (await book(house, booking(events, payment="transfer"))).json()
     assert held["state"] == "held"
@@ -40,14 +43,13 @@ def subjects(house):
 
 
 def calendar_sizes(house):
-    """The number of confirmed dates in each calendar file that was mailed."""
+    """Return the number of confirmed dates in each calendar file that was mailed."""
     parts = (part for _, mail in mails(house) for part in mail.walk())
     calendars = (part.get_content() for part in parts if part.get_content_type() == "text/calendar")
     return sorted(calendar.count("STATUS:CONFIRMED") for calendar in calendars)
 
 
 async def test_page_mail_and_invoice_ask_for_one_transfer():
-    """The dates have no other payment method."""
     async with a_school() as house:
         path, events = await three_dates(house, payment={"transfer": ACCOUNT})
         page = await details_page(house, path, {"n.std": 1})
@@ -137,7 +139,6 @@ def test_an_overdue_transfer_keeps_all_dates_for_the_grace_period():
 
 
 def test_one_online_payment_replaces_the_transfer():
-    """It covers all dates."""
 
     async def scenario(platform):
         house = platform.house
@@ -153,7 +154,7 @@ def test_one_online_payment_replaces_the_transfer():
 
 
 async def test_a_free_first_date_neither_waits_for_the_transfer_nor_confirms_the_others():
-    """Its hold would end before the money arrives."""
+    """The free date's hold would expire before the money arrives."""
     async with a_house() as house:
         await house.adopted()
         events = await open_dates(house, [3], "trial") + await open_dates(house, [3, 3], **PRICED)

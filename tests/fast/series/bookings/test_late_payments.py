@@ -1,4 +1,4 @@
-"""Money that arrives after the holds of a booking have expired gets all of its occurrences or none."""
+"""A payment that arrives after a booking's holds have expired confirms all of its occurrences or none."""
 
 import asyncio
 import re
@@ -23,7 +23,7 @@ full_occurrences = pytest.mark.parametrize("full", [None, 0, 2])
 
 
 async def held_booking(house):
-    """The events of three occurrences with one seat each, and the link of the first registration."""
+    """Return the events of three occurrences with one seat each, and the link of the first registration."""
     assert (
         await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"})
     ).is_success
@@ -49,8 +49,7 @@ async def check_all_or_nothing(platform, events, full):
 
 @both_rules
 @full_occurrences
-def test_a_late_online_payment(full, rules):
-    """The provider was unreachable for two days. If an occurrence is full, all of the money is refunded."""
+def test_late_online_payment_confirms_all_dates_or_is_fully_refunded(full, rules):
 
     async def unreachable(*_):
         raise Unavailable("the provider is down")
@@ -71,7 +70,7 @@ def test_a_late_online_payment(full, rules):
 
 @both_rules
 def test_a_late_payment_for_cancelled_occurrences_is_one_refund(rules):
-    """Release 0.7.0 knows only a refund for each occurrence."""
+    """Under rules version 10 (release 0.7.0), each occurrence is refunded separately."""
 
     async def unreachable(*_):
         raise Unavailable("the provider is down")
@@ -94,8 +93,7 @@ def test_a_late_payment_for_cancelled_occurrences_is_one_refund(rules):
 
 @both_rules
 @full_occurrences
-def test_a_late_bank_transfer(full, rules):
-    """It has the reference of the first occurrence. If one is full, all of the money is owed."""
+def test_late_bank_transfer_confirms_all_dates_or_is_owed_back(full, rules):
 
     async def scenario(platform):
         house = platform.house
@@ -116,8 +114,7 @@ def test_a_late_bank_transfer(full, rules):
     simulate(scenario, rules_version=rules)
 
 
-def test_a_hold_that_expired_names_all_its_dates():
-    """Only the first one has a mail, which leads to its page."""
+def test_page_of_an_expired_booking_lists_all_its_dates():
 
     async def scenario(platform):
         events, link = await held_booking(platform.house)

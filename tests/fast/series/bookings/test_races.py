@@ -13,7 +13,7 @@ from veltrix.domain.identifiers import partition_of
 
 
 async def result(process, body, key):
-    """The final response of a client that repeats its request as the API says."""
+    """Retry the booking until it is decided, and return the final response."""
     while True:
         response = await book(process, body, key)
         if response.status_code != 503 and response.json().get("state") != "taking":
@@ -78,8 +78,7 @@ def test_no_booking_is_sold_out_if_its_seats_are_free_at_the_end(seed):
     simulate(scenario, seed)
 
 
-def test_the_hold_of_a_killed_request_is_no_reason_for_sold_out():
-    """Others are asked to try again, and get the seat once it is released."""
+def test_hold_of_a_killed_request_causes_503_instead_of_sold_out():
 
     async def scenario(platform):
         events = await open_dates(platform.house, [1, 1])
@@ -94,8 +93,7 @@ def test_the_hold_of_a_killed_request_is_no_reason_for_sold_out():
     simulate(scenario)
 
 
-def test_sold_out_is_the_result_of_every_repetition():
-    """Only a new key gets a seat that has become free since."""
+def test_sold_out_is_replayed_for_the_same_key_after_a_seat_is_freed():
 
     async def scenario(platform):
         house, key = platform.house, strong_key()
@@ -109,7 +107,7 @@ def test_sold_out_is_the_result_of_every_repetition():
     simulate(scenario)
 
 
-def test_a_repetition_with_another_body_takes_no_holds():
+def test_retry_with_another_body_takes_no_holds():
     """Otherwise the occurrences would belong to different people."""
 
     async def scenario(platform):

@@ -1,4 +1,6 @@
-"""A date of a course is cancelled a month after it was paid, and people take another one instead."""
+"""Invoices, refunds and monthly accounting exports when a course date is cancelled or replaced in a later
+month.
+"""
 
 import re
 
@@ -19,11 +21,13 @@ HERS = {"account_holder": "Ada Lovelace", "iban": "DE02120300000000202051"}
 
 
 async def replaced(house, paid_minor):
-    """Somebody pays so much of 150 euros in February, and takes another date for the last one in March, when
-    the course has begun: the id of the new registration."""
+    """Pay `paid_minor` of a €150 course in February, and rebook its cancelled last date in March.
+
+    The course has begun by then. Return the id of the new registration.
+    """
     jump(house, "2031-02-10T12:00")
     series, events = await a_course(house, **TERMS)
-    page, chosen = f"/e/acme/{series}/dates", {"ticket": "std"} | {f"d.{each}": "1" for each in events}
+    page, chosen = f"/e/acme/{series}/dates", {"ticket": "std"} | {f"d.{event}": "1" for event in events}
     form = hidden((await house.public.get(page, params=chosen)).text) | ADA
     booked = await house.public.post(page, data=form | {"payment": "transfer", "invoice": "true"})
     link = re.findall(r"/r/(\w+)", booked.headers["location"])[0]
@@ -52,30 +56,32 @@ async def replaced(house, paid_minor):
 
 
 async def open_in_february(house):
-    """What the books of that month have as still to pay, by invoice."""
+    """Return the unpaid amount of each open invoice in February's accounting export."""
     started = await house.organizer.post("/v1/invoice-books", json={"month": "2031-02", "files": False})
 
-    async def written():
+    async def finished_job():
         job = (await house.organizer.get(f"/v1/jobs/{started.json()['id']}")).json()
         return job["status"] == "done" and job
 
-    return [each["open_minor"] for each in (await eventually(written))["open_invoices"]]
+    return [invoice["open_minor"] for invoice in (await eventually(finished_job))["open_invoices"]]
 
 
 @pytest.mark.parametrize(("paid_minor", "still_due"), [(15000, []), (13500, ["€15.00"])])
-async def test_nobody_is_asked_for_money_that_goes_along(paid_minor, still_due):
+async def test_new_invoice_does_not_request_money_already_paid(paid_minor, still_due):
     """Under rules 10 the new date has an invoice of its own, which is issued when the money is there."""
     async with a_school(rules_version=10) as house:
         new = await replaced(house, paid_minor)
         path = f"/v1/registrations/{new}/invoices"
-        said = words((await house.organizer.get(f"{path}/1/pdf")).content)
-        assert re.findall(r"Please pay (€[\d.]+\d)", said) == still_due
+        invoice_text = words((await house.organizer.get(f"{path}/1/pdf")).content)
+        assert re.findall(r"Please pay (€[\d.]+\d)", invoice_text) == still_due
         event = (await house.organizer.get(f"/v1/registrations/{new}")).json()["registration"]["event"]
-        assert [kind for of, kind in await told(house, 3) if of == event] == ["confirmed", "invoice"]
+        assert [kind for notice_event, kind in await told(house, 3) if notice_event == event] == [
+            "confirmed",
+            "invoice",
+        ]
 
 
-async def test_the_times_for_refunds_stay_those_of_the_course():
-    """Nothing is promised for the new date that was over for all others."""
+async def test_replacement_date_keeps_the_refund_deadlines_of_the_course():
     async with a_school() as house:
         path = f"/v1/registrations/{await replaced(house, 15000)}"
         await house.organizer.post(f"{path}/cancel", json={})
@@ -83,15 +89,15 @@ async def test_the_times_for_refunds_stay_those_of_the_course():
         assert (payment.get("undecided_minor"), payment.get("promised_minor")) == (2500, None)
 
 
-async def test_the_account_for_refunds_goes_along():
-    """Nobody is asked for it again."""
+async def test_replacement_date_keeps_the_refund_account():
     async with a_school() as house:
-        known = await house.organizer.get(f"/v1/registrations/{await replaced(house, 15000)}/refund-account")
-        assert HERS["iban"] in known.text
+        response = await house.organizer.get(
+            f"/v1/registrations/{await replaced(house, 15000)}/refund-account"
+        )
+        assert HERS["iban"] in response.text
 
 
-async def test_the_books_of_the_month_before_stay():
-    """The money came then as one payment, and paid the invoice that there was."""
+async def test_replacement_leaves_the_previous_months_export_unchanged():
     async with a_school() as house:
         await replaced(house, 13500)
         assert await open_in_february(house) == [1500]
@@ -105,7 +111,7 @@ async def test_a_refund_whose_correction_follows_in_the_next_month_is_not_owed()
         _, ids, _ = await booked(
             house, {"returning": True, "refund_steps": TERMS["refund_steps"]}, invoice="true"
         )
-        first, last = (f"/v1/registrations/{each}" for each in (ids[0], ids[-1]))
+        first, last = (f"/v1/registrations/{registration_id}" for registration_id in (ids[0], ids[-1]))
 
         async def documents():
             return (await house.organizer.get(f"{first}/invoices")).json()["items"]

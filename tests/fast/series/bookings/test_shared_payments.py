@@ -1,4 +1,4 @@
-"""One payment or refund for all occurrences of a booking, under the current rules and pinned at 10."""
+"""One payment or refund for all occurrences of a booking, under the current rules and version 10."""
 
 import pytest
 
@@ -11,7 +11,6 @@ pytestmark = pytest.mark.usefixtures("nothing_is_cached")
 
 
 async def test_the_shares_of_a_payment_have_one_id():
-    """And a second payment has another one."""
     async with a_house(partitions=3) as house:
         _, ids = await a_course(house)
         for amount_minor in (4000, 3500):
@@ -29,10 +28,12 @@ async def test_the_shares_of_a_payment_have_one_id():
 
 @pytest.mark.parametrize("rules", [10, NEWEST_RULES])
 async def test_a_cancelled_course_is_refunded_less_its_fee(rules):
-    """Half of 150 euros is refunded with one transfer, and no more than was paid can be."""
+    """Half of €150 is refunded. A refund larger than the amount paid is refused."""
     async with a_house(partitions=3, rules_version=rules) as house:
-        own, ids, _ = await booked(house, {"returning": True, "refund_steps": [{"hours": 24, "percent": 50}]})
-        path, link = f"/v1/registrations/{ids[0]}/dates", own.split("/r/")[1].partition("?")[0]
+        page_path, ids, _ = await booked(
+            house, {"returning": True, "refund_steps": [{"hours": 24, "percent": 50}]}
+        )
+        path, link = f"/v1/registrations/{ids[0]}/dates", page_path.split("/r/")[1].partition("?")[0]
         assert (await house.organizer.post(f"{path}/payments", json={"amount_minor": 15000})).is_success
         cancelled = (await house.public.post(f"/v1/registrations/{link}/dates/cancel")).json()
         assert cancelled["refund"] == {

@@ -1,4 +1,4 @@
-"""A paid pass gets any free place that it is valid for, and its holder chooses like any buyer."""
+"""Booking a visit with a multi-visit pass: ticket types, access codes, entry times, seats and questions."""
 
 import asyncio
 
@@ -30,7 +30,7 @@ TIMED = {
 
 
 async def pass_sale(house, **changes):
-    """The series, the event that sells its passes, and its dates."""
+    """Create a series with passes. Return its id, the event that sells the passes, and the occurrences."""
     series, events = await priced_series(house, **changes)
     sale = accepted(await house.organizer.post(f"/v1/series/{series}/cards", json=OFFER))["event"]
     return series, sale, events
@@ -183,18 +183,18 @@ async def test_a_visit_loses_only_the_answer_that_the_date_refuses():
 
 
 async def test_a_visit_asks_the_questions_of_its_ticket_type():
-    """The purchase of the pass did not ask them."""
+    """These questions were not asked when the pass was bought."""
     level = {"key": "level", "label": "Level", "required": True, "scope": "seat", "categories": ["std"]}
     async with a_house() as house:
         _, sale, events = await pass_sale(house, form={"questions": [level]})
         link = await paid_order(house, sale, "Ada", 1, PASS)
         ticket = accepted(await book(house, link, events[1]))["link"]
-        shown = accepted(await house.public.get(f"/v1/registrations/{ticket}"))
-        assert shown["missing_answers"] == [{"question": "level", "seat": 1}]
+        view = accepted(await house.public.get(f"/v1/registrations/{ticket}"))
+        assert view["missing_answers"] == [{"question": "level", "seat": 1}]
 
 
 async def test_a_pass_books_a_price_step_that_was_taken_off_sale():
-    """Buyers are refused that step."""
+    """Ordinary buyers can no longer choose that price step."""
     async with a_house() as house:
         _, sale, events = await pass_sale(house, **EARLY_BIRD)
         link = await paid_order(house, sale, "Ada", 1, PASS)

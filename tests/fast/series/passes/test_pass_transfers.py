@@ -1,4 +1,7 @@
-"""Passes and the tickets of their visits are transferred."""
+"""Transferring a multi-visit pass, or a ticket booked with one.
+
+A withdrawal is the buyer's statutory cancellation of the pass.
+"""
 
 import pytest
 
@@ -18,7 +21,7 @@ pytestmark = pytest.mark.usefixtures("nothing_is_cached")
 
 
 async def used_pass(house):
-    """Ada's pass and a visit that she booked with it: their links, and the series' events."""
+    """Buy a pass and book one visit. Return the pass link, the visit link and the series' events."""
     series, sale = await a_sale(house, changeable_until=2, passing_on=True)
     events = [occurrence["event"] for occurrence in await dates(house, series)]
     link = await a_card(house, sale, begin=True)
@@ -26,7 +29,7 @@ async def used_pass(house):
 
 
 async def transfer(house, ref, name="Bob", *, whole=False):
-    """The organizer transfers a registration or its ticket; the id of the new holder's registration."""
+    """Transfer a registration or its ticket as the organizer, and return the new holder's registration id."""
     client = house.public if ref.startswith("r1") else house.organizer
     before = (await client.get(f"/v1/registrations/{ref}")).json()["registration"]
     seat = before["seats"][0]["number"]
@@ -43,7 +46,6 @@ async def rebook(house, link, event):
 
 @pytest.mark.parametrize("rules", [10, NEWEST_RULES])
 async def test_a_withdrawal_cancels_a_ticket_that_was_transferred(rules):
-    """Also if it was transferred twice."""
     async with a_house(rules_version=rules) as house:
         link, visit, _ = await used_pass(house)
         ticket = await transfer(house, await transfer(house, visit), "Cy")
@@ -54,7 +56,6 @@ async def test_a_withdrawal_cancels_a_ticket_that_was_transferred(rules):
 @pytest.mark.parametrize("whole", [False, True])
 @pytest.mark.parametrize("rules", [11, NEWEST_RULES])
 async def test_a_transferred_ticket_that_is_cancelled_in_time_returns_its_visit(rules, whole):
-    """Both ways of transferring it are alike."""
     async with a_house(rules_version=rules) as house:
         link, visit, _ = await used_pass(house)
         left = (await registration(house, link))["card"]["left"]
@@ -102,25 +103,24 @@ async def test_the_new_holder_gets_the_remaining_visits_and_sees_none_of_the_oth
     """The previous holder keeps her ticket. If she cancels it, the visit returns to the transferred pass."""
     async with a_house() as house:
         link, visit, events = await used_pass(house)
-        bobs = await link_of(house, await transfer(house, link, whole=whole))
+        bob_link = await link_of(house, await transfer(house, link, whole=whole))
 
         async def balance():
-            return (await house.public.get(f"/v1/registrations/{bobs}/visits")).json()
+            return (await house.public.get(f"/v1/registrations/{bob_link}/visits")).json()
 
         async def is_unused():
             return (await balance())["left"] == 3
 
         assert ((await balance())["left"], (await balance())["items"]) == (2, [])
-        assert visit not in (await house.public.get(f"/r/{bobs}")).text
-        assert bobs not in (await house.public.get(f"/r/{visit}")).text
+        assert visit not in (await house.public.get(f"/r/{bob_link}")).text
+        assert bob_link not in (await house.public.get(f"/r/{visit}")).text
         assert (await act(house, visit, "cancel")).is_success
         await eventually(is_unused)
-        own = (await book(house, bobs, events[1])).json()
-        assert (await balance())["items"] == [own]
+        bob_visit = (await book(house, bob_link, events[1])).json()
+        assert (await balance())["items"] == [bob_visit]
 
 
-async def test_the_new_holder_withdraws_and_the_visits_of_the_previous_one_end():
-    """Nobody has paid for them any more."""
+async def test_withdrawal_by_the_new_holder_cancels_the_previous_holders_visits():
     async with a_house() as house:
         link, visit, _ = await used_pass(house)
         ticket = (await registration(house, visit))["id"]
@@ -130,7 +130,7 @@ async def test_the_new_holder_withdraws_and_the_visits_of_the_previous_one_end()
 
 @pytest.mark.parametrize("whole", [False, True])
 async def test_the_previous_holder_is_not_promised_the_visit_back(whole):
-    """It returns to the pass, which is the new holder's."""
+    """A cancelled visit returns to the pass, which now belongs to the new holder."""
     async with a_house() as house:
         link, visit, events = await used_pass(house)
         promises = ("To keep the visit", "returns to your pass", "on your pass.")
@@ -140,9 +140,9 @@ async def test_the_previous_holder_is_not_promised_the_visit_back(whole):
             return [promise for promise in promises if promise in page]
 
         assert await promised(visit)
-        bobs = await link_of(house, await transfer(house, link, whole=whole))
+        bob_link = await link_of(house, await transfer(house, link, whole=whole))
         assert not await promised(visit)
-        assert await promised((await book(house, bobs, events[1])).json()["link"])
+        assert await promised((await book(house, bob_link, events[1])).json()["link"])
         series = (await house.ledger.event(events[0])).event.spec.series.id
         change = {"event": events[0], "what": "cancel"}
         assert (await house.organizer.post(f"/v1/series/{series}/changes", json=change)).is_success
@@ -155,25 +155,25 @@ async def test_the_previous_holder_is_not_promised_the_visit_back(whole):
 
 
 async def test_a_transferred_ticket_names_its_pass_and_is_not_rebooked():
-    """Like the ticket that was booked, also after two transfers. Its holder gets no access to the pass."""
+    """The ticket's new holder gets no access to the pass."""
     async with a_house() as house:
         link, visit, events = await used_pass(house)
-        cys = await link_of(house, await transfer(house, await transfer(house, visit), "Cy"))
-        assert (await registration(house, cys))["booked_with"] == (await registration(house, link))["id"]
-        assert (await rebook(house, cys, events[1])).status_code == 409
-        assert "Change date" not in (await house.public.get(f"/r/{cys}")).text
+        cy_link = await link_of(house, await transfer(house, await transfer(house, visit), "Cy"))
+        assert (await registration(house, cy_link))["booked_with"] == (await registration(house, link))["id"]
+        assert (await rebook(house, cy_link, events[1])).status_code == 409
+        assert "Change date" not in (await house.public.get(f"/r/{cy_link}")).text
         for path in ("", "/cancel", "/date"):
-            page = (await house.public.get(f"/r/{cys}{path}")).text
+            page = (await house.public.get(f"/r/{cy_link}{path}")).text
             assert link not in page and "your pass" not in page
 
 
 async def test_a_ticket_that_rules_11_transferred_keeps_its_visit_when_it_is_rebooked():
-    """The ticket names no visit. Its replacement ends with the pass."""
+    """Such a ticket has no reference to its visit. A withdrawal must still cancel its replacement."""
     async with a_house(rules_version=11) as house:
         link, visit, events = await used_pass(house)
-        bobs = await link_of(house, await transfer(house, visit))
+        bob_link = await link_of(house, await transfer(house, visit))
         await house.adopt_newest_rules()
-        replacement = await registration(house, (await rebook(house, bobs, events[1])).json()["link"])
+        replacement = await registration(house, (await rebook(house, bob_link, events[1])).json()["link"])
         visits = house.service.features.passes.visits
         stored = await house.ledger.registration((await registration(house, link))["id"])
         [record] = await visits.used_visits("acme", stored)
@@ -184,7 +184,7 @@ async def test_a_ticket_that_rules_11_transferred_keeps_its_visit_when_it_is_reb
 
 @pytest.mark.parametrize("rebookings", [0, 1])
 async def test_a_ticket_that_rules_11_transferred_is_not_rebooked_from_a_cancelled_date(rebookings):
-    """Its visit returns to the pass, so another date would be free of charge."""
+    """The visit is restored to the pass, so a rebooking would give a free ticket."""
     async with a_house(rules_version=11) as house:
         _, visit, events = await used_pass(house)
         link = await link_of(house, await transfer(house, visit))

@@ -1,4 +1,7 @@
-"""Cards: people buy several visits at once, and choose the dates later."""
+"""Passes: buying several visits to a series at once, and choosing the dates later.
+
+The API calls a pass a card. Passes are sold through a separate event, called the sale.
+"""
 
 import re
 from datetime import UTC, datetime, timedelta
@@ -23,32 +26,29 @@ from veltrix.texts import LANGUAGES, texts
 
 
 async def left(house, link):
-    """How many visits a card has left."""
     return (await house.public.get(f"/v1/registrations/{link}/visits")).json()["left"]
 
 
-async def test_a_card_pays_for_dates():
-    """Also where other processes decide them. A repeated request uses one visit."""
+async def test_booking_a_date_uses_one_visit_and_is_idempotent():
     async with a_house(partitions=4) as house:
         series, sale = await a_sale(house)
-        first, second, *_ = [each["event"] for each in await dates_of(house, series)]
+        first, second, *_ = [item["event"] for item in await dates_of(house, series)]
         link, key = await a_card(house, sale), strong_key()
-        made = await book(house, link, first, key)
-        assert made.status_code == 200, made.text
-        assert (await book(house, link, first, key)).json() == made.json()
-        found = (await house.public.get(f"/v1/registrations/{made.json()['link']}")).json()
-        assert (found["registration"]["status"], found["contact"]["name"]) == ("confirmed", "Ada")
-        assert found["registration"]["payment"]["total_minor"] == 0
+        created = await book(house, link, first, key)
+        assert created.status_code == 200, created.text
+        assert (await book(house, link, first, key)).json() == created.json()
+        view = (await house.public.get(f"/v1/registrations/{created.json()['link']}")).json()
+        assert (view["registration"]["status"], view["contact"]["name"]) == ("confirmed", "Ada")
+        assert view["registration"]["payment"]["total_minor"] == 0
         assert (await book(house, link, second)).status_code == 200
         card = (await house.public.get(f"/v1/registrations/{link}/visits")).json()
         assert (card["visits"], card["used"], card["left"]) == (3, 2, 1)
-        assert [each["event"] for each in card["items"]] == [second, first]
+        assert [item["event"] for item in card["items"]] == [second, first]
         numbers = (await house.organizer.get(f"/v1/series/{series}/cards")).json()
         assert (numbers["sold"], numbers["visits"], numbers["used"], numbers["left"]) == (1, 3, 2, 1)
 
 
 async def test_a_full_date_costs_no_visit():
-    """The only place is taken."""
     async with a_house(partitions=4) as house:
         series, sale = await a_sale(house)
         date = (await dates_of(house, series))[0]["event"]
@@ -59,41 +59,38 @@ async def test_a_full_date_costs_no_visit():
         assert await left(house, bo) == 3
 
 
-async def test_a_card_is_used_up_at_last():
-    """Three visits are three visits."""
+async def test_pass_without_visits_left_is_refused():
     async with a_house() as house:
         series, sale = await a_sale(house)
         link = await a_card(house, sale)
-        found = [await book(house, link, each["event"]) for each in (await dates_of(house, series))[:4]]
-        assert [each.status_code for each in found] == [200, 200, 200, 409]
-        assert found[-1].json()["type"] == "urn:veltrix:problem:card_used_up"
+        responses = [await book(house, link, item["event"]) for item in (await dates_of(house, series))[:4]]
+        assert [item.status_code for item in responses] == [200, 200, 200, 409]
+        assert responses[-1].json()["type"] == "urn:veltrix:problem:card_used_up"
 
 
-async def test_who_did_not_ask_to_begin_at_once_waits():
-    """Otherwise they would pay for a visit although they can still withdraw."""
+async def test_visit_within_the_withdrawal_period_needs_consent_to_begin_early():
     soon = datetime.now(UTC) + timedelta(days=3)
     times = {"starts_at": f"{soon:%Y-%m-%dT%H:%M}", "ends_at": f"{soon + timedelta(hours=2):%Y-%m-%dT%H:%M}"}
     async with a_house() as house:
         event = await house.open_event(slug="yoga", **AT_DOOR, **times)
         series = await a_series(house, event=event, rule="FREQ=WEEKLY;COUNT=4")
         sale = (await house.organizer.post(f"/v1/series/{series}/cards", json=OFFER)).json()["event"]
-        dates = [each["event"] for each in await dates_of(house, series)]
-        waits, begins = await a_card(house, sale), await a_card(house, sale, "Bo", begin=True)
-        refused = await book(house, waits, dates[0])
+        dates = [item["event"] for item in await dates_of(house, series)]
+        without_consent, with_consent = await a_card(house, sale), await a_card(house, sale, "Bo", begin=True)
+        refused = await book(house, without_consent, dates[0])
         assert (refused.status_code, refused.json()["type"]) == (409, "urn:veltrix:problem:card_too_early")
-        assert (await book(house, waits, dates[3])).status_code == 200
-        assert (await book(house, begins, dates[0])).status_code == 200
+        assert (await book(house, without_consent, dates[3])).status_code == 200
+        assert (await book(house, with_consent, dates[0])).status_code == 200
 
 
-async def test_a_visit_comes_back_with_its_ticket():
-    """Whether the person gives it back, or the organizer cancels the date."""
+async def test_visit_is_restored_when_its_ticket_or_date_is_cancelled():
     async with a_house(partitions=4) as house:
         series, sale = await a_sale(house)
-        first, second, *_ = [each["event"] for each in await dates_of(house, series)]
+        first, second, *_ = [item["event"] for item in await dates_of(house, series)]
         link = await a_card(house, sale)
-        made = (await book(house, link, first)).json()
+        created = (await book(house, link, first)).json()
         assert (await book(house, link, second)).status_code == 200
-        assert (await act(house, made["link"], "cancel")).status_code == 200
+        assert (await act(house, created["link"], "cancel")).status_code == 200
 
         async def one_is_back():
             return await left(house, link) == 2
@@ -107,8 +104,7 @@ async def test_a_visit_comes_back_with_its_ticket():
         await eventually(both_are_back)
 
 
-async def test_people_know_until_when_a_visit_comes_back():
-    """They read it on the page of the date, and before they give it back too late."""
+async def test_cancel_page_says_whether_the_visit_will_be_restored():
     soon = datetime.now(UTC) + timedelta(hours=30)
     times = {"starts_at": f"{soon:%Y-%m-%dT%H:00}", "ends_at": f"{soon + timedelta(hours=2):%Y-%m-%dT%H:00}"}
     rule = {"returning": True, "refund_steps": [{"hours": 48, "percent": 100}]}
@@ -116,13 +112,13 @@ async def test_people_know_until_when_a_visit_comes_back():
         event = await house.open_event(slug="pottery", time_zone="UTC", **times, **(AT_DOOR | rule))
         series = await a_series(house, event=event, rule="FREQ=WEEKLY;COUNT=2")
         sale = (await house.organizer.post(f"/v1/series/{series}/cards", json=OFFER)).json()["event"]
-        link, said = await a_card(house, sale, begin=True), []
-        for each in await dates_of(house, series):
-            made = (await book(house, link, each["event"])).json()
-            page = await read(house, f"/r/{made['link']}/cancel")
-            said.append(("To keep the visit" in page, "too late to get the visit back" in page))
-            await act(house, made["link"], "cancel")
-        assert said == [(False, True), (True, False)]
+        link, notices = await a_card(house, sale, begin=True), []
+        for item in await dates_of(house, series):
+            created = (await book(house, link, item["event"])).json()
+            page = await read(house, f"/r/{created['link']}/cancel")
+            notices.append(("To keep the visit" in page, "too late to get the visit back" in page))
+            await act(house, created["link"], "cancel")
+        assert notices == [(False, True), (True, False)]
 
         async def one_is_back():
             return await left(house, link) == 2
@@ -130,8 +126,7 @@ async def test_people_know_until_when_a_visit_comes_back():
         await eventually(one_is_back)
 
 
-async def test_a_crash_costs_no_visit():
-    """A process died after it had taken the visit, and before it asked for a place. Another one does."""
+async def test_visit_interrupted_between_deduction_and_seat_request_is_recovered():
     async with a_house(partitions=4) as house:
         series, sale = await a_sale(house)
         date = (await dates_of(house, series))[0]["event"]
@@ -143,10 +138,10 @@ async def test_a_crash_costs_no_visit():
         async def die(*_):
             raise Killed
 
-        asks, visits._request_seat = visits._request_seat, die
+        request_seat, visits._request_seat = visits._request_seat, die
         with pytest.raises(Killed):
             await book(house, link, date)
-        visits._request_seat = asks
+        visits._request_seat = request_seat
         assert await left(house, link) == 2
         (record,) = await visits.records.page("acme", 10)
         await visits.records.change(record, record.value, due_ms=house.clock.now_ms())
@@ -182,33 +177,31 @@ async def test_a_repeated_request_finishes_a_visit(step, monkeypatch):
         assert (await house.public.get(f"/v1/events/{occurrence}/seats")).json()["pools"][0]["taken"] == 1
 
 
-async def test_people_withdraw_from_a_card():
-    """Dates to come are free again, and everything goes back. One mail says both."""
+async def test_withdrawal_cancels_future_visits_and_refunds_the_pass():
     async with a_house(partitions=4) as house:
         series, sale = await a_sale(house)
         date = (await dates_of(house, series))[0]["event"]
         link = await a_card(house, sale)
         assert (await book(house, link, date)).status_code == 200
-        known = await notices_of(house)
+        notices_before = await notices_of(house)
         ended = await act(house, link, "withdraw")
         assert ended.status_code == 200, ended.text
-        found = ended.json()["registration"]
-        assert (found["status"], found["payment"]["due_minor"]) == ("cancelled", -3000)
+        view = ended.json()["registration"]
+        assert (view["status"], view["payment"]["due_minor"]) == ("cancelled", -3000)
 
         async def free():
             return (await house.public.get(f"/v1/events/{date}/seats")).json()["pools"][0]["taken"] == 0
 
         await eventually(free)
-        assert await notices_of(house) - known == {NoticeKind.WITHDRAWN: 1}
+        assert await notices_of(house) - notices_before == {NoticeKind.WITHDRAWN: 1}
         assert (await book(house, link, date)).json()["type"].endswith("not_active")
 
 
-async def test_who_is_in_already_pays_for_that_visit_when_they_withdraw():
-    """Also before the date begins. They keep its ticket, and give up the other one."""
+async def test_withdrawal_charges_for_a_checked_in_visit_and_cancels_the_rest():
     async with a_house() as house:
         series, sale = await a_sale(house)
         events, link = (
-            [each["event"] for each in await dates_of(house, series)][:2],
+            [item["event"] for item in await dates_of(house, series)][:2],
             await a_card(house, sale),
         )
         for event in events:
@@ -217,29 +210,28 @@ async def test_who_is_in_already_pays_for_that_visit_when_they_withdraw():
         ticket = (await house.public.get(f"/v1/registrations/{first}")).json()["registration"]["seats"][0][
             "ticket"
         ]
-        came = await house.organizer.post(
+        checked_in = await house.organizer.post(
             f"/v1/events/{events[0]}/check-ins", json={"ticket": ticket, "scan_id": "one"}
         )
-        assert came.is_success, came.text
+        assert checked_in.is_success, checked_in.text
         assert "You get €20 back." in (await house.public.get(f"/r/{link}/withdraw")).text
         assert (await act(house, link, "withdraw")).json()["registration"]["payment"]["due_minor"] == -2000
 
         async def only_the_first():
-            seats = [(await house.public.get(f"/v1/events/{each}/seats")).json() for each in events]
-            return [each["pools"][0]["taken"] for each in seats] == [1, 0]
+            seats = [(await house.public.get(f"/v1/events/{item}/seats")).json() for item in events]
+            return [item["pools"][0]["taken"] for item in seats] == [1, 0]
 
         await eventually(only_the_first)
 
 
-async def test_the_organizer_corrects_a_card():
-    """People cannot."""
+async def test_only_the_organizer_can_add_visits_or_extend_a_pass():
     async with a_house() as house:
         _, sale = await a_sale(house)
         link = await a_card(house, sale)
         assert (await act(house, link, "card", more=2)).status_code == 403
-        found = (await house.public.get(f"/v1/registrations/{link}")).json()["registration"]
+        view = (await house.public.get(f"/v1/registrations/{link}")).json()["registration"]
         path, body = (
-            f"/v1/registrations/{found['id']}/card",
+            f"/v1/registrations/{view['id']}/card",
             {"more": 2, "valid_until": "2032-01-01T00:00:00Z"},
         )
         assert (await house.organizer.post(path, json=body)).status_code == 200
@@ -247,8 +239,7 @@ async def test_the_organizer_corrects_a_card():
         assert card == {"visits": 5, "left": 5, "valid_until": "2032-01-01T00:00:00.000Z"}
 
 
-async def test_people_choose_their_dates_on_the_page_of_the_card():
-    """Each with two taps. Then the page says what is left, and leads to the date."""
+async def test_pass_page_books_a_date_and_shows_the_remaining_visits():
     async with a_house() as house:
         series, sale = await a_sale(house)
         assert re.search(r"(?s)>3 visits<.*>€30<", (await house.public.get(f"/e/acme/{series}?lang=en")).text)
@@ -265,21 +256,19 @@ async def test_people_choose_their_dates_on_the_page_of_the_card():
         assert "Booked" in page
         assert f'value="{date}"' not in page
         ticket = re.search(r'"row-link" href="/r/(r1\w+)', page)[1]
-        shown = (await house.public.get(f"/r/{ticket}?lang=en")).text
-        assert ("You’re going" in shown, "Paid with a pass" in shown) == (True, True)
+        text = (await house.public.get(f"/r/{ticket}?lang=en")).text
+        assert ("You’re going" in text, "Paid with a pass" in text) == (True, True)
         refused = await house.public.post(f"/r/{link}/visits?lang=en", data=form | {"key": strong_key()})
         assert (refused.status_code, "Sold out" in refused.text) == (409, True)
 
 
-async def test_a_card_is_named_in_the_language_of_its_reader():
-    """Also if the series has its title in one language only."""
+async def test_pass_title_is_localized_even_if_the_series_title_is_not():
     async with a_house() as house:
         _, sale = await a_sale(house, title="Hamlet")
         assert "Hamlet: Mehrfachkarte" in (await house.public.get(f"/e/{sale}?lang=de")).text
 
 
-async def test_a_card_promises_no_more_dates_than_there_are():
-    """Before people buy it, and on its page after the last date."""
+async def test_pages_warn_when_fewer_dates_remain_than_visits():
     async with a_house() as house:
         series, sale = await a_sale(house)
         link, page = await a_card(house, sale), f"/e/acme/{series}"
@@ -288,43 +277,41 @@ async def test_a_card_promises_no_more_dates_than_there_are():
         wall_clock.move_to("2031-04-10T12:00", "UTC")
         assert "Only 2 more dates are planned" in (await house.public.get(page)).text
         wall_clock.advance(20 * limits.DAY_MS)
-        shown = (await house.public.get(f"/r/{link}")).text
-        assert ("No further dates are planned" in shown, 'name="event"' in shown) == (True, False)
+        text = (await house.public.get(f"/r/{link}")).text
+        assert ("No further dates are planned" in text, 'name="event"' in text) == (True, False)
         assert "This event is over" in (await house.public.get(f"/r/{visit}")).text
         wall_clock.advance(60 * 31 * limits.DAY_MS)
         assert (await house.organizer.get(f"/v1/series/{series}/cards")).json()["left"] == 0
 
 
-async def test_cards_have_one_currency_and_can_last_one_month():
-    """The refusal names the field."""
+async def test_pass_offer_rejects_a_second_currency_and_allows_one_month_validity():
     async with a_house() as house:
         series, sale = await a_sale(house)
         path, francs = f"/v1/series/{series}/cards", {"amount_minor": 3000, "currency": "CHF"}
         refused = await house.organizer.post(path, json=OFFER | {"price": francs})
-        assert [each["field"] for each in refused.json()["errors"]] == ["/price/currency"]
+        assert [item["field"] for item in refused.json()["errors"]] == ["/price/currency"]
         await house.organizer.post(path, json=OFFER | {"months": 1})
         assert "within one month" in (await house.public.get(f"/e/{sale}")).text
 
 
-async def test_no_card_is_sold_for_cancelled_dates():
-    """Its own page warns too. Whoever has a card reads what becomes of the visit, and nothing about money."""
+async def test_cancelling_all_dates_notifies_holders_and_stops_pass_sales():
     async with a_house() as house:
         series, sale = await a_sale(house)
-        dates = [each["event"] for each in await dates_of(house, series)]
+        dates = [item["event"] for item in await dates_of(house, series)]
         link = await a_card(house, sale, begin=True)
         assert (await book(house, link, dates[2])).is_success
 
-        async def told(**change):
+        async def mail_after_change(**change):
             assert (await house.organizer.post(f"/v1/series/{series}/changes", json=change)).is_success
             await settled(house, series)
             return mails(house)[-1][1].get_body(("plain",)).get_content()
 
-        moved = await told(event=dates[2], patch={"venue": "Quay 12"})
+        moved = await mail_after_change(event=dates[2], patch={"venue": "Quay 12"})
         assert ("Quay 12" in moved, "full price" in moved) == (True, False)
-        assert "The visit returns to your pass." in await told(event=dates[2], what="cancel")
+        assert "The visit returns to your pass." in await mail_after_change(event=dates[2], what="cancel")
         for page in (f"/e/acme/{series}", f"/e/{sale}"):
             assert "Only 2 more dates are planned" in (await house.public.get(page)).text
-        await told(event=dates[0], what="cancel")
+        await mail_after_change(event=dates[0], what="cancel")
         assert sale not in (await house.public.get(f"/e/acme/{series}")).text
         for page in (f"/r/{link}", f"/e/{sale}"):
             assert "No further dates are planned" in (await house.public.get(page)).text
@@ -334,26 +321,24 @@ async def test_no_card_is_sold_for_cancelled_dates():
         assert refused.status_code == 409, refused.text
 
 
-async def test_a_card_leads_to_all_dates():
-    """The next ones first, and from there to the later ones."""
+async def test_pass_page_paginates_the_dates():
     async with a_house() as house:
         event = await house.open_event(
             slug="pottery", starts_at="2031-03-18T19:00", ends_at="2031-03-18T21:00", **AT_DOOR
         )
         series = await a_series(house, event=event, rule="FREQ=WEEKLY;COUNT=11")
         sale = (await house.organizer.post(f"/v1/series/{series}/cards", json=OFFER)).json()["event"]
-        address, found = f"/r/{await a_card(house, sale)}?lang=en", []
+        address, pages = f"/r/{await a_card(house, sale)}?lang=en", []
         for _ in range(2):
             page = (await house.public.get(address)).text
-            found.append(re.findall(r'name="event" value="(evt_\w+)"', page))
+            pages.append(re.findall(r'name="event" value="(evt_\w+)"', page))
             later = re.search(r'href="([^"]+)">Later dates<', page)
             address = unescape(later[1]) if later else ""
-        dates = [each["event"] for each in await dates_of(house, series)]
-        assert (found, address) == ([dates[:8], dates[8:]], "")
+        dates = [item["event"] for item in await dates_of(house, series)]
+        assert (pages, address) == ([dates[:8], dates[8:]], "")
 
 
-async def test_a_card_is_for_one_ticket():
-    """Its places count, not those of the others. Every page says which ticket it is."""
+async def test_pass_shows_availability_only_for_its_ticket_type():
     pools = [{"key": "few", "capacity": 1}, {"key": "many", "capacity": 14}]
     tickets = [
         {"key": "reduced", "title": "Reduced", "pools": ["few"]},
@@ -371,8 +356,7 @@ async def test_a_card_is_for_one_ticket():
         assert first not in (await house.public.get(f"/r/{link}?lang=en")).text
 
 
-async def test_the_invoice_of_a_card_says_how_long_it_is_valid():
-    """Not how long cards are sold."""
+async def test_pass_invoice_shows_the_validity_period():
     async with a_house() as house:
         await house.adopted()
         assert (await house.organizer.put("/v1/invoice-details", json=SELLER)).status_code == 200
@@ -382,13 +366,12 @@ async def test_the_invoice_of_a_card_says_how_long_it_is_valid():
         until = (await house.public.get(f"/v1/registrations/{link}/visits")).json()["valid_until"]
         pdf = await house.public.get(f"/v1/registrations/{link}/invoices/{invoice['id']}/pdf")
         last = datetime.fromisoformat(until) - timedelta(minutes=1)
-        shown = " ".join(words(pdf.content).split())
-        assert f"– {last.astimezone(ZoneInfo('Europe/Berlin')):%-d %B %Y}" in shown, shown
-        assert len((await invoiced(house, link))["items"]) == 1, "it is still right"
+        text = " ".join(words(pdf.content).split())
+        assert f"– {last.astimezone(ZoneInfo('Europe/Berlin')):%-d %B %Y}" in text, text
+        assert len((await invoiced(house, link))["items"]) == 1, "the invoice needs no correction"
 
 
-async def test_a_card_is_paid_at_the_entrance_on_no_certain_day():
-    """Nothing takes place on the day on which it is bought."""
+async def test_pay_at_door_invoice_for_a_pass_names_no_day():
     async with a_house() as house:
         await house.adopted()
         assert (await house.organizer.put("/v1/invoice-details", json=SELLER)).status_code == 200
@@ -396,13 +379,13 @@ async def test_a_card_is_paid_at_the_entrance_on_no_certain_day():
         for wish in ({"invoice": {}}, {}):
             link = (await house.register(sale, person("Ada", category="visits-3") | wish)).json()["link"]
             listed = f"/v1/registrations/{link}/invoices"
-            found = (await house.public.get(listed)).json() if wish else await invoiced(house, link)
-            pdf = await house.public.get(f"{listed}/{found['items'][0]['id']}/pdf")
+            view = (await house.public.get(listed)).json() if wish else await invoiced(house, link)
+            pdf = await house.public.get(f"{listed}/{view['items'][0]['id']}/pdf")
             assert "Please pay €30.00 at the entrance." in " ".join(words(pdf.content).split())
 
 
-async def test_people_withdraw_in_two_steps():
-    """The buttons are named as the law demands. The confirmation goes where people want it."""
+async def test_withdrawal_has_two_steps_and_is_confirmed_to_the_chosen_address():
+    """The button labels are prescribed by law."""
     async with a_house() as house:
         _, sale = await a_sale(house)
         link = await a_card(house, sale)
@@ -416,13 +399,13 @@ async def test_people_withdraw_in_two_steps():
         form = {"key": key, "name": "Ada", "email": "ada"}
         assert (await house.public.post(f"/r/{link}/withdraw?lang=en", data=form)).status_code == 422
         form["email"] = "other@example.org"
-        done = await house.public.post(f"/r/{link}/withdraw?lang=en", data=form)
-        assert done.status_code == 303, done.text
-        page = (await house.public.get(done.headers["location"])).text
+        response = await house.public.post(f"/r/{link}/withdraw?lang=en", data=form)
+        assert response.status_code == 303, response.text
+        page = (await house.public.get(response.headers["location"])).text
         assert "You have withdrawn from the contract" in page
         again = await house.public.post(f"/r/{link}/withdraw?lang=en", data=form)
         for path in (again.headers["location"], unescape(re.findall(r'data-page="([^"]+)', page)[0])):
-            assert "You have withdrawn" in (await house.public.get(path)).text, "tapped twice, or shown anew"
+            assert "You have withdrawn" in (await house.public.get(path)).text, "resubmitted or reloaded"
         assert "Withdraw from contract here" not in page
         ((recipient, mail),) = mails(house)
         text = mail.get_body(("plain",)).get_content()
@@ -432,8 +415,7 @@ async def test_people_withdraw_in_two_steps():
         )
 
 
-async def test_a_card_for_practice_says_what_it_does_not_do():
-    """Before people buy it, and on its page, which offers no dates."""
+async def test_test_mode_pass_says_that_it_cannot_book_dates():
     async with a_house() as house:
         await house.adopted()
         account = {"provider": "practice"}
@@ -451,21 +433,21 @@ async def test_a_card_for_practice_says_what_it_does_not_do():
 
 
 async def changed(house, series, **change):
-    """Change all later dates; the event that sells the cards afterwards."""
-    answer = await house.organizer.post(f"/v1/series/{series}/changes", json=change)
-    assert answer.is_success, answer.text
+    """Change all later dates and return the updated sale event."""
+    response = await house.organizer.post(f"/v1/series/{series}/changes", json=change)
+    assert response.is_success, response.text
     return await sale_of(house, series)
 
 
 async def sale_of(house, series):
-    """The event that sells the cards, once nothing changes any more."""
+    """Wait for pending series updates and return the event that sells the passes."""
     await settled(house, series)
     sale = (await house.organizer.get(f"/v1/series/{series}/cards")).json()["event"]
     return (await house.organizer.get(f"/v1/events/{sale}")).json()
 
 
 def evening(percent, *parts):
-    """A ticket for 20.00 with this VAT, and parts with their amounts and rates."""
+    """Return one €20 ticket type with this VAT rate and the given (amount, rate) parts."""
     parts = [{"title": "Clay", "amount_minor": amount, "tax_percent": rate} for amount, rate in parts]
     price = {"amount_minor": 2000, "currency": "EUR"}
     return [
@@ -474,21 +456,20 @@ def evening(percent, *parts):
 
 
 def taxes(sale):
-    """The rate of the first card, and the amount and rate of each part."""
+    """Return the first pass's VAT rate, followed by the (amount, rate) of each part."""
     card = sale["categories"][0]
-    return card["tax_percent"], *((each["amount_minor"], each["tax_percent"]) for each in card["tax_parts"])
+    return card["tax_percent"], *((item["amount_minor"], item["tax_percent"]) for item in card["tax_parts"])
 
 
 @pytest.mark.parametrize("all_drafts", [True, False])
-async def test_a_card_for_drafts_is_sold_with_the_vat_that_they_open_with(all_drafts):
-    """Not before, when nobody has said what buyers must know."""
+async def test_pass_sale_opens_with_the_draft_dates_and_uses_their_final_vat(all_drafts):
     async with a_house() as house:
         times = {"starts_at": "2031-03-18T19:00", "ends_at": "2031-03-18T21:00"}
         body = EVENT | AT_DOOR | times | {"categories": evening(0)}
         first = (await house.organizer.post("/v1/events", json=body)).json()["id"]
         series = await a_series(house, event=first)
-        made = await house.organizer.post(f"/v1/series/{series}/cards", json=OFFER)
-        assert (made.json()["open"], (await sale_of(house, series))["status"]) == (False, "draft")
+        created = await house.organizer.post(f"/v1/series/{series}/cards", json=OFFER)
+        assert (created.json()["open"], (await sale_of(house, series))["status"]) == (False, "draft")
         await house.organizer.patch(f"/v1/events/{first}", json={"categories": evening(19, (500, 7))})
         await house.organizer.post(f"/v1/events/{first}/open")
         if all_drafts:
@@ -498,7 +479,9 @@ async def test_a_card_for_drafts_is_sold_with_the_vat_that_they_open_with(all_dr
 
 
 async def test_new_wording_alone_does_not_change_the_sale(monkeypatch):
-    """It arrives with the organizer's next change, so two releases do not undo each other's words."""
+    """New wording applies only when the title changes, so two releases do not overwrite each other's
+    texts.
+    """
     async with a_house() as house:
         series, _ = await a_sale(house)
         first = (await dates_of(house, series))[0]["event"]
@@ -506,10 +489,10 @@ async def test_new_wording_alone_does_not_change_the_sale(monkeypatch):
         for language in LANGUAGES:
             monkeypatch.setitem(texts(language, "series")["card"], "title", "{title}: reworded")
             monkeypatch.setitem(texts(language, "series")["card"], "begin", "Reworded.")
-        now = await changed(house, series, event=first, patch={"venue": "Quay 12"})
-        assert (now["title"], now["form"]) == (before["title"], before["form"])
-        now = await changed(house, series, event=first, patch={"title": "Clay: basics"})
-        assert now["title"]["values"]["en"] == "Clay: basics: reworded"
+        updated = await changed(house, series, event=first, patch={"venue": "Quay 12"})
+        assert (updated["title"], updated["form"]) == (before["title"], before["form"])
+        updated = await changed(house, series, event=first, patch={"title": "Clay: basics"})
+        assert updated["title"]["values"]["en"] == "Clay: basics: reworded"
 
 
 @pytest.mark.parametrize("of_event", [[], ["fr"]])
@@ -537,8 +520,8 @@ async def test_the_sale_is_renamed_wherever_a_translation_puts_the_title(monkeyp
         assert sale["title"]["values"]["en"] == "Karnet: Clay"
 
 
-async def test_cards_follow_their_dates_unless_they_were_changed_by_hand():
-    """Whoever has one is not told, and keeps their invoice."""
+async def test_pass_sale_inherits_series_changes_unless_edited_manually():
+    """Existing holders are not notified and keep their invoices."""
     async with a_house() as house:
         await house.organizer.put("/v1/invoice-details", json=SELLER)
         series, sale = await a_sale(house, categories=evening(19, (500, 7)))
@@ -553,27 +536,31 @@ async def test_cards_follow_their_dates_unless_they_were_changed_by_hand():
         account = {"account_holder": "Clay Club", "iban": "DE02120300000000202051"}
         form = {"version": 2, "questions": [{"key": "level", "kind": "text", "label": "Your level"}]}
         patch = {"title": "Clay", "categories": evening(7), "payment": {"transfer": account}, "form": form}
-        now = await changed(house, series, event=first, patch=patch)
-        assert (taxes(now), now["title"]["values"]["en"][:5]) == ((7,), "Clay:")
-        assert (now["payment"]["at_door"], now["payment"]["transfer"]["account_holder"]) == (
+        updated = await changed(house, series, event=first, patch=patch)
+        assert (taxes(updated), updated["title"]["values"]["en"][:5]) == ((7,), "Clay:")
+        assert (updated["payment"]["at_door"], updated["payment"]["transfer"]["account_holder"]) == (
             False,
             "Clay Club",
         )
-        assert [each["key"] for each in now["form"]["questions"]] == ["level", "begin"]
+        assert [item["key"] for item in updated["form"]["questions"]] == ["level", "begin"]
         await house.organizer.patch(f"/v1/series/{series}", json={"rule": "FREQ=WEEKLY;COUNT=8"})
         assert (await sale_of(house, series))["ends_at"] == "2031-05-06T19:00"
-        own = {"title": "Ten evenings", "categories": [now["categories"][0] | {"tax_percent": 10}]}
-        assert (await house.organizer.patch(f"/v1/events/{sale}", json=own)).is_success
-        now = await changed(house, series, event=first, patch={"title": "Wheel", "categories": evening(19)})
-        assert (taxes(now), now["title"]["values"]["en"]) == ((10,), "Ten evenings")
+        manual_changes = {
+            "title": "Ten evenings",
+            "categories": [updated["categories"][0] | {"tax_percent": 10}],
+        }
+        assert (await house.organizer.patch(f"/v1/events/{sale}", json=manual_changes)).is_success
+        updated = await changed(
+            house, series, event=first, patch={"title": "Wheel", "categories": evening(19)}
+        )
+        assert (taxes(updated), updated["title"]["values"]["en"]) == ((10,), "Ten evenings")
         assert len((await house.organizer.get(f"/v1/registrations/{ada}/invoices")).json()["items"]) == 1
         assert NoticeKind.EVENT_CHANGED not in await notices_of(house)
         assert (await house.organizer.delete(f"/v1/series/{series}")).is_success
         assert (await house.organizer.get(f"/v1/events/{sale}")).json()["status"] == "closed"
 
 
-async def test_no_transfer_is_too_late_for_a_card():
-    """A card has no day on which it takes place, whenever transfers end for the dates."""
+async def test_bank_transfer_cutoff_does_not_apply_to_passes():
     async with a_house() as house:
         payment = {"transfer": TERMS["payment"]["transfer"] | {"ends_days": 5}}
         _, sale = await a_sale(house, payment=payment)

@@ -1,12 +1,11 @@
-"""A pass that is not paid yet books nothing, and says why."""
+"""An unpaid multi-visit pass cannot book visits."""
 
 from tests.support.house import a_house, person
 from tests.support.payments.transfers import TERMS
 from tests.support.series.passes import a_sale, book
 
 
-async def test_the_refusal_speaks_of_paying():
-    """Not of checking in."""
+async def test_unpaid_pass_refusal_mentions_payment_and_not_check_in():
     async with a_house() as house:
         await house.adopted()
         series, sale = await a_sale(house, payment=TERMS["payment"])

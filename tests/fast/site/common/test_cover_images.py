@@ -1,4 +1,4 @@
-"""The picture of events that have none."""
+"""Generated cover images for events without an uploaded picture."""
 
 from __future__ import annotations
 
@@ -9,8 +9,7 @@ from tests.support.house import EVENT
 from veltrix.site.common.cover_images import cover_svg
 
 
-def test_each_event_has_a_picture_of_its_own():
-    """The same one each time, small, and in the organizer's colour."""
+def test_cover_is_deterministic_small_varied_and_in_the_brand_colour():
     assert cover_svg("evt_1", "#0a7d5a") == cover_svg("evt_1", "#0a7d5a") != cover_svg("evt_2", "#0a7d5a")
     assert "#0a7d5a" in cover_svg("evt_1", "#0a7d5a")
     covers = [cover_svg(f"evt_{number}") for number in range(100)]
@@ -20,8 +19,7 @@ def test_each_event_has_a_picture_of_its_own():
     assert len({picture[0][0].get("stop-color") for picture in pictures}) > 5
 
 
-async def test_members_see_the_picture_of_a_draft():
-    """The console's list of events shows it."""
+async def test_console_serves_the_cover_of_a_draft():
     async with a_console() as (house, _, browser):
         event = (await house.organizer.post("/v1/events", json=EVENT)).json()["id"]
         member = await browser()

@@ -1,4 +1,4 @@
-"""What an event's page shows at a glance."""
+"""The date, venue and calendar link on an event's page."""
 
 from __future__ import annotations
 
@@ -18,8 +18,8 @@ from tests.support.site.ticket_form import words
         ("2031-05-01T09:00", "2031-05-02T17:00", "Thursday 1 to Friday 2 May 2031", "09:00 to 17:00"),
     ],
 )
-async def test_the_time_stands_in_two_lines(starts, ends, date, hours):
-    """A concert until after midnight is on one day."""
+async def test_page_shows_date_and_hours(starts, ends, date, hours):
+    """An event that ends shortly after midnight is shown as one day."""
     async with a_house() as house:
         event = await house.open_event(starts_at=starts, ends_at=ends)
         text = (await house.public.get(f"/e/{event}?lang=en")).text.replace("\u00a0", " ")
@@ -27,7 +27,7 @@ async def test_the_time_stands_in_two_lines(starts, ends, date, hours):
 
 
 @pytest.mark.parametrize(
-    ("venue", "place", "found"),
+    ("venue", "place", "map_query"),
     [
         (
             "Town Hall, Main Street 1, Bern",
@@ -38,18 +38,18 @@ async def test_the_time_stands_in_two_lines(starts, ends, date, hours):
         ("Online, we send you the link", "Online we send you the link", ""),
     ],
 )
-async def test_a_map_shows_the_place(venue, place, found):
-    """Unless people stay at home; then the time zone matters."""
+async def test_physical_venue_has_a_map_link_and_online_event_a_time_zone(venue, place, map_query):
     async with a_house() as house:
         event = await house.open_event(venue=venue)
         text = (await house.public.get(f"/e/{event}?lang=en")).text
         assert place in words(text)
-        assert re.findall(r'maps/search/\?api=1&amp;query=([^"]+)', text) == ([found] if found else [])
-        assert ("Berlin time (UTC+2)" in words(text)) is not bool(found)
+        assert re.findall(r'maps/search/\?api=1&amp;query=([^"]+)', text) == (
+            [map_query] if map_query else []
+        )
+        assert ("Berlin time (UTC+2)" in words(text)) is not bool(map_query)
 
 
-async def test_visitors_add_an_event_to_their_calendar():
-    """With its description as plain text, and without a registration. A draft has no entry."""
+async def test_published_event_has_a_calendar_file_with_a_plain_text_description():
     async with a_house() as house:
         event = await house.open_event(description="**Bring** a [map](https://example.org/map)")
         entry = await house.public.get(f"/e/{event}/calendar.ics")

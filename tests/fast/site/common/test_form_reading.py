@@ -13,8 +13,7 @@ PIECES = [b"a", b"2", b"=", b"&", b";", b"+", b"%", b"%2B", b"%26", b"%3d", b"%C
 
 
 @given(st.lists(st.sampled_from(PIECES), max_size=12).map(b"".join))
-def test_a_form_has_the_same_fields_or_is_refused_too(raw):
-    """Also with empty, repeated and wrongly encoded fields."""
+def test_read_form_agrees_with_parse_qsl(raw):
     try:
         expected = dict(parse_qsl(raw.decode("ascii"), keep_blank_values=True, errors="strict"))
     except ValueError:

@@ -1,4 +1,4 @@
-"""Pages that are the same for everybody, and what proxies may do with them."""
+"""Caching of public pages in the server and in proxies."""
 
 from __future__ import annotations
 
@@ -29,7 +29,7 @@ def _request(path):
 async def test_a_page_is_rendered_once_for_each_change(monkeypatch):
     """Tracking, cookies, forged hosts and other spellings of the languages change nothing."""
     rendered, render = [], Pages.page
-    monkeypatch.setattr(Pages, "page", lambda *args, **more: rendered.append(1) or render(*args, **more))
+    monkeypatch.setattr(Pages, "page", lambda *args, **kwargs: rendered.append(1) or render(*args, **kwargs))
     async with a_house() as house:
         event = await house.open_event()
         wall_clock.freeze()
@@ -38,18 +38,17 @@ async def test_a_page_is_rendered_once_for_each_change(monkeypatch):
             f"/e/{event}?utm_source=a", headers=forged | {"accept-language": "de-DE,de;q=0.9,en;q=0.8"}
         )
         assert "evil" not in first.text and "utm_" not in first.text
-        known = {"accept-language": "de-DE,en;q=0.5", "if-none-match": first.headers["etag"]}
-        again = await house.public.get(f"/e/{event}?fbclid=b", headers=known)
+        conditional_headers = {"accept-language": "de-DE,en;q=0.5", "if-none-match": first.headers["etag"]}
+        again = await house.public.get(f"/e/{event}?fbclid=b", headers=conditional_headers)
         assert (again.status_code, again.content, len(rendered)) == (304, b"", 1)
         await house.organizer.patch(f"/v1/events/{event}", json={"title": "Gala"})
-        assert "Gala" in (await house.public.get(f"/e/{event}", headers=known)).text
+        assert "Gala" in (await house.public.get(f"/e/{event}", headers=conditional_headers)).text
 
 
 @pytest.mark.parametrize("query", ["", "?step=details&js=1&n.std=2"])
-async def test_an_order_renders_pages_again_only_if_they_count_the_seats(query, monkeypatch):
-    """From then on, they follow each order."""
+async def test_order_invalidates_a_page_only_once_it_shows_remaining_seats(query, monkeypatch):
     rendered, render = [], Pages.page
-    monkeypatch.setattr(Pages, "page", lambda *args, **more: rendered.append(1) or render(*args, **more))
+    monkeypatch.setattr(Pages, "page", lambda *args, **kwargs: rendered.append(1) or render(*args, **kwargs))
     async with a_house() as house:
         event = await house.open_event(pools=[{"key": "main", "capacity": limits.FEW_TICKETS_LEFT + 3}])
         wall_clock.freeze()
@@ -64,7 +63,7 @@ async def test_an_order_renders_pages_again_only_if_they_count_the_seats(query, 
 
 @pytest.mark.parametrize("edge", ["opens_at", "closes_at"])
 async def test_no_page_is_kept_past_the_opening_or_closing_of_a_sale(edge):
-    """Neither here nor by a proxy, which rounds up by a second."""
+    """The proxy's cache lifetime allows one second for rounding."""
     async with a_house() as house:
         at_s = house.clock.now_ms() // 1000 + 3600
         event = await house.open_event(windows=[{edge: f"{datetime.fromtimestamp(at_s, UTC):%FT%TZ}"}])
@@ -77,13 +76,13 @@ async def test_no_page_is_kept_past_the_opening_or_closing_of_a_sale(edge):
             assert pages[2].text != pages[3].text
 
 
-async def test_a_form_without_a_key_orders_nothing():
-    """The cached form has none. Sent without its script, it comes back with one, and then orders once."""
+async def test_cached_form_without_an_idempotency_key_needs_a_second_submit():
+    """JavaScript normally adds the key. Otherwise the server returns the form with one."""
     async with a_house() as house:
         event = await house.open_event(**MEETUP)
-        sent = ADA | Outline((await house.public.get(f"/e/{event}")).text).hidden
-        assert sent["key"] == ""
-        page = await house.public.post(f"/e/{event}", data=sent)
+        form = ADA | Outline((await house.public.get(f"/e/{event}")).text).hidden
+        assert form["key"] == ""
+        page = await house.public.post(f"/e/{event}", data=form)
         assert texts("en", "pages")["check_order"] in page.text
         assert page.headers["cache-control"].startswith("private")
         assert await registrations(house, event) == []
@@ -94,14 +93,12 @@ async def test_a_form_without_a_key_orders_nothing():
 
 @pytest.mark.parametrize("query", ["code=x", "new_code=x", "replaces=x", "step=details", "js=1&code=x"])
 async def test_personal_pages_are_private(query):
-    """Also if what they were given is wrong."""
     async with a_house() as house:
         page = await house.public.get(f"/e/{await house.open_event()}?{query}")
         assert page.headers["cache-control"] == "private, no-cache"
 
 
-async def test_the_cache_is_bounded_and_a_crowd_renders_once():
-    """The page that is in demand stays."""
+async def test_cache_is_bounded_keeps_popular_pages_and_coalesces_renders():
     cache, rendered = PageCache(SystemClock(), "http://house", max_bytes=100_000), []
 
     async def get(path):
@@ -131,13 +128,11 @@ async def test_the_cache_is_bounded_and_a_crowd_renders_once():
         (b"brotli, ;q=x", b""),
     ],
 )
-def test_the_coding_is_negotiated(accepted, coding):
-    """By the client's weights, and else the smallest."""
+def test_content_encoding_follows_client_weights_then_best_compression(accepted, coding):
     assert best_coding(accepted) == coding
 
 
-async def test_a_page_that_is_turned_away_waits_and_reloads():
-    """Its files are never turned away."""
+async def test_rate_limited_page_reloads_itself_and_assets_are_exempt():
     async with a_house(quick(rate_per_address_per_s=0.1, rate_burst_per_address=1)) as house:
         await house.public.get("/")
         page = await house.public.get("/")
@@ -147,18 +142,17 @@ async def test_a_page_that_is_turned_away_waits_and_reloads():
         assert (style.headers["content-encoding"], style.headers["vary"]) == ("gzip", "Accept-Encoding")
 
 
-async def test_a_crowd_reads_the_list_of_events_once(monkeypatch):
-    """Also those who come while it is being read."""
+async def test_concurrent_requests_read_the_event_list_once(monkeypatch):
     async with a_house() as house:
         await house.open_event()
         queries, reads = house.service.base.ports.queries, []
         read = queries.event_ids
 
-        async def slowly(organizer):
+        async def slow_event_ids(organizer):
             reads.append(organizer)
             await asyncio.sleep(0.01)
             return await read(organizer)
 
-        monkeypatch.setattr(queries, "event_ids", slowly)
+        monkeypatch.setattr(queries, "event_ids", slow_event_ids)
         pages = await asyncio.gather(*(house.public.get("/e/acme") for _ in range(10)))
         assert ({page.status_code for page in pages}, reads) == ({200}, ["acme"])

@@ -1,4 +1,4 @@
-"""The way from the tickets through the details to the payment, without JavaScript."""
+"""The checkout steps (tickets, details, payment) without JavaScript."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ MEETUP = {"categories": [{"key": "free", "title": "Admission"}]}
 
 
 async def test_the_event_page_is_the_same_for_everybody():
-    """It has no key, no personal field and no cookie, so that a proxy may keep it."""
+    """The page has no idempotency key, personal field or cookie, so a proxy may cache it."""
     async with a_house() as house:
         event = await house.open_event()
         first, second = [await house.public.get(f"/e/{event}") for _ in range(2)]
@@ -23,8 +23,7 @@ async def test_the_event_page_is_the_same_for_everybody():
         assert Outline(first.text).values == {"n.std": "0", "n.vip": "0", "lang": "en"}
 
 
-async def test_the_details_need_no_ledger_and_no_decider(monkeypatch):
-    """Also with a code, and for updating the summary."""
+async def test_details_step_needs_neither_ledger_nor_processor(monkeypatch):
     monkeypatch.setattr(limits, "CHECKOUT_VIEW_FRESH_S", 600.0)
     async with a_house() as house:
         code = {"code": "HALF", "discount": {"percent": 50}}
@@ -39,21 +38,20 @@ async def test_the_details_need_no_ledger_and_no_decider(monkeypatch):
         assert total(page) == total(again.text) == "€25.00"
 
 
-async def test_extras_from_the_ticket_card_go_to_tickets_that_they_fit():
-    """Each gets at most one of a group, and the order has them."""
+async def test_chosen_addons_are_assigned_to_compatible_tickets():
     async with a_house() as house:
         event = await house.open_event(**CONFERENCE)
         page = await details(house, event, "n.conf=2&n.day=1&n.rust=1&n.go=1&n.eat=1")
-        sent = Outline(page).values | ADA
-        assert [sent[name] for name in ("s0.g.slot", "s1.g.slot", "s0.a.eat")] == ["rust", "go", "eat"]
+        form = Outline(page).values | ADA
+        assert [form[name] for name in ("s0.g.slot", "s1.g.slot", "s0.a.eat")] == ["rust", "go", "eat"]
         assert total(page) == "€225.00"
-        assert (await house.public.post(f"/e/{event}", data=sent)).status_code == 303
+        assert (await house.public.post(f"/e/{event}", data=form)).status_code == 303
         (order,) = await registrations(house, event)
         assert len(order["seats"]) == 6
 
 
 @pytest.mark.parametrize(
-    ("query", "said"),
+    ("query", "message"),
     [
         ("n.conf=0&n.day=0", "Please choose a ticket."),
         ("n.conf=3&n.day=2", "at most 4 tickets"),
@@ -61,15 +59,13 @@ async def test_extras_from_the_ticket_card_go_to_tickets_that_they_fit():
         ("n.conf=1&n.go=1&n.rust=1", "These extras are alternatives."),
     ],
 )
-async def test_an_impossible_choice_stays_at_the_tickets(query, said):
-    """Nothing is dropped without a word."""
+async def test_invalid_selection_returns_to_the_ticket_step_with_a_message(query, message):
     async with a_house() as house:
         page = await details(house, await house.open_event(**CONFERENCE, seats_per_registration=4), query)
-        assert said in page and "n.conf" in Outline(page).fields
+        assert message in page and "n.conf" in Outline(page).fields
 
 
-async def test_going_back_to_the_tickets_loses_nothing():
-    """Not with a wrong code, a right one or another language either."""
+async def test_form_values_survive_going_back_entering_codes_and_switching_language():
     size = {"key": "size", "label": "Size?", "scope": "seat"}
     code = {"code": "HALF", "categories": ["conf"], "discount": {"percent": 50}}
     async with a_house() as house:
@@ -77,8 +73,10 @@ async def test_going_back_to_the_tickets_loses_nothing():
             **CONFERENCE, form={"version": 1, "questions": [size]}, access_codes=[code]
         )
 
-        async def press(fields, language="en", **more):
-            return Outline((await house.public.post(f"/e/{event}?lang={language}", data=fields | more)).text)
+        async def press(fields, language="en", **overrides):
+            return Outline(
+                (await house.public.post(f"/e/{event}?lang={language}", data=fields | overrides)).text
+            )
 
         form = Outline(await details(house, event, "n.conf=2&n.eat=1")).values
         typed = ADA | {"s1.q.size": "L", "s1.a.eat": "eat", "key": form["key"]}
@@ -93,19 +91,17 @@ async def test_going_back_to_the_tickets_loses_nothing():
         assert "s0.a.eat" not in form and await registrations(house, event) == []
 
 
-async def test_nobody_pays_more_than_the_details_showed():
-    """Without a script, an extra that is ticked there shows its total first."""
+async def test_addon_ticked_in_the_details_shows_the_new_total_before_ordering():
     async with a_house() as house:
         event = await house.open_event(**CONFERENCE)
-        sent = Outline(await details(house, event, "n.conf=2&n.eat=1")).values | ADA | {"s1.a.eat": "eat"}
-        asked = await house.public.post(f"/e/{event}", data=sent)
-        assert (asked.status_code, total(asked.text)) == (409, "€250.00")
+        form = Outline(await details(house, event, "n.conf=2&n.eat=1")).values | ADA | {"s1.a.eat": "eat"}
+        review = await house.public.post(f"/e/{event}", data=form)
+        assert (review.status_code, total(review.text)) == (409, "€250.00")
         assert await registrations(house, event) == []
-        assert (await house.public.post(f"/e/{event}", data=Outline(asked.text).values)).status_code == 303
+        assert (await house.public.post(f"/e/{event}", data=Outline(review.text).values)).status_code == 303
 
 
-async def test_a_free_event_is_name_address_and_one_button():
-    """Friends can come along, with the form and with the page's script."""
+async def test_free_event_has_a_one_step_form_with_and_without_javascript():
     async with a_house() as house:
         event = await house.open_event(**MEETUP)
         page = await shown(house, f"/e/{event}")
@@ -113,38 +109,36 @@ async def test_a_free_event_is_name_address_and_one_button():
             ["name", "email", "n.free"],
             "Register for free",
         )
-        sent = Outline(page).values | ADA | {"n.free": "2", "key": strong_key()}
+        form = Outline(page).values | ADA | {"n.free": "2", "key": strong_key()}
         by_script = await house.public.post(
             f"/line/{event}?gets=seat&total=0",
-            data=sent | {"language": "en", "locale": "en"},
-            headers={"idempotency-key": sent["key"]},
+            data=form | {"language": "en", "locale": "en"},
+            headers={"idempotency-key": form["key"]},
         )
-        by_form = await house.public.post(f"/e/{event}", data=sent)
+        by_form = await house.public.post(f"/e/{event}", data=form)
         assert by_form.headers["location"].startswith(f"/r/{by_script.json()['link']}?")
         (order,) = await registrations(house, event)
         assert len(order["seats"]) == 2
 
 
-async def test_an_order_leads_straight_to_its_payment():
-    """To the same one each time. Other ways to pay and the waitlist lead to the order."""
+async def test_only_an_order_payable_online_redirects_to_the_payment():
     async with a_house() as house:
         await house.organizer.put("/v1/payment-account", json={"provider": "practice"})
         event = await house.open_event(payment={"online": {}, "at_door": True})
-        sent = Outline(await details(house, event)).values | ADA
-        location = (await house.public.post(f"/e/{event}", data=sent)).headers["location"]
+        form = Outline(await details(house, event)).values | ADA
+        location = (await house.public.post(f"/e/{event}", data=form)).headers["location"]
         direct = [await house.public.get(location.removesuffix("&form=1")) for _ in range(2)]
-        (provider,) = {answer.headers["location"] for answer in direct}
+        (provider,) = {response.headers["location"] for response in direct}
         assert "/practice-payments/" in provider and cookie_name(event) in direct[0].cookies
         assert f'content="0;url={provider}"' in await shown(house, location)
         house.public.cookies.clear()
-        at_door = sent | {"key": strong_key(), "email": "bob@example.org", "payment": "at_door"}
+        at_door = form | {"key": strong_key(), "email": "bob@example.org", "payment": "at_door"}
         assert (await house.public.post(f"/e/{event}", data=at_door)).headers["location"].endswith("register")
         waiting = (await house.register(event, person("Eve", 2))).json()["link"]
         assert (await house.public.get(f"/r/{waiting}/checkout")).headers["location"].endswith("register")
 
 
-async def test_the_line_leads_to_the_payment_too():
-    """Also the page for visitors without a script."""
+async def test_waiting_page_redirects_to_the_payment_once_decided():
     async with a_house() as house:
         await house.organizer.put("/v1/payment-account", json={"provider": "practice"})
         event = await house.open_event(payment={"online": {}})
@@ -158,7 +152,7 @@ async def test_the_line_leads_to_the_payment_too():
 
 
 async def test_only_a_ticket_without_an_alternative_is_preselected():
-    """That is the only ticket of the event, or of an access code."""
+    """A ticket type is preselected if it is the only one for the event or the access code."""
     code = {"code": "HALF", "categories": ["vip"], "discount": {"percent": 50}}
     async with a_house() as house:
         event = await house.open_event(access_codes=[code])

@@ -1,4 +1,4 @@
-"""Tickets whose price people choose: on the page, through the API, and for events that do not have them."""
+"""Pay-what-you-like ticket types, which have a suggested and a minimum price."""
 
 from __future__ import annotations
 
@@ -18,8 +18,7 @@ EVENING = {
 }
 
 
-async def test_the_page_says_how_people_choose():
-    """At least how much, and what is usual, which is filled in."""
+async def test_page_shows_the_minimum_and_prefills_the_suggested_price():
     async with a_house() as house:
         event = await house.open_event(**EVENING)
         page = await shown(house, f"/e/{event}")
@@ -39,60 +38,58 @@ async def test_the_page_says_how_people_choose():
     ("typed", "code", "paid"),
     [("12.5", "", 1250), ("12,50", "", 1250), ("€ 12,-", "", 1200), ("", "", 2500), ("40", "half", 2000)],
 )
-async def test_people_pay_what_they_typed(typed, code, paid):
-    """Or the usual price. A code lowers it, and the page had the same total."""
+async def test_entered_or_suggested_price_is_charged_less_any_discount(typed, code, paid):
     async with a_house() as house:
         event = await house.open_event(**EVENING)
         fields = {"s0.price.conf": typed, "code": code}
         assert total((await submitted(house, event, redraw="total", **fields)).text) == f"€{paid / 100:.2f}"
         assert (await submitted(house, event, **fields)).status_code == 303
-        (made,) = await registrations(house, event)
-        assert [seat["price"]["amount_minor"] for seat in made["seats"]] == [paid]
+        (order,) = await registrations(house, event)
+        assert [seat["price"]["amount_minor"] for seat in order["seats"]] == [paid]
 
 
-async def test_other_prices_are_explained_and_nothing_is_lost():
-    """What is no amount stands beside its field; too little is refused."""
+async def test_invalid_or_too_low_price_shows_a_field_error_and_keeps_the_input():
     async with a_house() as house:
         event = await house.open_event(**EVENING)
-        answer = await submitted(house, event, **{"s0.price.conf": "much"})
-        assert answer.status_code == 422
-        assert 'id="s0.price.conf-error">This is not an amount: write it like 12.50' in answer.text
-        answer = await submitted(house, event, **{"s0.price.conf": "12.500"})
-        assert (answer.status_code, "can mean two amounts" in answer.text) == (422, True)
-        answer = await submitted(house, event, **{"s0.price.conf": "-12"})
-        assert answer.status_code == 422
-        answer = await submitted(house, event, **{"s0.price.conf": "9"})
-        assert (answer.status_code, 'conf-error">Please enter at least €10.' in answer.text) == (422, True)
-        assert 'value="9"' in answer.text
+        response = await submitted(house, event, **{"s0.price.conf": "much"})
+        assert response.status_code == 422
+        assert 'id="s0.price.conf-error">This is not an amount: write it like 12.50' in response.text
+        response = await submitted(house, event, **{"s0.price.conf": "12.500"})
+        assert (response.status_code, "can mean two amounts" in response.text) == (422, True)
+        response = await submitted(house, event, **{"s0.price.conf": "-12"})
+        assert response.status_code == 422
+        response = await submitted(house, event, **{"s0.price.conf": "9"})
+        assert (response.status_code, 'conf-error">Please enter at least €10.' in response.text) == (
+            422,
+            True,
+        )
+        assert 'value="9"' in response.text
 
 
 @pytest.mark.parametrize("typed", ["4", "abc", "-7", "1.250"])
-async def test_a_price_that_is_not_possible_has_no_total(typed):
-    """Its field is marked while typing."""
+async def test_invalid_price_shows_no_total(typed):
     async with a_house() as house:
         event = await house.open_event(**EVENING)
         page = (await submitted(house, event, redraw="total", **{"s0.price.conf": typed})).text
         assert 'id="s0.price.conf-error"' in page and total(page) == "–"
 
 
-async def test_programs_that_do_not_know_it_pay_the_usual_price():
-    """Only `price_minor` of a seat changes that. The price stays when the minimum rises."""
+async def test_api_charges_the_suggested_price_unless_one_is_given():
     async with a_house() as house:
         event = await house.open_event(**EVENING)
         usual = (await house.register(event, person(category="conf"))).json()["registration"]
         assert usual["payment"]["total_minor"] == 2500
         seats = [{"category": "conf", "price_minor": 7000}, {"category": "fix"}]
-        own = (await house.register(event, person("Eve") | {"seats": seats})).json()["registration"]
-        assert [seat["price"]["amount_minor"] for seat in own["seats"]] == [7000, 9000]
+        custom = (await house.register(event, person("Eve") | {"seats": seats})).json()["registration"]
+        assert [seat["price"]["amount_minor"] for seat in custom["seats"]] == [7000, 9000]
         await house.organizer.patch(
             f"/v1/events/{event}", json={"categories": [CHOSEN | {"minimum_minor": 2000}, FIXED]}
         )
-        read = (await house.organizer.get(f"/v1/registrations/{own['id']}")).json()["registration"]
+        read = (await house.organizer.get(f"/v1/registrations/{custom['id']}")).json()["registration"]
         assert read["payment"]["total_minor"] == 16000
 
 
-async def test_older_processes_are_waited_for():
-    """While one runs, an event cannot have such a ticket yet."""
+async def test_chosen_prices_are_refused_until_the_rules_are_upgraded():
     async with a_house(rules_version=6) as house:
-        answer = await house.organizer.post("/v1/events", json=EVENT | {"slug": "new"} | EVENING)
-        assert answer.json()["type"].endswith("upgrade_in_progress")
+        response = await house.organizer.post("/v1/events", json=EVENT | {"slug": "new"} | EVENING)
+        assert response.json()["type"].endswith("upgrade_in_progress")

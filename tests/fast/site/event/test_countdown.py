@@ -1,4 +1,4 @@
-"""What the page before a sale tells its script, and visitors without one."""
+"""The countdown on an event's page before sales open, with and without JavaScript."""
 
 from __future__ import annotations
 
@@ -25,14 +25,14 @@ async def test_the_time_is_exact_and_never_cached():
     """Whole seconds would put some visitors a second behind others."""
     async with a_house() as house:
         wall_clock.freeze()
-        answer = await house.public.get("/time")
-        assert answer.json() == {"now_ms": house.clock.now_ms()}
-        assert answer.headers["cache-control"] == "no-store"
+        response = await house.public.get("/time")
+        assert response.json() == {"now_ms": house.clock.now_ms()}
+        assert response.headers["cache-control"] == "no-store"
 
 
 @pytest.mark.parametrize("left_s", [3600, 20, 5])
 async def test_a_page_without_tickets_reloads_in_time_without_javascript(left_s):
-    """Even if it has been in both caches as long as it can."""
+    """The reload delay allows for the maximum age in the server and proxy caches."""
     async with a_house() as house:
         event = await house.open_event(categories=[{"key": "std", "opens_at": after(house, left_s)}])
         wall_clock.freeze()
@@ -41,8 +41,7 @@ async def test_a_page_without_tickets_reloads_in_time_without_javascript(left_s)
         assert 1 <= refresh_s(page) <= max(1, left_s - limits.EVENT_PAGE_FRESH_S - limits.PAGE_SHARED_S)
 
 
-async def test_a_form_that_can_be_prepared_is_not_loaded_again():
-    """Neither by its script nor without one. Once the sale is open, the countdown is not loaded at all."""
+async def test_page_with_a_fillable_form_counts_down_without_reloading():
     async with a_house() as house:
         event = await house.open_event(windows=[{"opens_at": after(house, 3600)}])
         page = (await house.public.get(f"/e/{event}")).text
@@ -51,8 +50,7 @@ async def test_a_form_that_can_be_prepared_is_not_loaded_again():
 
 
 @pytest.mark.parametrize(("left_s", "counts"), [(3600, True), (30 * 86_400, False)])
-async def test_a_later_ticket_has_a_countdown_on_its_last_day(left_s, counts):
-    """Such as the general sale after a presale."""
+async def test_ticket_type_on_sale_later_has_a_countdown_only_on_the_last_day(left_s, counts):
     async with a_house() as house:
         later = {"key": "general", "title": "General", "opens_at": after(house, left_s)}
         event = await house.open_event(categories=[{"key": "std"}, later])

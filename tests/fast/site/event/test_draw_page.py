@@ -1,4 +1,7 @@
-"""The pages about a draw, as the server sends them."""
+"""The pages for verifying a draw (a ticket lottery).
+
+A draw combines a secret, committed to in advance, with a random value from the public drand beacon.
+"""
 
 import re
 
@@ -8,8 +11,7 @@ from veltrix.site.common.draw_paths import draw_page_path
 from veltrix.texts import STANDARD_LANGUAGES
 
 
-async def test_the_public_page_follows_the_draw():
-    """Five sentences and the commitment first, then the list, then the secret and the round at drand."""
+async def test_public_page_reveals_commitment_then_entries_then_secret_and_round():
     async with a_house() as house:
         draw = await open_draw(house)
         ada = await draw.enter()
@@ -31,29 +33,27 @@ async def test_the_public_page_follows_the_draw():
     assert [page.headers["content-language"] for page in others] == list(STANDARD_LANGUAGES)
 
 
-async def test_an_entrys_page_has_its_id_and_place():
-    """It is private. Who came late is told why there is nothing of theirs to check."""
+async def test_entry_page_shows_id_and_place_unless_the_entry_was_late():
     async with a_house() as house:
         draw = await open_draw(house)
         ada = await draw.enter()
         await draw.close()
         late = await draw.request("Late")
         await draw.finish()
-        own, other = [await house.public.get(f"/r/{entry['link']}/draw") for entry in (ada, late)]
-    assert own.headers["cache-control"] == "no-store"
-    assert f'data-entry="{ada["registration"]["entry"]["id"]}"' in own.text
-    assert 'data-place="1"' in own.text
-    assert 'data-entry=""' in other.text
-    assert ["isn’t on the list" in page.text for page in (own, other)] == [False, True]
+        entry_page, late_page = [await house.public.get(f"/r/{entry['link']}/draw") for entry in (ada, late)]
+    assert entry_page.headers["cache-control"] == "no-store"
+    assert f'data-entry="{ada["registration"]["entry"]["id"]}"' in entry_page.text
+    assert 'data-place="1"' in entry_page.text
+    assert 'data-entry=""' in late_page.text
+    assert ["isn’t on the list" in page.text for page in (entry_page, late_page)] == [False, True]
 
 
-async def test_weaknesses_are_said_without_a_script():
-    """No beacon, a late closing, and a beacon for tests, which is not linked as drand."""
+async def test_page_warns_of_no_beacon_late_closing_or_a_test_beacon():
     async with a_house(quick(beacon_public_key="a" * 192)) as house:
-        alone = await open_draw(house, beacon=False)
-        announced = (await house.public.get(draw_page_path(await alone.stored_event()))).text
-        alone.advance_clock(alone.closes_ms + 30_000)
-        late = (await house.public.get(draw_page_path(await alone.finish()))).text
+        without_beacon = await open_draw(house, beacon=False)
+        announced = (await house.public.get(draw_page_path(await without_beacon.stored_event()))).text
+        without_beacon.advance_clock(without_beacon.closes_ms + 30_000)
+        late = (await house.public.get(draw_page_path(await without_beacon.finish()))).text
         tested = (await house.public.get(draw_page_path(await (await open_draw(house)).finish()))).text
     assert "which is weaker" in announced
     assert "known the result in advance" in late
@@ -63,7 +63,6 @@ async def test_weaknesses_are_said_without_a_script():
 
 
 async def test_an_event_without_a_draw_has_no_such_pages():
-    """Neither the public one nor an order's."""
     async with a_house() as house:
         event = await house.open_event(slug="plain")
         link = (await house.register(event)).json()["link"]
@@ -71,8 +70,7 @@ async def test_an_event_without_a_draw_has_no_such_pages():
             assert (await house.public.get(path)).status_code == 404
 
 
-async def test_after_giving_up_nothing_describes_the_beacon_as_used():
-    """Not even a beacon for tests."""
+async def test_page_does_not_claim_to_use_an_abandoned_beacon():
     async with a_house(quick(beacon_public_key="a" * 192)) as house:
         draw = await open_draw(house)
         await draw.make_beacon_overdue()

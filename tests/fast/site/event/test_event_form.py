@@ -1,4 +1,4 @@
-"""The form on an event's page agrees with the rules, when shown and when submitted."""
+"""The registration form on an event's page: what it shows and how submissions are validated."""
 
 from __future__ import annotations
 
@@ -20,38 +20,35 @@ ADA = {"name": "Ada", "email": "ada@example.org", "s0.category": "std"}
 GERMAN = "?lang=de"
 
 
-async def filled_in(house: House, event: str, **more: str) -> dict[str, str]:
-    """The fields of the event's form, filled in by Ada."""
-    return await blank_form(house, event) | ADA | more
+async def filled_in(house: House, event: str, **overrides: str) -> dict[str, str]:
+    """Return the fields of the event's form, filled in by Ada."""
+    return await blank_form(house, event) | ADA | overrides
 
 
 async def registered(house: House, event: str) -> int:
-    """How many registrations the event has."""
     return len((await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"])
 
 
 @pytest.mark.parametrize("scope", ["registration", "seat"])
-async def test_a_required_box_must_be_ticked(scope):
-    """Whoever does not accept what must be accepted is not registered: neither by the form nor by the API."""
+async def test_required_checkbox_is_enforced_by_form_and_api(scope):
     async with a_house() as house:
         form = {"version": 1, "questions": [RULES | {"scope": scope}]}
         event = await house.open_event(form=form)
         field = "q.rules" if scope == "registration" else "s0.q.rules"
-        sent = await filled_in(house, event)
+        form_data = await filled_in(house, event)
         assert re.search(f'name="{field}"[^>]* required', await details(house, event))
-        page = await house.public.post(f"/e/{event}", data=sent)
+        page = await house.public.post(f"/e/{event}", data=form_data)
         assert page.status_code == 422
         assert f'id="{field}-error">Tick this box' in page.text
         for answer, status in ((False, 422), (True, 201)):
             body = person("Eve")
             (body if scope == "registration" else body["seats"][0])["answers"] = {"rules": answer}
             assert (await house.register(event, body)).status_code == status
-        ticked = await house.public.post(f"/e/{event}", data=sent | {field: "true"})
+        ticked = await house.public.post(f"/e/{event}", data=form_data | {field: "true"})
         assert ticked.status_code == 303
 
 
 async def test_a_box_that_is_not_required_may_stay_empty():
-    """A no to a free question is an answer like any other."""
     async with a_house() as house:
         event = await house.open_event(form={"version": 1, "questions": [RULES | {"required": False}]})
         assert (await house.register(event, person(answers={"rules": False}))).status_code == 201
@@ -59,7 +56,7 @@ async def test_a_box_that_is_not_required_may_stay_empty():
 
 
 @pytest.mark.parametrize(
-    ("change", "said"),
+    ("change", "message"),
     [
         ({"title": "Gala"}, "New title: Gala"),
         ({"starts_at": "2031-05-02T10:00", "ends_at": "2031-05-02T18:00"}, "New time: Friday 2 May 2031"),
@@ -72,51 +69,47 @@ async def test_a_box_that_is_not_required_may_stay_empty():
         ({"categories": [TICKET | {"title": "Standing"}]}, "new name: Standing"),
     ],
 )  # fmt: skip
-async def test_nobody_books_other_terms_than_they_saw(change, said):
-    """What changed meanwhile is said, what was typed is kept, and nothing is booked until the next try."""
+async def test_changed_event_terms_must_be_reviewed_before_ordering(change, message):
     async with a_house() as house:
         event = await house.open_event(categories=[TICKET])
-        sent = await filled_in(house, event)
+        form_data = await filled_in(house, event)
         changed = await house.organizer.patch(f"/v1/events/{event}", json=change)
         assert changed.status_code == 200, changed.text
-        page = await house.public.post(f"/e/{event}", data=sent)
+        page = await house.public.post(f"/e/{event}", data=form_data)
         assert page.status_code == 409
-        assert said in html.unescape(page.text).replace("\u00a0", " ")
+        assert message in html.unescape(page.text).replace("\u00a0", " ")
         assert 'value="ada@example.org"' in page.text
         assert await registered(house, event) == 0
-        again = await house.public.post(f"/e/{event}", data=sent | Outline(page.text).hidden)
+        again = await house.public.post(f"/e/{event}", data=form_data | Outline(page.text).hidden)
         assert again.status_code == 303
 
 
-async def test_changes_that_do_not_concern_somebody_do_not_stop_them():
-    """More seats, another language, or another ticket's price are no other terms."""
+async def test_irrelevant_event_changes_do_not_interrupt_an_order():
     async with a_house() as house:
         event = await house.open_event()
-        sent = await filled_in(house, event)
+        form_data = await filled_in(house, event)
         categories = [
             TICKET,
             {"key": "vip", "title": "VIP", "price": {"amount_minor": 1, "currency": "EUR"}},
         ]
         change = {"pools": [{"key": "main", "capacity": 9}], "categories": categories}
         assert (await house.organizer.patch(f"/v1/events/{event}", json=change)).status_code == 200
-        assert (await house.public.post(f"/e/{event}{GERMAN}", data=sent)).status_code == 303
+        assert (await house.public.post(f"/e/{event}{GERMAN}", data=form_data)).status_code == 303
 
 
-async def test_a_form_that_was_accepted_stays_accepted():
-    """Whoever sends the same form again gets the same registration, also after the price went up."""
+async def test_resubmitted_form_returns_the_same_registration_after_a_price_rise():
     async with a_house() as house:
         event = await house.open_event()
-        sent = await filled_in(house, event)
-        first = await house.public.post(f"/e/{event}", data=sent)
+        form_data = await filled_in(house, event)
+        first = await house.public.post(f"/e/{event}", data=form_data)
         categories = [{"key": "std", "price": {"amount_minor": 9900, "currency": "EUR"}}, {"key": "vip"}]
         await house.organizer.patch(f"/v1/events/{event}", json={"categories": categories})
-        again = await house.public.post(f"/e/{event}", data=sent)
+        again = await house.public.post(f"/e/{event}", data=form_data)
         assert again.headers["location"] == first.headers["location"]
         assert await registered(house, event) == 1
 
 
-async def test_the_api_can_insist_on_what_it_showed():
-    """With If-Match, a registration is for the event's version that the sender knows."""
+async def test_registration_with_a_stale_event_etag_returns_412():
     async with a_house() as house:
         event = await house.open_event()
         tag = (await house.public.get(f"/v1/events/{event}")).headers["etag"]
@@ -132,8 +125,7 @@ async def test_the_api_can_insist_on_what_it_showed():
 @pytest.mark.parametrize(
     ("allowed", "capacity", "offered"), [(25, 90, 25), (50, 90, 50), (25, 7, 7), (1, 90, 1)]
 )
-async def test_all_seats_that_are_allowed_are_offered(allowed, capacity, offered):
-    """The page offers as many seats as the organizer allows, and no more than there are."""
+async def test_ticket_count_is_limited_by_the_order_maximum_and_capacity(allowed, capacity, offered):
     async with a_house() as house:
         event = await house.open_event(
             pools=[{"key": "main", "capacity": capacity}], seats_per_registration=allowed, waitlist=None
@@ -144,8 +136,7 @@ async def test_all_seats_that_are_allowed_are_offered(allowed, capacity, offered
         assert (f'max="{offered}"' if offered > 1 else 'type="radio"') in field
 
 
-async def test_nothing_is_asked_about_friends_unless_it_must_be():
-    """Two tickets need a name and an address."""
+async def test_attendee_fields_appear_only_if_the_event_asks_for_them():
     async with a_house() as house:
         event = await house.open_event(pools=[{"key": "main", "capacity": 9}])
         assert Outline(await details(house, event, "n.std=2")).fields == ["name", "email"]
@@ -154,20 +145,19 @@ async def test_nothing_is_asked_about_friends_unless_it_must_be():
         assert Outline(optional).fields == ["name", "email", "s0.q.size", "s1.q.size"]
         event = await house.open_event(attendee_names=True, pools=[{"key": "main", "capacity": 9}])
         assert 'name="s1.attendee"' in await details(house, event, "n.std=2")
-        sent = await filled_in(house, event, **{"n.std": "2"})
-        unnamed = await house.public.post(f"/e/{event}", data=sent)
+        form_data = await filled_in(house, event, **{"n.std": "2"})
+        unnamed = await house.public.post(f"/e/{event}", data=form_data)
         assert "please add the details for the other tickets" in unnamed.text
-        sent |= Outline(unnamed.text).hidden
+        form_data |= Outline(unnamed.text).hidden
         assert (
             's1.attendee-error">Enter the attendee'
-            in (await house.public.post(f"/e/{event}", data=sent)).text
+            in (await house.public.post(f"/e/{event}", data=form_data)).text
         )
-        for more in ({"s1.later": "true"}, {"s1.attendee": "Byron", "key": "k" * 32}):
-            assert (await house.public.post(f"/e/{event}", data=sent | more)).status_code == 303
+        for overrides in ({"s1.later": "true"}, {"s1.attendee": "Byron", "key": "k" * 32}):
+            assert (await house.public.post(f"/e/{event}", data=form_data | overrides)).status_code == 303
 
 
-async def test_tickets_that_are_added_or_taken_away_leave_the_others_as_they_are():
-    """The form comes back with one ticket less or more, and with what was typed for the others."""
+async def test_changing_ticket_counts_keeps_the_answers_of_other_tickets():
     questions = [{"key": "size", "label": "Size?", "scope": "seat"}]
     async with a_house() as house:
         event = await house.open_event(
@@ -182,18 +172,17 @@ async def test_tickets_that_are_added_or_taken_away_leave_the_others_as_they_are
             (("1", "2"), ["std S", "vip M", "vip L"]),
             (("3", "1"), ["std S", "vip M", "std L", "std "]),
         ):
-            sent = typed | {"redraw": "total", "n.std": counts[0], "n.vip": counts[1]}
-            page = (await house.public.post(f"/e/{event}", data=sent)).text
+            form_data = typed | {"redraw": "total", "n.std": counts[0], "n.vip": counts[1]}
+            page = (await house.public.post(f"/e/{event}", data=form_data)).text
             categories = re.findall(r'name="s\d\.category" value="(\w*)"', page)
             sizes = re.findall(r'name="s\d\.q\.size"[^>]* value="(\w*)"', page)
-            assert [" ".join(each) for each in zip(categories, sizes, strict=True)] == expected
+            assert [" ".join(pair) for pair in zip(categories, sizes, strict=True)] == expected
         nothing = await filled_in(house, event, **{"n.std": "0", "n.vip": "0"})
         assert "Please choose a ticket." in (await house.public.post(f"/e/{event}", data=nothing)).text
         assert await registered(house, event) == 0
 
 
-async def test_answers_are_copied_to_a_friend():
-    """One button does it, also without JavaScript."""
+async def test_copy_button_copies_answers_to_another_ticket():
     questions = [{"key": "size", "label": "Size?", "scope": "seat", "required": True}]
     async with a_house() as house:
         event = await house.open_event(form={"version": 1, "questions": questions})
@@ -202,8 +191,7 @@ async def test_answers_are_copied_to_a_friend():
         assert re.search(r'name="s1\.q\.size"[^>]* value="Large"', page.text)
 
 
-async def test_nothing_that_costs_money_is_copied_to_a_friend():
-    """Free extras are; what the friend had chosen stays."""
+async def test_copy_button_copies_only_free_addons():
     priced = {"amount_minor": 2000, "currency": "EUR"}
     categories = [
         {"key": "std"},
@@ -220,29 +208,32 @@ async def test_nothing_that_costs_money_is_copied_to_a_friend():
         assert chosen == ["s0.a.dinner", "s0.a.tour", "s1.a.tour", "s1.a.rust"]
 
 
-async def test_more_seats_and_another_language_keep_what_was_typed():
-    """Both are buttons of the form, which comes back as it was; nothing is asked for by them."""
+async def test_changing_ticket_count_or_language_keeps_the_input_without_ordering():
     async with a_house() as house:
         event = await house.open_event(form={"version": 1, "questions": [{"key": "q", "label": "Q?"}]})
-        sent = await filled_in(house, event, **{"n.vip": "3", "q.q": "naïve 🎉", "s0.attendee": "بايرون"})
-        for path, button, says in (
+        form_data = await filled_in(
+            house, event, **{"n.vip": "3", "q.q": "naïve 🎉", "s0.attendee": "بايرون"}
+        )
+        for path, button, heading in (
             (f"/e/{event}?lang=en", "total", "Ticket 3 of 3 · VIP"),
             (f"/e/{event}{GERMAN}", "de", "Ticket 3 von 3 · VIP"),
         ):
-            page = await house.public.post(path, data=sent | {"redraw": button})
+            page = await house.public.post(path, data=form_data | {"redraw": button})
             assert page.status_code == 200
             assert re.findall(r'name="s\d.category" value="(\w+)"', page.text) == ["vip"] * 3
             assert 'value="naïve 🎉"' in page.text
             assert 'value="بايرون"' in page.text
-            assert Outline(page.text).hidden["key"] == sent["key"]
+            assert Outline(page.text).hidden["key"] == form_data["key"]
             assert 'role="alert"' not in page.text
-            assert says in page.text
+            assert heading in page.text
         assert await registered(house, event) == 0
 
 
-async def test_seats_that_were_never_shown_are_shown_first():
-    """Without a script the number may change right before the form is sent: where something has to be chosen
-    for the new seats, it is asked; where not, they are simply added."""
+async def test_tickets_added_at_submit_show_their_questions_first():
+    """Without JavaScript, the count can change without a redraw.
+
+    Tickets without questions are just ordered.
+    """
     async with a_house() as house:
         diet = {"key": "diet", "label": "Diet?", "scope": "seat", "required": True}
         event = await house.open_event(form={"version": 1, "questions": [diet]})
@@ -252,37 +243,37 @@ async def test_seats_that_were_never_shown_are_shown_first():
         assert "please add the details for the other tickets" in page.text
         assert page.text.count('class="card stack seat"') == 2
         simple = await house.open_event(categories=[{"key": "std"}])
-        done = await house.public.post(f"/e/{simple}", data=await filled_in(house, simple, **{"n.std": "2"}))
+        response = await house.public.post(
+            f"/e/{simple}", data=await filled_in(house, simple, **{"n.std": "2"})
+        )
         (row,) = (await house.organizer.get(f"/v1/events/{simple}/registrations")).json()["items"]
-        assert (done.status_code, len(row["seats"])) == (303, 2)
+        assert (response.status_code, len(row["seats"])) == (303, 2)
 
 
-async def test_a_form_sent_again_with_changes_says_so():
-    """After the back button, another name is not silently a second registration; sent once more, it is."""
+async def test_resubmitting_a_changed_form_warns_before_a_second_order():
     async with a_house() as house:
         event = await house.open_event()
-        sent = await filled_in(house, event)
-        assert (await house.public.post(f"/e/{event}", data=sent)).status_code == 303
-        page = await house.public.post(f"/e/{event}", data=sent | {"name": "Eve"})
+        form_data = await filled_in(house, event)
+        assert (await house.public.post(f"/e/{event}", data=form_data)).status_code == 303
+        page = await house.public.post(f"/e/{event}", data=form_data | {"name": "Eve"})
         assert page.status_code == 409
         assert "You have already ordered with this form" in page.text
         assert await registered(house, event) == 1
-        again = sent | {"name": "Eve"} | Outline(page.text).hidden
+        again = form_data | {"name": "Eve"} | Outline(page.text).hidden
         for _ in range(2):
             assert (await house.public.post(f"/e/{event}", data=again)).status_code == 303
         assert await registered(house, event) == 2
 
 
-async def test_a_refused_form_can_be_corrected_from_the_first_page():
-    """Who went back after a refusal has sent nothing that counts, and registers once with what is right."""
+async def test_refused_form_can_be_corrected_and_resubmitted_with_the_same_key():
     async with a_house() as house:
         event = await house.open_event(one_per_email=True)
         await house.register(event, person("Ada"))
-        sent = await filled_in(house, event)
-        assert (await house.public.post(f"/e/{event}", data=sent)).status_code == 409
-        right = sent | {"email": "eve@example.org"}
-        answers = [await house.public.post(f"/e/{event}", data=right) for _ in range(2)]
-        assert [answer.status_code for answer in answers] == [303, 303]
+        form_data = await filled_in(house, event)
+        assert (await house.public.post(f"/e/{event}", data=form_data)).status_code == 409
+        corrected = form_data | {"email": "eve@example.org"}
+        responses = [await house.public.post(f"/e/{event}", data=corrected) for _ in range(2)]
+        assert [answer.status_code for answer in responses] == [303, 303]
         assert await registered(house, event) == 2
 
 
@@ -290,35 +281,33 @@ ONE: dict[str, Any] = {"pools": [{"key": "main", "capacity": 1}]}
 
 
 @pytest.mark.parametrize(
-    ("changes", "said", "button"),
+    ("changes", "message", "button"),
     [
         ({"waitlist": None}, "<b>Sold out.</b>", None),
         ({"waitlist": {"size": 5}}, "Join the waitlist</button>", "Join the waitlist"),
         ({"waitlist": {"size": 1}}, "Sold out, and the waitlist is full.", None),
     ],
 )
-async def test_a_page_says_what_is_left_before_anybody_types(changes, said, button):
-    """Sold out without a way to wait, there is no form; with one, the form says that it is the waitlist's."""
+async def test_sold_out_page_offers_a_form_only_if_the_waitlist_has_room(changes, message, button):
     async with a_house() as house:
         event = await house.open_event(**ONE, **changes)
         for name in ("Eve", "Bob"):
             await house.register(event, person(name))
         page = (await house.public.get(f"/e/{event}")).text
-        assert said in page
+        assert message in page
         assert order_button(await details(house, event)) == (button or "")
 
 
-async def test_large_numbers_are_written_as_people_write_them():
-    """The embedded list of free seats has them in the reader's language. The event's page names only few."""
+async def test_embedded_seat_count_uses_localized_number_format():
+    """The event's own page shows the count only when few seats are left."""
     async with a_house() as house:
         event = await house.open_event(pools=[{"key": "main", "capacity": 3206}])
-        for language, said in (("en", "3,206 left"), ("de", "noch 3.206 frei")) * 2:
-            assert said in (await house.public.get(f"/embed/{event}/seats?lang={language}")).text
+        for language, expected in (("en", "3,206 left"), ("de", "noch 3.206 frei")) * 2:
+            assert expected in (await house.public.get(f"/embed/{event}/seats?lang={language}")).text
         assert notes((await house.public.get(f"/e/{event}")).text) == ["", ""]
 
 
-async def test_only_the_full_ticket_waits():
-    """Where one workshop is full, its ticket says so in the list and in the choice; the others are free."""
+async def test_only_the_full_ticket_type_shows_the_waitlist():
     async with a_house() as house:
         event = await house.open_event(
             pools=[{"key": "hall", "capacity": 9}, {"key": "w1", "capacity": 1}],
@@ -333,8 +322,7 @@ async def test_only_the_full_ticket_waits():
         assert order_button(await details(house, event, "n.std=1&n.vip=1")) == "Join the waitlist"
 
 
-async def test_tickets_say_when_they_are_sold():
-    """A ticket that is not yet on sale has the date and cannot be chosen. One that is over is left out."""
+async def test_future_ticket_type_shows_its_sale_date_and_an_expired_one_is_hidden():
     async with a_house() as house:
         event = await house.open_event(
             categories=[
@@ -348,37 +336,34 @@ async def test_tickets_say_when_they_are_sold():
         assert Outline(page).values == {"n.std": "1", "lang": "en"}
 
 
-async def test_an_access_code_can_be_in_the_link():
-    """Organizers send links with the code; it stands in the form, and stays there."""
+async def test_access_code_in_the_url_prefills_the_form():
     async with a_house() as house:
         event = await house.open_event(access_codes=[{"code": "FRIENDS"}])
         page = await house.public.get(f"/e/{event}?code=FRIENDS&utm_source=mail")
         assert re.search(r'name="code"[^>]* value="FRIENDS"', page.text)
 
 
-async def test_what_was_done_is_said_only_while_it_is_so():
-    """The address after a button may be opened again later, or be made up."""
+async def test_success_toast_is_hidden_if_the_query_does_not_match_the_state():
     async with a_house() as house:
-        made = (await house.register(await house.open_event(), person("Ada", 2))).json()
+        created = (await house.register(await house.open_event(), person("Ada", 2))).json()
         for query in ("done=cancel", "done=cancel&seat=1", "done=cancel&seat=99", "done=x"):
-            page = await house.public.get(f"/r/{made['link']}?{query}")
+            page = await house.public.get(f"/r/{created['link']}?{query}")
             assert 'class="toast"' not in page.text, query
 
 
-def contrast(one: str, other: str) -> float:
-    """The contrast of two colours (WCAG 2.2)."""
+def contrast(first: str, second: str) -> float:
+    """Return the contrast of two colours (WCAG 2.2)."""
 
     def luminance(colour: str) -> float:
         parts = [int(colour[at : at + 2], 16) / 255 for at in (1, 3, 5)]
         linear = [part / 12.92 if part <= 0.04045 else ((part + 0.055) / 1.055) ** 2.4 for part in parts]
         return 0.2126 * linear[0] + 0.7152 * linear[1] + 0.0722 * linear[2]
 
-    dark, light = sorted((luminance(one), luminance(other)))
+    dark, light = sorted((luminance(first), luminance(second)))
     return (light + 0.05) / (dark + 0.05)
 
 
-async def test_all_text_can_be_read():
-    """Each pair of colours has a contrast of at least 4.5, by day and by night; no text is see-through."""
+async def test_text_colours_meet_wcag_contrast_in_light_and_dark_mode():
     async with a_house() as house:
         style = (await house.public.get("/assets/kit.css")).text
     faded = re.findall(r"([^{}]*)\{[^{}]*opacity: 0\.", style)
@@ -393,8 +378,7 @@ async def test_all_text_can_be_read():
         assert [pair for pair in pairs if contrast(colours[pair[0]], colours[pair[1]]) < 4.5] == []
 
 
-async def test_everybody_gets_a_page_of_their_own():
-    """Pages are rendered once for many visitors. Each has its own key, and the numbers of this moment."""
+async def test_shared_rendering_gives_each_visitor_a_fresh_key_and_current_counts():
     async with a_house() as house:
         opens = {"windows": [{"opens_at": "2030-03-01T09:00:00Z"}]}
         event, later = await house.open_event(), await house.open_event(**opens)
@@ -411,26 +395,23 @@ async def test_everybody_gets_a_page_of_their_own():
 
 
 @pytest.mark.parametrize("wanted", [1, 2])
-async def test_nobody_joins_the_waitlist_by_surprise(wanted):
-    """If a seat that it needs was taken while the form was open, it asks first; sent once more, it joins.
-    Nobody reads that all tickets are taken while one is left."""
+async def test_selling_out_during_checkout_asks_before_joining_the_waitlist(wanted):
     async with a_house() as house:
         event = await house.open_event(pools=[{"key": "main", "capacity": wanted}])
-        sent = await filled_in(house, event) | {"n.std": str(wanted)}
+        form_data = await filled_in(house, event) | {"n.std": str(wanted)}
         assert (await house.register(event, person("Eve"))).status_code == 201
-        page = await house.public.post(f"/e/{event}", data=sent)
+        page = await house.public.post(f"/e/{event}", data=form_data)
         assert page.status_code == 409
         assert "These tickets have just sold out." in page.text
         assert ">Join the waitlist</button>" in page.text
         assert await registered(house, event) == 1
-        again = await house.public.post(f"/e/{event}", data=sent | Outline(page.text).hidden)
+        again = await house.public.post(f"/e/{event}", data=form_data | Outline(page.text).hidden)
         assert again.status_code == 303
-        theirs = (await house.public.get(again.headers["location"])).text
-        assert "on the waitlist" in theirs and "All tickets are taken" not in theirs
+        order_page = (await house.public.get(again.headers["location"])).text
+        assert "on the waitlist" in order_page and "All tickets are taken" not in order_page
 
 
-async def test_who_joins_the_waitlist_is_not_told_to_pay_now():
-    """They pay once they have a ticket. Who buys reads what they order directly above the button."""
+async def test_checkout_asks_buyers_to_pay_but_not_those_joining_the_waitlist():
     async with a_house() as house:
         await house.organizer.put("/v1/payment-account", json={"provider": "practice"})
         event = await house.open_event(

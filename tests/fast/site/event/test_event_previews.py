@@ -1,10 +1,9 @@
-"""The page of an event before the public sees it."""
+"""Secret preview links to draft events."""
 
 from tests.support.house import EVENT, a_house
 
 
-async def test_a_link_shows_a_draft_until_it_opens():
-    """Nobody needs an account. The public address shows nothing yet, and afterwards the link leads there."""
+async def test_preview_link_shows_the_draft_and_redirects_once_it_is_open():
     async with a_house() as house:
         event = (await house.organizer.post("/v1/events", json=EVENT)).json()["id"]
         path = f"/v1/events/{event}/preview"
@@ -20,8 +19,7 @@ async def test_a_link_shows_a_draft_until_it_opens():
         assert (await house.organizer.get(path)).json()["url"].endswith(f"/e/{event}")
 
 
-async def test_a_link_to_a_draft_can_be_ended():
-    """A new one is another one. Nobody can guess it from the id of the event."""
+async def test_revoked_or_forged_preview_link_returns_404():
     async with a_house() as house:
         event = (await house.organizer.post("/v1/events", json=EVENT)).json()["id"]
         path = f"/v1/events/{event}/preview"

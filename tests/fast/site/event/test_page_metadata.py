@@ -1,4 +1,4 @@
-"""What search engines and messengers read of an event's page, and its picture."""
+"""JSON-LD, Open Graph metadata and preview images of event and series pages."""
 
 from __future__ import annotations
 
@@ -17,26 +17,23 @@ from veltrix.domain import limits
 
 
 def data_of(page: str) -> dict:
-    """The event as JSON-LD."""
-    (found,) = re.findall(r'<script type="application/ld\+json">(.*?)</script>', page)
-    return json.loads(found)
+    (script,) = re.findall(r'<script type="application/ld\+json">(.*?)</script>', page)
+    return json.loads(script)
 
 
 def open_graph(page: str) -> dict[str, str]:
-    """The properties of Open Graph."""
-    found = re.findall(r'<meta property="(og:[a-z_:]+)" content="([^"]*)">', page)
-    return {name: unescape(text) for name, text in found}
+    properties = re.findall(r'<meta property="(og:[a-z_:]+)" content="([^"]*)">', page)
+    return {name: unescape(text) for name, text in properties}
 
 
 def photo(width: int, height: int) -> bytes:
-    """A picture with transparency."""
-    drawn = io.BytesIO()
-    Image.new("RGBA", (width, height), (200, 40, 40, 128)).save(drawn, "PNG")
-    return drawn.getvalue()
+    """Return a picture with transparency."""
+    buffer = io.BytesIO()
+    Image.new("RGBA", (width, height), (200, 40, 40, 128)).save(buffer, "PNG")
+    return buffer.getvalue()
 
 
-async def test_search_engines_read_the_event():
-    """With its place, time, tickets and state, in the reader's language."""
+async def test_json_ld_has_localized_title_place_time_offers_and_status():
     async with a_house() as house:
         event = await house.open_event(
             venue="Town Hall, Main Street 1, Bern", description="**Come** </script> & see"
@@ -50,7 +47,7 @@ async def test_search_engines_read_the_event():
         )
         assert data["location"] == {"@type": "Place", "name": "Town Hall", "address": "Main Street 1, Bern"}
         assert data["description"] == "Come </script> & see"
-        offers = [(each["name"], each["price"], each["availability"]) for each in data["offers"]]
+        offers = [(offer["name"], offer["price"], offer["availability"]) for offer in data["offers"]]
         assert offers == [
             ("Standard", "25.00", "https://schema.org/InStock"),
             ("VIP", "99.00", "https://schema.org/InStock"),
@@ -63,13 +60,16 @@ async def test_search_engines_read_the_event():
         assert "offers" not in data
 
 
-async def test_messengers_show_a_picture_with_the_title():
-    """It is drawn once, in the size that they expect, and again when the title changes. Drafts have none."""
+async def test_preview_image_changes_with_the_title_and_is_hidden_for_drafts():
     async with a_house() as house:
         event = await house.open_event()
-        told = open_graph((await house.public.get(f"/e/{event}")).text)
-        assert (told["og:title"], told["og:image:width"], told["og:image:height"]) == ("Party", "1200", "630")
-        path = told["og:image"].partition("/e/")[2]
+        preview = open_graph((await house.public.get(f"/e/{event}")).text)
+        assert (preview["og:title"], preview["og:image:width"], preview["og:image:height"]) == (
+            "Party",
+            "1200",
+            "630",
+        )
+        path = preview["og:image"].partition("/e/")[2]
         first = await house.public.get(f"/e/{path}")
         assert first.headers["content-type"] == "image/png"
         assert Image.open(io.BytesIO(first.content)).size == (1200, 630)
@@ -80,23 +80,24 @@ async def test_messengers_show_a_picture_with_the_title():
         assert (await house.public.get(f"/e/{draft}/preview.png")).status_code == 404
 
 
-async def test_organizers_upload_a_picture():
-    """It replaces the drawn one on the page, in the console and in messengers, until it is removed."""
+async def test_uploaded_picture_replaces_the_generated_one_until_removed():
     async with a_console() as (house, _, browser):
         event, member = await house.open_event(), await browser()
         path = f"/console/events/{event}"
         await member.open(f"{path}/picture")
         files = {"file": ("me.png", photo(2400, 1500), "image/png")}
-        answer = await member.client.post(
+        response = await member.client.post(
             f"{path}/picture", data={"csrf": member.hidden()["csrf"]}, files=files
         )
-        assert answer.status_code == 303
+        assert response.status_code == 303
         page = (await house.public.get(f"/e/{event}")).text
-        (shown,) = re.findall(r'class="cover"\s+src="([^"]+)"\s+alt=""\s+width="1200"\s+height="750"', page)
-        picture = await house.public.get(shown)
+        (picture_url,) = re.findall(
+            r'class="cover"\s+src="([^"]+)"\s+alt=""\s+width="1200"\s+height="750"', page
+        )
+        picture = await house.public.get(picture_url)
         assert Image.open(io.BytesIO(picture.content)).format == "JPEG"
         assert len(picture.content) <= limits.PICTURE_MAX_BYTES
-        assert open_graph(page)["og:image"].endswith(shown)
+        assert open_graph(page)["og:image"].endswith(picture_url)
         await member.open(f"{path}/cover")
         assert member.page.content == picture.content
         files = {"file": ("me.txt", b"no picture", "text/plain")}
@@ -105,7 +106,7 @@ async def test_organizers_upload_a_picture():
             f"{path}/picture", data={"csrf": member.hidden()["csrf"]}, files=files
         )
         assert 'id="file-error"' in refused.text
-        assert shown in (await house.public.get(f"/e/{event}")).text
+        assert picture_url in (await house.public.get(f"/e/{event}")).text
         files = {"file": ("", b"", "application/octet-stream")}
         data = {"csrf": member.hidden()["csrf"], "remove": "1"}
         assert (await member.client.post(f"{path}/picture", data=data, files=files)).status_code == 303
@@ -126,7 +127,7 @@ async def test_organizers_upload_a_picture():
         ("https://meet.example.org/a", "Online"),
     ],
 )
-async def test_a_word_in_the_name_of_a_place_does_not_make_an_event_online(venue, mode):
+async def test_attendance_mode_is_derived_from_the_venue_without_false_matches(venue, mode):
     """A hybrid event has both locations, and a link to the map."""
     async with a_house() as house:
         page = (await house.public.get(f"/e/{await house.open_event(venue=venue)}")).text
@@ -139,7 +140,6 @@ async def test_a_word_in_the_name_of_a_place_does_not_make_an_event_online(venue
 
 
 async def test_the_page_of_a_series_has_a_preview_and_its_next_occurrences():
-    """Its own address is the one that people share."""
     async with a_house() as house:
         path = f"/e/acme/{await a_series(house)}"
         page = (await house.public.get(path)).text

@@ -1,4 +1,6 @@
-"""Price steps and chosen prices with parties, codes, several dates and changes of date."""
+"""Price steps (such as early bird, then regular) and buyer-chosen prices, combined with groups, codes,
+multi-date bookings and rebooking.
+"""
 
 from __future__ import annotations
 
@@ -24,17 +26,17 @@ CHOSEN = STEPS | {"pools": STEPS["pools"][:1], "categories": [REGULAR | {"minimu
 
 
 async def send(house, path, page, **fields):
-    """The response to Ada's form on this page."""
+    """Return the response to Ada's form on this page."""
     return await house.public.post(path, data=Outline(page).hidden | ADA | fields)
 
 
 async def prices(house, event):
-    """The prices of the seats of the event's latest registration."""
+    """Return the prices of the seats of the event's latest registration."""
     return [seat["price"]["amount_minor"] for seat in (await registrations(house, event))[-1]["seats"]]
 
 
 async def order_form(house, series, events, **tickets):
-    """The path and the second page of booking these dates."""
+    """Return the path and the second page of booking these dates."""
     path = f"/e/acme/{series}/dates"
     query = {f"d.{event}": 1 for event in events} | {f"n.{key}": count for key, count in tickets.items()}
     return path, (await house.public.get(path, params=query)).text
@@ -43,36 +45,34 @@ async def order_form(house, series, events, **tickets):
 @both_rules
 @pytest.mark.parametrize("waitlist", [{}, {"waitlist": {"size": 5}}])
 async def test_a_family_gets_the_last_early_ticket_and_two_regular_ones(rules, waitlist):
-    """It sees the total first, and sending the form twice registers once."""
+    """The total is shown first, and submitting the form twice registers once."""
     async with a_house(rules_version=rules) as house:
         event = await house.open_event(**STEPS | waitlist)
         path = f"/e/{event}"
         assert "€55.00" in await shown(house, f"{path}?seats=3")
-        asked = await house.public.post(path, data=await blank_form(house, event) | ADA | {"n.early": "3"})
-        assert (asked.status_code, await registrations(house, event)) == (409, [])
-        assert "€55.00" in asked.text
+        review = await house.public.post(path, data=await blank_form(house, event) | ADA | {"n.early": "3"})
+        assert (review.status_code, await registrations(house, event)) == (409, [])
+        assert "€55.00" in review.text
         for _ in range(2):
-            assert (await send(house, path, asked.text, **{"n.early": "3"})).status_code == 303
+            assert (await send(house, path, review.text, **{"n.early": "3"})).status_code == 303
         assert len(await registrations(house, event)) == 1
         assert await prices(house, event) == [1500, 2000, 2000]
 
 
 @both_rules
 async def test_a_buyer_is_asked_again_if_the_step_runs_out(rules):
-    """What they typed is still there."""
     async with a_house(rules_version=rules) as house:
         event = await house.open_event(**STEPS, waitlist={"size": 5})
         page = await details(house, event, "n.early=2")
         await house.register(event, person("Eve", category="early"))
-        asked = await send(house, f"/e/{event}", page, **{"n.early": "2"})
-        assert asked.status_code == 409
-        assert all(text in asked.text for text in ("€40.00", "The total has changed", ADA["email"]))
-        assert (await send(house, f"/e/{event}", asked.text, **{"n.std": "2"})).status_code == 303
+        review = await send(house, f"/e/{event}", page, **{"n.early": "2"})
+        assert review.status_code == 409
+        assert all(text in review.text for text in ("€40.00", "The total has changed", ADA["email"]))
+        assert (await send(house, f"/e/{event}", review.text, **{"n.std": "2"})).status_code == 303
         assert await prices(house, event) == [2000, 2000]
 
 
 async def test_a_buyer_is_asked_again_if_the_code_runs_low():
-    """With the form, and with the page's script."""
     async with a_house() as house:
         code = {"code": "half", "uses": 2, "discount": {"percent": 50}}
         event = await house.open_event(**CHOSEN | {"categories": [REGULAR]}, access_codes=[code])
@@ -85,41 +85,38 @@ async def test_a_buyer_is_asked_again_if_the_code_runs_low():
         )
         assert by_script.json()["refusal"] == "price_refused"
         fields = {"n.std": "2", "code": "half"}
-        asked = await send(house, f"/e/{event}", page, **fields)
-        assert (asked.status_code, "€30.00" in asked.text) == (409, True)
-        assert (await send(house, f"/e/{event}", asked.text, **fields)).status_code == 303
+        review = await send(house, f"/e/{event}", page, **fields)
+        assert (review.status_code, "€30.00" in review.text) == (409, True)
+        assert (await send(house, f"/e/{event}", review.text, **fields)).status_code == 303
         assert await prices(house, event) == [1000, 2000]
 
 
-async def test_each_date_has_its_own_steps():
-    """Also if the first has no early ticket left, and if another runs out during the order."""
+async def test_price_steps_are_applied_per_date_in_a_booking():
     async with a_house() as house:
         series, events = await a_course(house, **STEPS)
         await house.register(events[0], person("Eve", category="early"))
         path, page = await order_form(house, series, events[:3], std=2)
         assert "€110.00<" in page
         await house.register(events[1], person("Eve", category="early"))
-        asked = await send(house, path, page)
-        assert (asked.status_code, "€115.00<" in asked.text) == (409, True)
-        assert (await send(house, path, asked.text)).status_code == 303
+        review = await send(house, path, page)
+        assert (review.status_code, "€115.00<" in review.text) == (409, True)
+        assert (await send(house, path, review.text)).status_code == 303
         assert [await prices(house, event) for event in events[:3]] == [[2000] * 2, [2000] * 2, [1500, 2000]]
 
 
-async def test_a_price_is_chosen_for_several_dates():
-    """A higher one shows its total first."""
+async def test_chosen_price_applies_to_all_dates_and_a_higher_total_is_reviewed():
     async with a_house() as house:
         series, events = await a_course(house, **CHOSEN)
         path, page = await order_form(house, series, events[:3], std=1)
         assert 'name="s0.price.std"' in page
-        asked = await send(house, path, page, **{"s0.price.std": "30"})
-        assert (asked.status_code, "€90.00<" in asked.text) == (409, True)
+        review = await send(house, path, page, **{"s0.price.std": "30"})
+        assert (review.status_code, "€90.00<" in review.text) == (409, True)
         assert (await send(house, path, page, **{"s0.price.std": "7"})).status_code == 303
         assert [await prices(house, event) for event in events[:3]] == [[700]] * 3
 
 
 @both_rules
-async def test_a_chosen_price_goes_along_to_another_date(rules):
-    """It need not be the usual one."""
+async def test_rebooking_keeps_the_chosen_price(rules):
     async with a_house(rules_version=rules) as house:
         _, events = await a_course(house, **CHOSEN)
         body = person() | {"seats": [{"category": "std", "price_minor": 700}]}
@@ -129,7 +126,7 @@ async def test_a_chosen_price_goes_along_to_another_date(rules):
 
 
 async def test_under_rules_12_an_early_ticket_moves_only_to_an_early_ticket():
-    """A change costs nothing, so dates without one are not offered."""
+    """Rebooking never changes the price, so dates without an early ticket are refused."""
     async with a_house(rules_version=12) as house:
         _, events = await a_course(house, **STEPS)
         link = (await house.register(events[0], person(category="early"))).json()["link"]
@@ -143,8 +140,7 @@ async def test_under_rules_12_an_early_ticket_moves_only_to_an_early_ticket():
 @pytest.mark.parametrize(
     ("seat", "percent", "price_minor"), [({"price_minor": 600}, 50, 300), ({}, 100, 0), (None, 50, 1000)]
 )
-async def test_a_discount_goes_along_to_other_dates(seat, percent, price_minor):
-    """On a chosen price and on a fixed one, and more than once."""
+async def test_repeated_rebooking_keeps_the_discount(seat, percent, price_minor):
     async with a_house() as house:
         await house.adopted()
         codes = {"access_codes": [{"code": "FRIENDS", "discount": {"percent": percent}}]}
@@ -160,8 +156,7 @@ async def test_a_discount_goes_along_to_other_dates(seat, percent, price_minor):
             assert await prices(house, event) == [price_minor]
 
 
-async def test_a_party_at_the_door_gets_each_price_step():
-    """And pays their sum. Other categories are refused."""
+async def test_walk_in_group_is_charged_across_price_steps():
     async with a_house() as house:
         event = await house.open_event(**STEPS)
         path = f"/v1/events/{event}/walk-ins"

@@ -1,5 +1,4 @@
-"""Tickets, add-ons, codes, attendees and payment on an event's page, as a browser without JavaScript has
-them."""
+"""Tickets, add-ons, access codes, attendees and payment methods in the checkout, without JavaScript."""
 
 from __future__ import annotations
 
@@ -25,14 +24,14 @@ from veltrix.site.event.recent_registrations import cookie_name
 
 
 async def test_add_ons_are_chosen_with_their_ticket():
-    """Of a group one can be chosen; a ticket shows only the add-ons that go with it."""
+    """Only one add-on per group can be chosen, and a ticket shows only compatible add-ons."""
     async with a_house() as house:
         event = await house.open_event(**CONFERENCE)
         page = await details(house, event, "n.conf=1&n.day=1&n.go=1")
         assert re.findall(r'type="radio"[^>]* name="s0.g.slot" value="(\w*)"', page) == ["rust", "go", ""]
         assert [name for name in Outline(page).fields if name.startswith("s1.")] == ["s1.a.eat"]
-        done = await submitted(house, event, **{"s0.g.slot": "rust", "s0.a.eat": "eat"})
-        assert done.status_code == 303
+        ordered = await submitted(house, event, **{"s0.g.slot": "rust", "s0.a.eat": "eat"})
+        assert ordered.status_code == 303
         (row,) = await registrations(house, event)
         assert [seat["category"] for seat in row["seats"]] == ["conf", "eat", "rust"]
 
@@ -46,28 +45,26 @@ async def test_a_full_add_on_has_a_waitlist_and_costs_nothing_yet():
         assert (await house.register(event, body)).status_code == 201
         assert notes(await shown(house, f"/e/{event}"))[2] == "Waitlist"
         assert "You pay for a waitlisted extra only if" in await details(house, event, "n.conf=1&n.rust=1")
-        done = await submitted(house, event, **{"s0.g.slot": "rust"})
-        assert done.status_code == 303
+        ordered = await submitted(house, event, **{"s0.g.slot": "rust"})
+        assert ordered.status_code == 303
         assert (await registrations(house, event))[-1]["status"] == "confirmed"
 
 
-async def test_another_ticket_shows_its_own_questions_first():
-    """Without JavaScript the page that was sent lacks them, so it comes back with them and what was typed."""
+async def test_changed_ticket_type_shows_its_questions_before_ordering():
     async with a_house() as house:
         question = {"key": "school", "label": "School?", "scope": "seat", "categories": ["day"]}
         event = await house.open_event(**CONFERENCE, form={"version": 1, "questions": [question]})
-        answer = await submitted(house, event, **{"s0.category": "day"})
-        assert answer.status_code == 200
-        assert "Your choice comes with more questions." in answer.text
-        assert "s0.q.school" in Outline(answer.text).fields
-        again = Outline(answer.text).hidden | ADA | {"s0.category": "day", "s0.q.school": "MIT"}
+        response = await submitted(house, event, **{"s0.category": "day"})
+        assert response.status_code == 200
+        assert "Your choice comes with more questions." in response.text
+        assert "s0.q.school" in Outline(response.text).fields
+        again = Outline(response.text).hidden | ADA | {"s0.category": "day", "s0.q.school": "MIT"}
         assert (await house.public.post(f"/e/{event}", data=again)).status_code == 303
         (row,) = await registrations(house, event)
         assert row["seats"][0]["answers"] == {"school": "MIT"}
 
 
-async def test_the_total_is_shown_before_anybody_registers():
-    """Tickets and add-ons of all seats, less what a code takes off."""
+async def test_total_includes_tickets_addons_and_discount():
     async with a_house() as house:
         half = {"code": "HALF", "categories": ["conf"], "discount": {"percent": 50}, "uses": 1}
         event = await house.open_event(**CONFERENCE, access_codes=[half], payment={"at_door": True})
@@ -80,8 +77,7 @@ async def test_the_total_is_shown_before_anybody_registers():
         assert "incl. VAT" in page
 
 
-async def test_a_code_in_the_link_reveals_its_tickets():
-    """Nobody else learns that they exist; a wrong code is named, and only so many may be tried."""
+async def test_code_reveals_hidden_ticket_types_and_wrong_codes_are_rate_limited():
     async with a_house() as house:
         hidden = {"key": "speaker", "title": "Speaker", "pools": ["hall"], "hidden": True}
         categories = [*CONFERENCE["categories"], hidden]
@@ -89,13 +85,13 @@ async def test_a_code_in_the_link_reveals_its_tickets():
         event = await house.open_event(**CONFERENCE | {"categories": categories}, access_codes=codes)
         assert "peaker" not in (await house.public.get(f"/e/{event}")).text
         assert "peaker" not in (await house.public.get(f"/e/{event}?code=sale")).text
-        theirs = 'name="n.speaker" value="1"'
+        speaker_field = 'name="n.speaker" value="1"'
         for code, categories in (("sale", ["conf", "day", "rust", "go", "eat"]), ("talk", ["speaker"])):
-            found = (await house.public.post(f"/v1/events/{event}/codes", json={"code": code})).json()
-            assert [each["category"] for each in found["categories"]] == categories
-        assert theirs in (await house.public.get(f"/e/{event}?code=talk&utm_source=x")).text
+            unlocked = (await house.public.post(f"/v1/events/{event}/codes", json={"code": code})).json()
+            assert [item["category"] for item in unlocked["categories"]] == categories
+        assert speaker_field in (await house.public.get(f"/e/{event}?code=talk&utm_source=x")).text
         typed = ADA | {"n.conf": "1", "code": "talk", "redraw": "code"}
-        assert theirs in (await house.public.post(f"/e/{event}", data=typed)).text
+        assert speaker_field in (await house.public.post(f"/e/{event}", data=typed)).text
         wrong = "Invalid access code"
         assert f'id="new_code-error">{wrong}' in (await house.public.get(f"/e/{event}?code=x")).text
         assert (await submitted(house, event, code="x")).status_code == 403
@@ -104,8 +100,7 @@ async def test_a_code_in_the_link_reveals_its_tickets():
         assert "<form" in pages[-1]
 
 
-async def test_a_code_that_was_just_entered_chooses_its_ticket():
-    """As many seats change as the code is good for. What is chosen afterwards stays."""
+async def test_entering_a_code_selects_its_ticket_type_up_to_its_remaining_uses():
     async with a_house() as house:
         speaker = {"key": "speaker", "title": "Speaker", "pools": ["hall"], "hidden": True}
         categories = [*CONFERENCE["categories"], speaker]
@@ -129,8 +124,7 @@ async def test_a_code_that_was_just_entered_chooses_its_ticket():
         assert "valid for 1 ticket<" in page
 
 
-async def test_a_code_for_fewer_tickets_is_not_used_up():
-    """Whoever chose too many reads that, and registers with fewer."""
+async def test_code_with_too_few_uses_is_not_reported_as_used_up():
     async with a_house() as house:
         codes = [{"code": "VIP", "categories": ["day"], "uses": 1}]
         event = await house.open_event(**CONFERENCE, access_codes=codes)
@@ -138,8 +132,8 @@ async def test_a_code_for_fewer_tickets_is_not_used_up():
         async def send(page: str, count: int) -> tuple[int, str]:
             tickets = {"seats": str(count)} | {f"s{index}.category": "day" for index in range(count)}
             sent = ADA | {"key": Outline(page).hidden["key"], "code": "vip"} | tickets
-            answer = await house.public.post(f"/e/{event}", data=sent)
-            return answer.status_code, answer.text
+            response = await house.public.post(f"/e/{event}", data=sent)
+            return response.status_code, response.text
 
         status, page = await send(await details(house, event, "code=vip"), 2)
         assert (status, "used up" in page) == (403, False)
@@ -148,8 +142,7 @@ async def test_a_code_for_fewer_tickets_is_not_used_up():
         assert status == 303
 
 
-async def test_tickets_with_a_code_only_are_not_sold_out():
-    """An event for invited people says that, and takes the code."""
+async def test_invitation_only_event_asks_for_a_code_instead_of_showing_sold_out():
     async with a_house() as house:
         codes = [{"code": "VIP", "categories": ["conf", "day"]}]
         event = await house.open_event(**CONFERENCE, access_codes=codes)
@@ -160,8 +153,7 @@ async def test_tickets_with_a_code_only_are_not_sold_out():
         assert "n.conf" in Outline(await shown(house, f"/e/{event}?new_code=VIP&lang=en")).fields
 
 
-async def test_the_next_price_follows_by_itself():
-    """It says when it comes; once the first tickets are gone, it is what people get."""
+async def test_next_price_step_is_announced_and_applies_when_the_first_sells_out():
     closes = (datetime.now(UTC) + timedelta(days=100)).strftime("%Y-%m-%dT22:59:00Z")
     async with a_house() as house:
         event = await house.open_event(
@@ -186,49 +178,46 @@ async def test_the_next_price_follows_by_itself():
         assert (Outline(text).fields, notes(text)) == (["n.std"], ["8 left"])
 
 
-async def test_attendees_with_an_address_get_their_own_ticket():
-    """The form has a name and an address for each; an address that is wrong is marked there."""
+async def test_attendee_email_is_validated_and_stored():
     async with a_house() as house:
         event = await house.open_event(**CONFERENCE)
         friend = {"seats": "2", "s1.category": "conf", "s1.attendee": "Bob"}
         wrong = await submitted(house, event, **friend, **{"s1.email": "bob"})
         assert wrong.status_code == 422
         assert re.search(r'id="s1.email-error">\S', wrong.text)
-        done = await submitted(house, event, **friend, **{"s1.email": "bob@example.org"})
-        assert done.status_code == 303
+        ordered = await submitted(house, event, **friend, **{"s1.email": "bob@example.org"})
+        assert ordered.status_code == 303
         (row,) = await registrations(house, event)
         assert row["seats"][1]["attendee"] == {"name": "Bob", "email": "bob@example.org"}
 
 
-async def test_every_kind_of_question_has_a_field():
-    """What a browser sends for it is stored, and comes back in the form when something else is wrong."""
+async def test_every_question_kind_is_stored_and_redisplayed_after_an_error():
     async with a_house() as house:
         questions = [{"key": kind, "label": kind, "kind": kind, "required": True} for kind in KINDS]
         several = {"key": "several", "label": "several", "kind": "multiple", "choices": {"a": "A", "b": "B"}}
         event = await house.open_event(**CONFERENCE, form={"version": 1, "questions": [*questions, several]})
-        given = {f"q.{kind}": sent for kind, (sent, _) in KINDS.items()} | {"q.several.b": "true"}
-        faulty = (await submitted(house, event, **given, email="x")).text
+        inputs = {f"q.{kind}": sent for kind, (sent, _) in KINDS.items()} | {"q.several.b": "true"}
+        faulty = (await submitted(house, event, **inputs, email="x")).text
         assert '<option value="DE" selected>Germany</option>' in faulty
         assert re.search(r'name="q.several.b"[^>]* checked', faulty)
-        assert (await submitted(house, event, **given)).status_code == 303
+        assert (await submitted(house, event, **inputs)).status_code == 303
         (row,) = await registrations(house, event)
         assert row["answers"] == {kind: stored for kind, (_, stored) in KINDS.items()} | {"several": ["b"]}
 
 
-async def test_the_same_address_is_not_registered_twice_by_mistake():
-    """The browser that registered it is asked first, once. Others learn nothing."""
+async def test_duplicate_email_warning_is_shown_only_to_the_same_browser():
     async with a_house() as house:
         event = await house.open_event(**CONFERENCE)
-        done = await submitted(house, event)
-        page = await house.public.get(done.headers["location"])
+        ordered = await submitted(house, event)
+        page = await house.public.get(ordered.headers["location"])
         cookie = page.cookies[cookie_name(event)]
         assert re.fullmatch(r"\d+\.[0-9a-f]{24}", cookie), "only a time and a hash, no address"
         again = await submitted(house, event)
         assert again.status_code == 409
         assert "You already ordered with this address" in again.text
         assert len(await registrations(house, event)) == 1
-        meant = Outline(again.text).hidden | ADA
-        assert (await house.public.post(f"/e/{event}", data=meant)).status_code == 303
+        confirmed_form = Outline(again.text).hidden | ADA
+        assert (await house.public.post(f"/e/{event}", data=confirmed_form)).status_code == 303
         assert (await submitted(house, event, email="eve@example.org")).status_code == 303
         house.public.cookies.clear()
         assert (await submitted(house, event)).status_code == 303
@@ -236,8 +225,7 @@ async def test_the_same_address_is_not_registered_twice_by_mistake():
 
 
 @pytest.mark.parametrize("method", ["transfer", "at_door"])
-async def test_people_choose_how_to_pay(method):
-    """Where there are two ways, the form asks; for what is free it does not."""
+async def test_payment_method_can_be_chosen_unless_the_order_is_free(method):
     async with a_house() as house:
         account = {"account_holder": "Acme", "iban": "DE89 3704 0044 0532 0130 00", "days": 10}
         event = await house.open_event(**CONFERENCE, payment={"at_door": True, "transfer": account})
@@ -248,8 +236,7 @@ async def test_people_choose_how_to_pay(method):
         assert re.search('<fieldset id="paying"[^>]* hidden disabled>', free.text)
 
 
-async def test_a_transfer_is_reserved_no_longer_than_the_event():
-    """Shortly before it, the form and the page say that the money may be late, and offer the door first."""
+async def test_transfer_deadline_is_capped_at_the_event_end_with_a_warning():
     async with a_house() as house:
         account = {"account_holder": "Acme", "iban": "DE89 3704 0044 0532 0130 00", "days": 10}
         begins = datetime.now(UTC) + timedelta(days=1)
@@ -264,6 +251,6 @@ async def test_a_transfer_is_reserved_no_longer_than_the_event():
         assert "10 days" not in text and re.search(f"Pay by [^.]*{ends}", text)
         assert "It may not arrive before the event." in text
         assert text.index('value="at_door" checked') < text.index('value="transfer"')
-        done = await submitted(house, event, payment="transfer")
-        page = (await house.public.get(done.headers["location"])).text
+        ordered = await submitted(house, event, payment="transfer")
+        page = (await house.public.get(ordered.headers["location"])).text
         assert "you can also pay at the door" in page

@@ -1,4 +1,4 @@
-"""Questions follow the order as it is after a change."""
+"""Required questions that start to apply when an order is changed, for example by adding an extra."""
 
 import pytest
 
@@ -35,7 +35,7 @@ async def seats_of(house, order):
 
 @pytest.mark.parametrize("dialog", ["addons", "slots?seat=2"])
 async def test_an_added_or_swapped_extra_needs_valid_answers(dialog):
-    """Nothing changes before, and a form that is sent twice counts once."""
+    """The order is unchanged until the answers are valid, and a double submit counts once."""
     async with a_console() as (house, _, _):
         _, order, page = await an_order(
             house, {"category": "std", "addons": ["juice"] * (dialog != "addons")}
@@ -73,7 +73,6 @@ async def test_an_extra_for_a_guest_stores_the_answer_with_the_guest():
     ],
 )
 async def test_an_answer_that_staff_skip_is_missing_until_it_is_given(action, body, seat):
-    """In the API, in the console and on the buyer's page."""
     async with a_console() as (house, _, sign_in):
         event, order, page = await an_order(house)
         path, staff = f"/v1/registrations/{order}", await sign_in()

@@ -1,4 +1,7 @@
-"""The pages of an event with a draw, and of an entry in each of its states."""
+"""The pages of an event with a draw (a ticket lottery), and of an entry in each state.
+
+The beacon is the public source of randomness for the draw.
+"""
 
 from __future__ import annotations
 
@@ -21,9 +24,9 @@ PAID = {"transfer": {"account_holder": "Acme", "iban": "DE89370400440532013000"}
 
 
 async def page(house, path):
-    answer = await house.public.get(path)
-    assert answer.status_code == 200, answer.text
-    return answer.text
+    response = await house.public.get(path)
+    assert response.status_code == 200, response.text
+    return response.text
 
 
 def seen(html):
@@ -32,19 +35,18 @@ def seen(html):
 
 @pytest.mark.parametrize("beacon", [True, False])
 async def test_the_event_explains_its_draw_in_five_sentences(beacon):
-    """They admit that a draw without the beacon is weaker. Proxies may keep the page."""
+    """The text says that a draw without the beacon is weaker. The page is publicly cacheable."""
     async with a_house() as house:
-        answer = await house.public.get(f"/e/{await open_draw(house, beacon=beacon)}")
-        assert answer.headers["cache-control"].startswith("public")
-        rules = answer.text.partition("<ol")[2].partition("</ol>")[0]
+        response = await house.public.get(f"/e/{await open_draw(house, beacon=beacon)}")
+        assert response.headers["cache-control"].startswith("public")
+        rules = response.text.partition("<ol")[2].partition("</ol>")[0]
         assert (rules.count("<li>"), seen(rules).count("."), "weaker" in rules) == (5, 5, not beacon)
-        [proof] = [address for address in Outline(answer.text).addresses if "/draw" in address]
+        [proof] = [address for address in Outline(response.text).addresses if "/draw" in address]
         await page(house, proof)
 
 
 @pytest.mark.parametrize("guests", [0, 2])
-async def test_free_seats_and_payment_do_not_concern_entrants(guests):
-    """Not even if the organizer's guests have them all."""
+async def test_open_draw_shows_neither_availability_nor_payment_options(guests):
     async with a_house() as house:
         event = await open_draw(house, 2, payment=PAID)
         for number in range(guests):
@@ -61,26 +63,27 @@ async def test_free_seats_and_payment_do_not_concern_entrants(guests):
         details = await page(house, f"/e/{event}?step=details")
         form = Outline(details)
         assert WORDS["enter"] in seen(details) and "payment" not in form.values
-        sent = await house.public.post(
+        submitted = await house.public.post(
             f"/e/{event}", data=form.values | {"name": "Ada", "email": "ada@example.org"}
         )
-        assert "not in the draw yet" in await page(house, sent.headers["location"])
+        assert "not in the draw yet" in await page(house, submitted.headers["location"])
 
 
-async def test_only_the_button_behind_the_mails_link_confirms():
-    """Neither opening the link does, nor anything on the order's own page."""
+async def test_entry_is_confirmed_only_by_posting_the_mailed_code():
     async with a_house() as house:
         event = await open_draw(house)
         path, code = await unverified(house, event, "Ada")
         form = Outline(await page(house, f"{path}?code={code}")).hidden
-        own = await page(house, path)
-        assert "not in the draw yet" in own and code not in own and "data-stream" not in own
+        order_page = await page(house, path)
+        assert (
+            "not in the draw yet" in order_page and code not in order_page and "data-stream" not in order_page
+        )
         assert not (await house.public.post(f"{path}/confirm", data={"key": strong_key()})).is_redirect
         assert (await house.public.post(f"{path}/confirm", data=form)).status_code == 303
-        own = await page(house, f"{path}?code={code}")
+        order_page = await page(house, f"{path}?code={code}")
         [row] = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
-        assert WORDS["entered"] in own and short_entry(entry_id(row["id"])) in own
-        assert "close this page" in own and "data-stream" not in own
+        assert WORDS["entered"] in order_page and short_entry(entry_id(row["id"])) in order_page
+        assert "close this page" in order_page and "data-stream" not in order_page
 
 
 async def test_a_mailbox_enters_again_only_after_withdrawing():
@@ -99,8 +102,7 @@ async def test_a_mailbox_enters_again_only_after_withdrawing():
         assert WORDS["entered"] in await page(house, await entered(house, event, "Ada"))
 
 
-async def test_pages_while_the_draw_waits_for_the_beacon():
-    """Whoever comes or confirms now reads that they are behind it."""
+async def test_pages_say_that_entries_are_late_while_waiting_for_the_beacon():
     async with a_house() as house:
         house.beacon.is_down = True
         event = await open_draw(house, beacon=True)
@@ -111,14 +113,13 @@ async def test_pages_while_the_draw_waits_for_the_beacon():
         assert WORDS["running"] in public and WORDS["no_advantage"] not in public
         assert WORDS["confirm_late"] in await page(house, f"{slow}?code={code}")
         late = f"/r/{(await house.register(event, person('Cy'))).json()['link']}"
-        for path, says in ((early, "beacon_lead"), (late, "late_lead")):
+        for path, text_key in ((early, "beacon_lead"), (late, "late_lead")):
             text = await page(house, path)
-            assert WORDS[says] in text and "data-stream" not in text
+            assert WORDS[text_key] in text and "data-stream" not in text
 
 
 @pytest.mark.parametrize("payment", [None, PAID], ids=["no payment", "transfer"])
-async def test_each_result_has_its_own_place(payment):
-    """Also where pages share a rendering. The waitlist opens no streams."""
+async def test_each_entrant_sees_their_own_draw_position(payment):
     async with a_house() as house:
         terms = payment and {"transfer": payment["transfer"]}
         event = await open_draw(house, payment=terms, waitlist={"size": 9})
@@ -140,23 +141,24 @@ async def test_each_result_has_its_own_place(payment):
 
 
 async def test_an_entrant_without_a_script_is_shown_no_place_in_line():
-    """It would look like their chance."""
+    """The position in the request queue could be mistaken for the chance of winning."""
     async with a_house(quick(line_shown_after_s=0.01)) as house:
         event = await open_draw(house)
         form = Outline(await page(house, f"/e/{event}?seats=1&step=details")).hidden
         await house.pause()
-        sent = await house.public.post(f"/e/{event}", data=form | {"name": "Ada", "email": "ada@example.org"})
-        waiting, words = await page(house, sent.headers["location"]), texts("en", "pages")
+        submitted = await house.public.post(
+            f"/e/{event}", data=form | {"name": "Ada", "email": "ada@example.org"}
+        )
+        waiting, words = await page(house, submitted.headers["location"]), texts("en", "pages")
         assert words["line_begin"] in waiting
         assert not [name for name in ("line", "line_order", "in_line_soon") if words[name] in waiting]
         reload = re.search(r'href="(\?[^"]*)"[^>]*>\s*Reload', waiting)[1].replace("&amp;", "&")
         assert words["line_order"] not in await page(
-            house, sent.url.join(sent.headers["location"]).join(reload)
+            house, submitted.url.join(submitted.headers["location"]).join(reload)
         )
 
 
-async def test_a_party_that_did_not_fit_reads_why():
-    """It is not promised the next tickets, nor told of places behind it that won."""
+async def test_waitlisted_group_is_told_that_too_few_tickets_were_left():
     async with a_house() as house:
         draw = await draws.open_draw(house, beacon=False)
         entries = [await draw.enter(name, seats=2) for name in ("Ada", "Bob")]
@@ -169,8 +171,7 @@ async def test_a_party_that_did_not_fit_reads_why():
         assert view.why_waiting == WORDS["too_few"]
 
 
-async def test_who_moved_up_reads_why_they_pay():
-    """And no longer that the tickets ran out before their place."""
+async def test_promoted_entrant_is_told_that_they_moved_up():
     async with a_house() as house:
         event = await open_draw(house, payment={"transfer": PAID["transfer"]})
         paths = [await entered(house, event, name) for name in ("Ada", "Bob")]
@@ -182,7 +183,6 @@ async def test_who_moved_up_reads_why_they_pay():
 
 
 async def test_an_entrant_reads_that_the_beacon_is_overdue():
-    """Until then, waiting for it is normal."""
     async with a_house() as house:
         draw = await draws.open_draw(house)
         path = f"/r/{(await draw.enter())['link']}"
@@ -190,8 +190,7 @@ async def test_an_entrant_reads_that_the_beacon_is_overdue():
         assert WORDS["overdue_lead"] in await page(house, path)
 
 
-async def test_what_an_entry_cannot_do_is_refused_at_once():
-    """More tickets than the event has are not "sold out", and no useless link goes to a new address."""
+async def test_oversized_entry_and_email_change_are_refused_immediately():
     async with a_house() as house:
         draw = await draws.open_draw(house)
         assert "party_too_large" in (await house.register(draw.event, person("Bob", seats=4))).text

@@ -1,4 +1,4 @@
-"""People find their registrations by their address, and correct it."""
+"""Changing a registration's e-mail address, and requesting ticket links by address."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ from veltrix.schemas.email_typos import suggest_email_correction
 
 
 @pytest.mark.parametrize(
-    ("typed", "better"),
+    ("typed", "suggestion"),
     [
         ("ada@gmial.com", "ada@gmail.com"),
         ("Ada.L@GMAIL.CO", "Ada.L@gmail.com"),
@@ -37,46 +37,44 @@ from veltrix.schemas.email_typos import suggest_email_correction
         ("", None),
     ],
 )
-def test_a_typing_error_in_a_well_known_domain_is_found(typed, better):
-    """What may well exist is left alone."""
-    assert suggest_email_correction(typed) == better
+def test_only_clear_typos_of_well_known_domains_get_a_suggestion(typed, suggestion):
+    assert suggest_email_correction(typed) == suggestion
 
 
 async def registered(house: House, event: str, email: str, name: str = "Ada") -> str:
-    """The link of a new registration."""
+    """Register with this address and return the link."""
     body = person(name)
     body["contact"]["email"] = email
-    made = await house.register(event, body, prefer="wait=10")
-    assert made.status_code == 201, made.text
-    return str(made.json()["link"])
+    created = await house.register(event, body, prefer="wait=10")
+    assert created.status_code == 201, created.text
+    return str(created.json()["link"])
 
 
 async def admitted(house: House, event: str, ticket: str) -> bool:
-    """Whether a scan of this code checks somebody in."""
+    """Return whether a scan of this code checks somebody in."""
     scan = {"ticket": ticket, "scan_id": strong_key()}
-    answer = await house.organizer.post(f"/v1/events/{event}/check-ins", json=scan)
-    assert answer.is_success or "ticket_replaced" in answer.text, answer.text
-    return answer.is_success
+    response = await house.organizer.post(f"/v1/events/{event}/check-ins", json=scan)
+    assert response.is_success or "ticket_replaced" in response.text, response.text
+    return response.is_success
 
 
-async def test_no_page_promises_mail_that_nobody_sends():
-    """A server that only writes mails to files says so wherever people wait for one."""
+async def test_pages_say_when_the_server_cannot_send_mail():
     async with a_house(quick(mail_leaves=False)) as house:
         event = await house.open_event()
         link = await registered(house, event, "ada@example.org")
         for path in (f"/r/{link}/address", "/tickets", f"/tickets/{event}"):
-            sent = {"key": strong_key(), "email": "ada@example.com"}
-            answer = await house.public.post(path, data=sent)
-            assert answer.status_code == 303, answer.text
-            page = (await house.public.get(answer.headers["location"])).text
+            form_data = {"key": strong_key(), "email": "ada@example.com"}
+            response = await house.public.post(path, data=form_data)
+            assert response.status_code == 303, response.text
+            page = (await house.public.get(response.headers["location"])).text
             assert "We can’t send e-mails at the moment." in page, path
             assert "on its way" not in page, path
         page = (await house.public.get(f"/e/{event}?step=details")).text
         assert "This server sends no e-mails" in page
 
 
-async def test_a_new_address_counts_once_it_is_confirmed():
-    """By a link that was mailed to it. The old one is told, but not which one is new."""
+async def test_email_change_takes_effect_after_confirmation():
+    """The old address is notified without learning the new one."""
     async with a_house() as house:
         await house.adopted()
         event = await house.open_event()
@@ -85,16 +83,16 @@ async def test_a_new_address_counts_once_it_is_confirmed():
         assert "Did you mean ada@gmail.com?" in page
         form = (await house.public.get(f"/r/{link}/address")).text
         assert 'value="ada@gmail.com"' in form
-        sent = {"key": strong_key(), "email": "ada@gmail.com"}
-        assert (await house.public.post(f"/r/{link}/address", data=sent)).status_code == 303
+        form_data = {"key": strong_key(), "email": "ada@gmail.com"}
+        assert (await house.public.post(f"/r/{link}/address", data=form_data)).status_code == 303
         ((recipient, mail),) = mails(house)
         assert recipient == "ada@gmail.com"
-        proof = link_in(mail)
-        assert "ada@gmail.com" in (await house.public.get(proof)).text
+        confirm_link = link_in(mail)
+        assert "ada@gmail.com" in (await house.public.get(confirm_link)).text
         assert "ada@gmial.com" in (await house.public.get(f"/r/{link}")).text
-        done = await house.public.post(proof, data={"key": strong_key()})
-        assert done.status_code == 303, done.text
-        new = (await house.public.get(done.headers["location"])).text
+        confirmed = await house.public.post(confirm_link, data={"key": strong_key()})
+        assert confirmed.status_code == 303, confirmed.text
+        new = (await house.public.get(confirmed.headers["location"])).text
         assert "E-mail address changed." in new
         assert "gmial" not in new
         before = await house.public.get(f"/r/{link}")
@@ -103,13 +101,13 @@ async def test_a_new_address_counts_once_it_is_confirmed():
         _, (recipient, mail) = mails(house)
         assert recipient == "ada@gmial.com"
         assert "ada@gmail.com" not in mail.as_string()
-        assert (await house.public.post(proof, data={"key": "again"})).headers["location"].partition("?")[
-            0
-        ] == done.headers["location"].partition("?")[0]
+        assert (await house.public.post(confirm_link, data={"key": "again"})).headers["location"].partition(
+            "?"
+        )[0] == confirmed.headers["location"].partition("?")[0]
 
 
 @pytest.mark.parametrize(
-    ("status", "said"),
+    ("status", "message"),
     [
         (NoticeStatus.PENDING, "A link is on its way to"),
         (NoticeStatus.ACCEPTED, "We’ve sent a link to"),
@@ -117,9 +115,8 @@ async def test_a_new_address_counts_once_it_is_confirmed():
         (NoticeStatus.DEAD, "We couldn’t deliver our e-mail to"),
     ],
 )
-async def test_the_page_says_what_became_of_the_mail_to_a_new_address(status, said):
-    """It names the address, and keeps it in the form to be corrected. Other people's pages say nothing about
-    that mail, and what is in the page's URL confirms nothing."""
+async def test_page_shows_the_delivery_status_of_the_confirmation_mail(status, message):
+    """The token in the page's URL works only for this registration and cannot confirm the change."""
     async with a_house() as house:
         event = await house.open_event()
         link, other = [await registered(house, event, f"{name}@example.org") for name in ("ada", "eve")]
@@ -133,7 +130,7 @@ async def test_the_page_says_what_became_of_the_mail_to_a_new_address(status, sa
         again_ms = now_ms + 5_000 if status is NoticeStatus.PENDING else None
         await house.notices.finish([Result(claimed.notice.id, claimed.fence, status, "", now_ms, again_ms)])
         page = (await house.public.get(path)).text
-        assert f"{said} ada@example.com." in page
+        assert f"{message} ada@example.com." in page
         assert 'value="ada@example.com"' in page
         assert ("Open it to confirm" in page) is (status not in FAILED)
         assert ("data-under-way" in page) is (status is NoticeStatus.PENDING)
@@ -143,25 +140,25 @@ async def test_the_page_says_what_became_of_the_mail_to_a_new_address(status, sa
         assert (await house.public.get(f"/a/{path.partition('sent=')[2]}")).status_code == 410
 
 
-async def test_an_unclaimed_link_is_replaced_with_a_new_address():
-    """The owner of the old address could read it. The buyer can cancel what a friend claims."""
+async def test_email_change_replaces_unclaimed_ticket_links():
+    """The owner of the old address may have seen the links."""
     async with a_house() as house:
         await house.adopted()
         event = await house.open_event(attendee_names=True)
         seats = [{"category": "std"}, {"category": "std", "answers_later": True}]
-        made = (await house.register(event, person() | {"seats": seats})).json()
-        old = made["link"]
+        created = (await house.register(event, person() | {"seats": seats})).json()
+        old = created["link"]
         view = (await house.public.get(f"/v1/registrations/{old}")).json()
         _, seat = view["registration"]["seats"]
         friend = f"/r/{seat['claim_link']}"
         typed = {"key": strong_key(), "email": "ada@example.com"}
         assert (await house.public.post(f"/r/{old}/address", data=typed)).status_code == 303
-        done = await house.public.post(link_in(mails(house)[0][1]), data={"key": strong_key()})
-        assert done.status_code == 303, done.text
-        own = done.headers["location"].partition("?")[0]
+        confirmed = await house.public.post(link_in(mails(house)[0][1]), data={"key": strong_key()})
+        assert confirmed.status_code == 303, confirmed.text
+        page_path = confirmed.headers["location"].partition("?")[0]
         typed = {"key": strong_key(), "name": "Bob", "email": "bob@example.org"}
         assert (await house.public.post(f"{friend}/change", data=typed)).status_code == 410
-        path = f"/v1{own.replace('/r/', '/registrations/')}"
+        path = f"/v1{page_path.replace('/r/', '/registrations/')}"
         _, seat = (await house.public.get(path)).json()["registration"]["seats"]
         claimed = await house.public.post(f"/r/{seat['claim_link']}/change", data=typed)
         assert claimed.status_code == 303, claimed.text
@@ -171,63 +168,59 @@ async def test_an_unclaimed_link_is_replaced_with_a_new_address():
         assert cancelled.status_code == 200, cancelled.text
 
 
-async def test_no_code_in_the_mail_to_a_wrong_address_stays_valid():
-    """Friends' codes were in it too. They get new ones, and the link that nobody has claimed ends."""
+async def test_email_change_invalidates_all_ticket_codes_of_the_order():
     async with a_house() as house:
         await house.adopted()
         event = await house.open_event(attendee_names=True, pools=[{"key": "main", "capacity": 9}])
         friends = [{"attendee": {"name": "Bob", "email": "bob@example.org"}}, {"answers_later": True}]
-        seats = [{"category": "std"} | each for each in ({}, *friends)]
-        made = (await house.register(event, person() | {"seats": seats})).json()
+        seats = [{"category": "std"} | item for item in ({}, *friends)]
+        created = (await house.register(event, person() | {"seats": seats})).json()
         typed = {"key": strong_key(), "email": "ada@example.com"}
-        await house.public.post(f"/r/{made['link']}/address", data=typed)
-        proof = link_in(mails(house)[0][1])
-        assert "get a new ticket too" in (await house.public.get(proof)).text
-        await house.public.post(proof, data={"key": strong_key()})
-        before = made["registration"]["seats"]
+        await house.public.post(f"/r/{created['link']}/address", data=typed)
+        confirm_link = link_in(mails(house)[0][1])
+        assert "get a new ticket too" in (await house.public.get(confirm_link)).text
+        await house.public.post(confirm_link, data={"key": strong_key()})
+        before = created["registration"]["seats"]
         assert not any([await admitted(house, event, seat["ticket"]) for seat in before])
         claimed, unclaimed = (
-            f"/v1/registrations/{house.signer.seat_link(made['registration']['id'], seat['number'], 1)}"
+            f"/v1/registrations/{house.signer.seat_link(created['registration']['id'], seat['number'], 1)}"
             for seat in before[1:]
         )
-        (now,) = (await house.public.get(claimed)).json()["registration"]["seats"]
-        assert await admitted(house, event, now["ticket"])
+        (current_ticket,) = (await house.public.get(claimed)).json()["registration"]["seats"]
+        assert await admitted(house, event, current_ticket["ticket"])
         assert (await house.public.get(unclaimed)).status_code == 410
 
 
-async def test_a_friend_changes_their_own_address():
-    """By their ticket's link, which ends with its code: a stranger may have both. The contact keeps
-    theirs."""
+async def test_attendee_email_change_replaces_their_link_and_code():
     async with a_house() as house:
         await house.adopted()
         event = await house.open_event()
         friend = {"name": "Bob", "email": "bob@gmial.com"}
         seats = [{"category": "std"}, {"category": "std", "attendee": friend}]
-        made = (await house.register(event, person("Ada") | {"seats": seats})).json()["registration"]
-        own = f"/r/{house.signer.seat_link(made['id'], made['seats'][1]['number'], 1)}"
-        assert f"{own}/address" in (await house.public.get(f"{own}?all=1")).text
-        sent = {"key": strong_key(), "email": "bob@gmail.com"}
-        assert (await house.public.post(f"{own}/address", data=sent)).status_code == 303
-        proof = link_in(mails(house)[0][1])
-        assert "get a new ticket too" not in (await house.public.get(proof)).text
-        new = f"/r/{house.signer.seat_link(made['id'], made['seats'][1]['number'], 2)}"
+        created = (await house.register(event, person("Ada") | {"seats": seats})).json()["registration"]
+        page_path = f"/r/{house.signer.seat_link(created['id'], created['seats'][1]['number'], 1)}"
+        assert f"{page_path}/address" in (await house.public.get(f"{page_path}?all=1")).text
+        form_data = {"key": strong_key(), "email": "bob@gmail.com"}
+        assert (await house.public.post(f"{page_path}/address", data=form_data)).status_code == 303
+        confirm_link = link_in(mails(house)[0][1])
+        assert "get a new ticket too" not in (await house.public.get(confirm_link)).text
+        new = f"/r/{house.signer.seat_link(created['id'], created['seats'][1]['number'], 2)}"
         for _ in range(2):
-            done = await house.public.post(proof, data={"key": strong_key()})
-            assert (done.status_code, done.headers["location"].partition("?")[0]) == (303, new)
+            confirmed = await house.public.post(confirm_link, data={"key": strong_key()})
+            assert (confirmed.status_code, confirmed.headers["location"].partition("?")[0]) == (303, new)
         assert "bob@gmail.com" in (await house.public.get(f"{new}?all=1")).text
-        assert (await house.public.get(own)).status_code == 410
-        assert not await admitted(house, event, made["seats"][1]["ticket"])
+        assert (await house.public.get(page_path)).status_code == 410
+        assert not await admitted(house, event, created["seats"][1]["ticket"])
         assert [recipient for recipient, _ in mails(house)] == ["bob@gmail.com", "bob@gmial.com"]
         (row,) = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         assert row["contact"]["email"] == "ada@example.org"
         assert row["seats"][1]["attendee"]["email"] == "bob@gmail.com"
-        await house.public.post(f"{new}/address", data=sent | {"key": strong_key()})
+        await house.public.post(f"{new}/address", data=form_data | {"key": strong_key()})
         same = await house.public.post(link_in(mails(house)[-1][1]), data={"key": strong_key()})
         assert (await house.public.get(same.headers["location"])).status_code == 200
 
 
-async def test_the_api_changes_addresses_too():
-    """With the same link. What was made up opens nothing, and nobody floods a mailbox."""
+async def test_api_email_change_is_rate_limited_and_rejects_forged_tokens():
     async with a_house() as house:
         await house.adopted()
         event = await house.open_event()
@@ -237,45 +230,42 @@ async def test_the_api_changes_addresses_too():
         for _ in range(limits.ADDRESS_ASKED_MAX):
             assert (await house.public.post(path, json={"email": "eve@example.org"})).status_code == 204
         assert (await house.public.post(path, json={"email": "eve@example.org"})).status_code == 429
-        proof = link_in(mails(house)[0][1]).removeprefix("/a/")
-        forged = await house.public.post(f"/v1/addresses/{proof[:-4]}AAAA/confirm")
+        confirm_link = link_in(mails(house)[0][1]).removeprefix("/a/")
+        forged = await house.public.post(f"/v1/addresses/{confirm_link[:-4]}AAAA/confirm")
         assert (forged.status_code, forged.json()["type"].rpartition(":")[2]) == (410, "address_link_over")
-        done = await house.public.post(f"/v1/addresses/{proof}/confirm")
-        assert done.status_code == 200, done.text
-        view = (await house.public.get(f"/v1/registrations/{done.json()['link']}")).json()
+        confirmed = await house.public.post(f"/v1/addresses/{confirm_link}/confirm")
+        assert confirmed.status_code == 200, confirmed.text
+        view = (await house.public.get(f"/v1/registrations/{confirmed.json()['link']}")).json()
         assert view["contact"]["email"] == "eve@example.org"
 
 
 @pytest.mark.parametrize(
-    ("reason", "said"), [(Reason.BOUNCE, "couldn’t deliver"), (Reason.MANUAL, "are turned off")]
+    ("reason", "message"), [(Reason.BOUNCE, "couldn’t deliver"), (Reason.MANUAL, "are turned off")]
 )
-async def test_a_page_says_first_that_mail_does_not_arrive(reason, said):
-    """And what helps: another address, if this one does not exist."""
+async def test_page_warns_when_mail_to_the_address_is_suppressed(reason, message):
     async with a_house() as house:
         event = await house.open_event()
         link = await registered(house, event, "ada@example.org")
         address = email_hashes(house.signer, "acme", "ada@example.org")[0]
         await house.notification_settings.suppress([Suppression("acme", address, EVERY_CATEGORY, reason, 1)])
         page = (await house.public.get(f"/r/{link}")).text
-        assert said in page
+        assert message in page
         assert ('id="mail-returned"' in page) is (reason is Reason.BOUNCE)
         assert not re.search('id="mail-returned"[^>]* hidden', page)
 
 
-async def test_a_friend_s_ticket_that_came_back_is_sent_to_another_address():
-    """Who bought it is told first, with the address that was probably meant. Sending the form twice does no
-    harm, and a friend who got the ticket keeps their address."""
+async def test_buyer_can_correct_an_attendee_address_only_after_a_bounce():
     async with a_house() as house:
         await house.adopted()
         event = await house.open_event(pools=[{"key": "main", "capacity": 9}])
         friends = [{"name": name, "email": f"{name}@gmial.com"} for name in ("bob", "eve")]
-        seats = [{"category": "std"}, *({"category": "std", "attendee": each} for each in friends)]
-        made = (await house.register(event, person("Ada") | {"seats": seats})).json()
-        path, numbers = f"/r/{made['link']}", [each["number"] for each in made["registration"]["seats"]]
+        seats = [{"category": "std"}, *({"category": "std", "attendee": item} for item in friends)]
+        created = (await house.register(event, person("Ada") | {"seats": seats})).json()
+        path, numbers = f"/r/{created['link']}", [item["number"] for item in created["registration"]["seats"]]
         assert "did not arrive" not in (await house.public.get(path)).text
         address = email_hashes(house.signer, "acme", "bob@gmial.com")[0]
-        came_back = Suppression("acme", address, EVERY_CATEGORY, Reason.BOUNCE, 1)
-        await house.notification_settings.suppress([came_back])
+        bounce = Suppression("acme", address, EVERY_CATEGORY, Reason.BOUNCE, 1)
+        await house.notification_settings.suppress([bounce])
         page = (await house.public.get(path)).text
         assert "The ticket for bob didn’t arrive" in page
         dialog = (await house.public.get(f"{path}/friend")).text
@@ -286,32 +276,34 @@ async def test_a_friend_s_ticket_that_came_back_is_sent_to_another_address():
             assert (wrong.status_code, 'aria-invalid="true"' in wrong.text) == (422, True)
         typed |= {"key": strong_key(), "email": "bob@gmail.com"}
         for _ in range(2):
-            done = await house.public.post(f"{path}/friend", data=typed, follow_redirects=True)
-            assert "Address saved." in done.text and "didn’t arrive" not in done.text
+            confirmed = await house.public.post(f"{path}/friend", data=typed, follow_redirects=True)
+            assert "Address saved." in confirmed.text and "didn’t arrive" not in confirmed.text
         other = {"key": strong_key(), "seat": str(numbers[2]), "email": "mallory@example.org"}
         assert (await house.public.post(f"{path}/friend", data=other)).status_code != 303
         (row,) = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
         assert [seat["attendee"]["email"] for seat in row["seats"][1:]] == ["bob@gmail.com", "eve@gmial.com"]
         facts = await house.ledger.facts(0, 0, 100)
-        assert [str(each.kind) for each in addressees(facts[-1].fact)] == ["ticket"], "only bob gets a mail"
-        codes = [each["ticket"] for each in made["registration"]["seats"]]
+        assert [str(item.kind) for item in addressees(facts[-1].fact)] == ["ticket"], "only bob gets a mail"
+        codes = [item["ticket"] for item in created["registration"]["seats"]]
         assert [await admitted(house, event, code) for code in codes] == [True, False, True]
-        assert house.signer.ticket(event, numbers[1], 2) in done.text
+        assert house.signer.ticket(event, numbers[1], 2) in confirmed.text
 
 
 async def test_one_mail_has_the_links_to_all_registrations():
-    """The answer is the same for everybody. Asking again sends no second mail for a while."""
+    """The response does not reveal whether the address is known, and a repeated request sends no second
+    mail.
+    """
     async with a_house() as house:
         first, second = [await house.open_event(title=title) for title in ("Gala", "Fair")]
         links = [await registered(house, event, "Ada@example.org") for event in (first, second)]
         await registered(house, second, "eve@example.org", "Eve")
-        answers = []
+        responses = []
         for email in ("ada@example.org", "ada@example.org", "nobody@example.org"):
             page = await house.public.post("/tickets", data={"email": email})
-            answers.append((page.status_code, page.headers["location"]))
+            responses.append((page.status_code, page.headers["location"]))
             assert (await house.public.post("/v1/tickets", json={"email": email})).status_code == 204
             await tickets_mailed(house)
-        assert len({*answers}) == 1
+        assert len({*responses}) == 1
         ((recipient, mail),) = mails(house)
         assert recipient == "ada@example.org"
         text = mail.get_body(("plain",)).get_content()
@@ -320,27 +312,25 @@ async def test_one_mail_has_the_links_to_all_registrations():
         assert (await house.public.post("/tickets", data={"email": "ada"})).status_code == 422
 
 
-async def test_several_registrations_for_an_event_are_told_apart():
-    """In the mail, which speaks the language of the page."""
+async def test_ticket_mail_distinguishes_registrations_in_the_page_language():
     async with a_house() as house:
         event = await house.open_event()
         for seats in (1, 2):
             assert (await house.register(event, person("Ada", seats))).status_code == 201
-        sent = await house.public.post("/tickets?lang=fr", data={"email": "ada@example.org"})
-        assert sent.status_code == 303
+        form_data = await house.public.post("/tickets?lang=fr", data={"email": "ada@example.org"})
+        assert form_data.status_code == 303
         await tickets_mailed(house)
         ((_, mail),) = mails(house)
         text = mail.get_body(("plain",)).get_content()
         assert "1 × Standard" in text and "2 × Standard" in text and "commandé le" in text
 
 
-async def test_the_mail_leads_to_money_that_is_still_owed():
-    """A cancelled registration is in it as long as something is to come back, and then no more."""
+async def test_ticket_mail_includes_a_cancelled_registration_only_if_a_refund_is_owed():
     async with a_house() as house:
         event = await house.open_event(payment={"at_door": True})
         paid, free = [await registered(house, event, f"{name}@example.org") for name in ("ada", "eve")]
-        seen = (await house.public.get(f"/v1/registrations/{paid}")).json()["registration"]
-        path = f"/v1/registrations/{seen['id']}"
+        view = (await house.public.get(f"/v1/registrations/{paid}")).json()["registration"]
+        path = f"/v1/registrations/{view['id']}"
         assert (
             await house.organizer.post(f"{path}/payments", json={"amount_minor": 2500})
         ).status_code == 200
@@ -355,23 +345,23 @@ async def test_the_mail_leads_to_money_that_is_still_owed():
         assert "cancelled, refund pending" in text
 
 
-async def test_others_are_answered_while_somebody_s_tickets_are_searched(monkeypatch):
-    """However many events there are: a ledger in a file answers at once, without giving way."""
+async def test_ticket_search_over_many_events_yields_to_the_event_loop(monkeypatch):
+    """Reads from a file-based ledger never yield by themselves."""
     async with a_house() as house:
         for _ in range(40):
             event = await house.open_event()
         await registered(house, event, "ada@example.org")
-        asked, most, read = 0, 0, house.ledger.registrations
+        reads, max_reads, read = 0, 0, house.ledger.registrations
 
-        async def counted(*wanted):
-            nonlocal asked, most
-            asked += 1
-            most = max(most, asked)
-            return await read(*wanted)
+        async def counting_read(*args):
+            nonlocal reads, max_reads
+            reads += 1
+            max_reads = max(max_reads, reads)
+            return await read(*args)
 
-        monkeypatch.setattr(house.ledger, "registrations", counted)
+        monkeypatch.setattr(house.ledger, "registrations", counting_read)
         assert (await house.public.post("/v1/tickets", json={"email": "ada@example.org"})).status_code == 204
         while not mails(house):
-            asked = 0
+            reads = 0
             await asyncio.sleep(0)
-        assert 2 <= most <= 32
+        assert 2 <= max_reads <= 32

@@ -1,4 +1,4 @@
-"""The order's page of an approved applicant who still waits for a course after its first day."""
+"""Prices and deadlines shown to an applicant who is still waitlisted after a prorated course has begun."""
 
 import re
 
@@ -26,7 +26,7 @@ COURSE = {
 
 
 async def seated_and_waiting(house):
-    """The id of the order that has the seat, and the page of the order that waits."""
+    """Return the id of the order that has the seat, and the page of the order that waits."""
     event = await house.open_event(**COURSE)
     seats = {"seats": [{"category": "std", "addons": ["exam"]}]}
     orders = [(await house.register(event, person(name) | seats)).json() for name in ("Ada", "Bo")]
@@ -38,7 +38,7 @@ async def seated_and_waiting(house):
 
 
 @pytest.mark.parametrize(("rules", "price", "total"), [(12, "€180", "€220"), (13, "€90", "€130")])
-async def test_a_waiting_ticket_shows_the_price_of_moving_up_now(rules, price, total):
+async def test_waitlisted_ticket_shows_the_prorated_price(rules, price, total):
     """Rules 12 charge the full price."""
     async with a_house(rules_version=rules) as house:
         await house.adopted()

@@ -1,4 +1,7 @@
-"""However a ticket is passed on, buyer, payer and holder each see and get only what is theirs."""
+"""After a ticket transfer, the buyer (Ada) and the new holder (Bo) each see only their own data and money.
+
+A buyer who transfers the whole registration gets an order link, which shows only invoices and refunds.
+"""
 
 import pytest
 
@@ -18,7 +21,7 @@ GUEST = {"name": "Cleo Guest", "email": "cleo@example.org"}
 
 
 async def after_paying_and_cancelling_the_box(scene):
-    """Ada has one ticket for 40 euros. Of the 74 for another, 37 are a fee and 37 are owed to her."""
+    """Leave Ada with a €40 ticket. Of her cancelled €74 ticket, €37 is a fee and €37 is owed to her."""
     registration, link = await scene.register("std", "box")
     await scene.pay(registration, 11400)
     await scene.post(link, "cancel", {"seat": 2})
@@ -27,59 +30,63 @@ async def after_paying_and_cancelling_the_box(scene):
 
 
 @pytest.mark.parametrize(("way", "by"), WAYS)
-async def test_neither_sees_anything_of_the_other(way, by):
+async def test_buyer_and_new_holder_see_none_of_each_others_data(way, by):
     """Bo adds a supper, pays it and cancels everything. Each is notified of their own refund."""
     async with a_scene() as scene:
         public = scene.house.public
         registration, first_link = await after_paying_and_cancelling_the_box(scene)
-        received, adas, bos = await scene.pass_on(way, first_link if by == "holder" else registration)
+        received, ada_link, bo_link = await scene.pass_on(way, first_link if by == "holder" else registration)
         scene.seen["bo"] = [scene.seen["bo"][0].replace("Ada Lovelace has passed a ticket on to you", "")]
-        assert (received == registration) == (adas != first_link) == (way == "all")
-        assert "You get €37 back" in await scene.page("ada", adas)
-        page = await scene.page("bo", bos)
+        assert (received == registration) == (ada_link != first_link) == (way == "all")
+        assert "You get €37 back" in await scene.page("ada", ada_link)
+        page = await scene.page("bo", bo_link)
         assert "Paid by someone else" in page and "€" not in page
         assert "€" not in scene.seen["bo"][0]
-        assert "Someone else paid for this ticket" in await scene.page("bo", bos, dialog="cancel")
+        assert "Someone else paid for this ticket" in await scene.page("bo", bo_link, dialog="cancel")
         assert "refund-account" not in scene.seen["bo"][-1]
 
-        ticket = (await public.get(f"/v1/registrations/{bos}")).json()["registration"]["seats"][0]["number"]
-        scene.seen["bo"].append(str(await scene.post(bos, "addons", {"seat": ticket, "category": "meal"})))
+        ticket = (await public.get(f"/v1/registrations/{bo_link}")).json()["registration"]["seats"][0][
+            "number"
+        ]
+        scene.seen["bo"].append(
+            str(await scene.post(bo_link, "addons", {"seat": ticket, "category": "meal"}))
+        )
         assert (await scene.mails()).keys() == {"bo"}
         assert (await scene.pay(received, 1300)).keys() == {"bo"}
-        own_invoices = (await scene.post(bos, "invoices", {"buyer": {"name": "Newman Ltd"}}))["items"]
+        own_invoices = (await scene.post(bo_link, "invoices", {"buyer": {"name": "Newman Ltd"}}))["items"]
         assert [(invoice["id"], invoice["total_minor"]) for invoice in own_invoices] == [(4, 1300)]
-        page = await scene.page("bo", bos, dialog="cancel")
+        page = await scene.page("bo", bo_link, dialog="cancel")
         assert "You get €6.50 back By bank transfer." in page
         assert "What someone else paid is refunded to them." in page
 
-        scene.seen["bo"].append(str(await scene.post(bos, "cancel")))
+        scene.seen["bo"].append(str(await scene.post(bo_link, "cancel")))
         mails = await scene.mails()
         assert all(sums in mails["bo"] for sums in ("To be refunded: €6.50", "Fee: €6.50 Paid: €13 "))
         assert f"To be refunded: {'€57' if way == 'all' else '€20'} " in mails["ada"]
-        assert link_in(mails["ada"]) == adas
-        await scene.document_mailed(adas, 6 if way == "all" else 8)
-        assert ("Passed on" if way == "all" else "What you passed on") in await scene.page("ada", adas)
+        assert link_in(mails["ada"]) == ada_link
+        await scene.document_mailed(ada_link, 6 if way == "all" else 8)
+        assert ("Passed on" if way == "all" else "What you passed on") in await scene.page("ada", ada_link)
 
-        saved = await public.post(f"/r/{adas}/refund-account", data=ADAS_ACCOUNT)
+        saved = await public.post(f"/r/{ada_link}/refund-account", data=ADAS_ACCOUNT)
         assert saved.status_code == 303
-        assert "DE89 … 3000" in await scene.page("ada", adas)
-        assert "Which account should it go to?" in await scene.page("bo", bos)
+        assert "DE89 … 3000" in await scene.page("ada", ada_link)
+        assert "Which account should it go to?" in await scene.page("bo", bo_link)
         mails = await scene.pay(received, -6350 if way == "all" else -2650)
         assert "been refunded €6.50" in mails["bo"]
         assert f"been refunded {'€57' if way == 'all' else '€20'} " in mails["ada"]
-        await scene.page("ada", adas)
-        await scene.page("bo", bos)
+        await scene.page("ada", ada_link)
+        await scene.page("bo", bo_link)
         for path in ("", "/export", "/invoices"):
-            scene.seen["bo"].append((await public.get(f"/v1/registrations/{bos}{path}")).text)
-        invoices = (await public.get(f"/v1/registrations/{adas}/invoices")).json()["items"]
+            scene.seen["bo"].append((await public.get(f"/v1/registrations/{bo_link}{path}")).text)
+        invoices = (await public.get(f"/v1/registrations/{ada_link}/invoices")).json()["items"]
         scene.seen["ada"].append(str(invoices))
 
         numbers = [invoice["number"] for invoice in invoices]
         assert numbers
-        assert numbers[0] in await scene.page("ada", adas, dialog="invoice")
-        of_ada = [
+        assert numbers[0] in await scene.page("ada", ada_link, dialog="invoice")
+        ada_private = [
             *ADA.values(),
-            adas,
+            ada_link,
             first_link,
             "Example Engines",
             "DE89",
@@ -87,46 +94,51 @@ async def test_neither_sees_anything_of_the_other(way, by):
             '"box"',
             *numbers,
         ]
-        of_ada += ["€37", "€74", "€20", "€57"]
-        assert [word for word in of_ada if word in " ".join(scene.seen["bo"])] == []
-        of_bo = ["Newman", BO["email"], own_invoices[0]["number"], bos, "Supper", "€13", "€6.50"]
-        assert [word for word in of_bo if word in " ".join(scene.seen["ada"])] == []
+        ada_private += ["€37", "€74", "€20", "€57"]
+        assert [word for word in ada_private if word in " ".join(scene.seen["bo"])] == []
+        bo_private = ["Newman", BO["email"], own_invoices[0]["number"], bo_link, "Supper", "€13", "€6.50"]
+        assert [word for word in bo_private if word in " ".join(scene.seen["ada"])] == []
 
 
 @pytest.mark.parametrize("way", ["seat", "all"])
 @pytest.mark.parametrize("invoice", [True, False])
-async def test_an_unpaid_ticket_stays_the_buyers_to_pay_only_with_an_invoice(way, invoice):
-    """Then both are shown how to pay, and money with the buyer's reference confirms it."""
+async def test_buyer_still_owes_a_transferred_ticket_only_if_invoiced(way, invoice):
     async with a_scene() as scene:
         registration, link = await scene.register("std", invoice=invoice)
-        _, adas, bos = await scene.pass_on(way, link)
-        assert "Please transfer €40 " in await scene.page("bo", bos)
-        assert ("Please transfer €40 " in await scene.page("ada", adas)) == invoice
+        _, ada_link, bo_link = await scene.pass_on(way, link)
+        assert "Please transfer €40 " in await scene.page("bo", bo_link)
+        assert ("Please transfer €40 " in await scene.page("ada", ada_link)) == invoice
         await scene.post(registration, "payments", {"amount_minor": 4000})
-        assert "You’re going" in await scene.page("bo", bos)
-        assert "Please transfer" not in await scene.page("ada", adas)
+        assert "You’re going" in await scene.page("bo", bo_link)
+        assert "Please transfer" not in await scene.page("ada", ada_link)
 
 
 @pytest.mark.parametrize("way", ["seat", "all"])
-async def test_the_payer_is_found_after_the_new_holder_took_another_date(way):
-    """Their mail and page show the refund, with the present date."""
+async def test_payer_gets_the_refund_after_the_new_holder_rebooks_and_cancels(way):
     async with a_scene() as scene:
         _, (scene.event, other_date, *_) = await a_course(scene.house, **EVENT)
         registration, link = await scene.register("std", invoice=False)
         await scene.pay(registration, 4000)
-        _, adas, bos = await scene.pass_on(way, link)
-        bos = link_in((await take(scene.house, bos, other_date)).headers["location"])
+        _, ada_link, bo_link = await scene.pass_on(way, link)
+        bo_link = link_in((await take(scene.house, bo_link, other_date)).headers["location"])
         assert (await scene.mails()).keys() == {"bo"}
-        await scene.page("bo", bos)
-        await scene.post(bos, "cancel")
+        await scene.page("bo", bo_link)
+        await scene.post(bo_link, "cancel")
         mail = (await scene.mails())["ada"]
-        assert ("To be refunded: €20" in mail, "25 March 2031" in mail, link_in(mail)) == (True, True, adas)
+        assert ("To be refunded: €20" in mail, "25 March 2031" in mail, link_in(mail)) == (
+            True,
+            True,
+            ada_link,
+        )
         assert (
-            await scene.house.public.post(f"/r/{adas}/refund-account", data=ADAS_ACCOUNT)
+            await scene.house.public.post(f"/r/{ada_link}/refund-account", data=ADAS_ACCOUNT)
         ).status_code == 303
-        assert "You get €20 back By bank transfer to DE89" in await scene.page("ada", adas)
-        assert "You get €" not in await scene.page("bo", bos)
-        assert (bos in " ".join(scene.seen["ada"]), adas in " ".join(scene.seen["bo"])) == (False, False)
+        assert "You get €20 back By bank transfer to DE89" in await scene.page("ada", ada_link)
+        assert "You get €" not in await scene.page("bo", bo_link)
+        assert (bo_link in " ".join(scene.seen["ada"]), ada_link in " ".join(scene.seen["bo"])) == (
+            False,
+            False,
+        )
 
 
 async def test_an_order_link_opens_nothing_but_the_order():
@@ -134,45 +146,45 @@ async def test_an_order_link_opens_nothing_but_the_order():
     async with a_scene() as scene:
         public = scene.house.public
         registration, first_link = await after_paying_and_cancelling_the_box(scene)
-        _, adas, bos = await scene.pass_on("all", registration)
+        _, ada_link, bo_link = await scene.pass_on("all", registration)
         assert "link_replaced" in (await public.get(f"/v1/registrations/{first_link}")).json()["type"]
         for language, heading in {
             "en": "Your order",
             "de": "Ihre Bestellung",
             "fr": "Votre commande",
         }.items():
-            assert heading in await scene.page("ada", adas, language)
+            assert heading in await scene.page("ada", ada_link, language)
             outline = Outline(scene.seen["ada"][-1])
             assert set(outline.fields) <= outline.labels
             assert len(outline.ids) == len(set(outline.ids))
         paths = [
-            f"/r/{adas}/{name}" for name in ("tickets", "tickets.pdf", "change", "address", "mail", "pay")
+            f"/r/{ada_link}/{name}" for name in ("tickets", "tickets.pdf", "change", "address", "mail", "pay")
         ]
-        paths += [f"/v1/registrations/{adas}{name}" for name in ("", "/stream")]
-        paths += [f"/r/c1{link[2:]}" for link in (first_link, bos)] + [f"/r/r1{adas[2:]}"]
+        paths += [f"/v1/registrations/{ada_link}{name}" for name in ("", "/stream")]
+        paths += [f"/r/c1{link[2:]}" for link in (first_link, bo_link)] + [f"/r/r1{ada_link[2:]}"]
         assert {(await public.get(path)).status_code for path in paths} == {404}
-        export = await public.get(f"/v1/registrations/{adas}/export")
+        export = await public.get(f"/v1/registrations/{ada_link}/export")
         assert export.json()["events"][0]["registrations"] == []
         assert "bo@" not in export.text
         headers = {"idempotency-key": strong_key()}
-        assert (await public.post(f"/v1/registrations/{adas}/cancel", headers=headers)).status_code == 404
+        assert (await public.post(f"/v1/registrations/{ada_link}/cancel", headers=headers)).status_code == 404
 
 
 async def test_the_buyer_corrects_their_invoice_with_the_order_link():
-    """It does not name the new holder, who is not notified."""
+    """The invoice does not name the new holder, who is not notified."""
     async with a_scene() as scene:
         registration, _ = await scene.register("std")
-        _, adas, _ = await scene.pass_on("all", registration)
+        _, ada_link, _ = await scene.pass_on("all", registration)
         form = ADDRESS | {"name": "Analytical Engines", "key": strong_key()}
-        assert (await scene.house.public.post(f"/r/{adas}/invoice", data=form)).status_code == 303
-        await scene.document_mailed(adas, 3)
+        assert (await scene.house.public.post(f"/r/{ada_link}/invoice", data=form)).status_code == 303
+        await scene.document_mailed(ada_link, 3)
         assert len(scene.seen["bo"]) == 1
         export = await scene.house.organizer.get("/v1/people/export", params={"email": ADA["email"]})
         assert ("Analytical Engines" in export.text, BO["name"] in export.text) == (True, False)
 
 
-async def test_a_free_registration_leaves_no_order():
-    """Its previous holder gets no link, and the new one does not see the ticket that was cancelled before."""
+async def test_transferring_a_free_registration_gives_the_buyer_no_order_link():
+    """The new holder does not see the ticket that was cancelled earlier."""
     async with a_scene(categories=[{"key": "std"}], refund_steps=[]) as scene:
         registration, link = await scene.register("std", "std", invoice=False)
         await scene.post(link, "cancel", {"seat": 2})
@@ -204,13 +216,13 @@ async def erase(scene, person):
 
 @pytest.mark.parametrize("way", ["seat", "all"])
 @pytest.mark.parametrize(("erased", "other"), [(ADA, BO), (BO, ADA)], ids=["previous", "new"])
-async def test_an_erasure_ends_only_ones_own_data_and_mails(way, erased, other):
+async def test_erasure_removes_only_the_erased_holders_data_and_mails(way, erased, other):
     """The invoice and the refund are reported for the previous holder, whose export has their notices."""
     async with a_scene() as scene:
         registration, _ = await after_paying_and_cancelling_the_box(scene)
-        received, adas, _ = await scene.pass_on(way, registration)
+        received, ada_link, _ = await scene.pass_on(way, registration)
         await scene.post(received, "cancel")
-        await scene.document_mailed(adas, 4)
+        await scene.document_mailed(ada_link, 4)
         export = await scene.house.organizer.get("/v1/people/export", params={"email": ADA["email"]})
         (event,) = export.json()["events"]
         assert {"handed_over", "refund_owed"} <= {notice["kind"] for notice in event["notices"]}
@@ -231,8 +243,8 @@ async def former_holders_data(scene, registration):
     return person
 
 
-async def test_erasing_somebody_whom_a_previous_holder_named_keeps_that_holder():
-    """They shared one key."""
+async def test_erasing_a_former_holders_guest_keeps_the_former_holder():
+    """The data of both was encrypted under one key."""
     async with a_scene() as scene:
         registration, link = await scene.register("std", invoice=False)
         await scene.pay(registration, 4000)
@@ -249,8 +261,7 @@ async def test_erasing_somebody_whom_a_previous_holder_named_keeps_that_holder()
         assert (person.name, GUEST["name"] in str(person)) == (ADA["name"], False)
 
 
-async def test_the_deletion_of_answers_takes_those_of_a_previous_holder_and_keeps_their_name():
-    """A later erasure still finds it."""
+async def test_answer_deletion_covers_former_holders_but_keeps_their_names():
     form = {"questions": [{"key": "diet", "kind": "text", "label": "Diet"}]}
     async with a_scene(form=form, answers_kept_days=1) as scene:
         house = scene.house

@@ -1,4 +1,4 @@
-"""The pages of registrations, single tickets and offers, as a browser without JavaScript has them."""
+"""The pages of registrations, single tickets and ticket transfer offers, without JavaScript."""
 
 from __future__ import annotations
 
@@ -19,47 +19,49 @@ from veltrix.schemas.personal_data import decrypt_registrations
 
 
 async def read(house: House, path: str) -> str:
-    """The text of a page, as people read it."""
+    """Return a page with HTML entities and non-breaking spaces decoded."""
     return html.unescape((await house.public.get(path)).text).replace("\u00a0", " ")
 
 
 async def press(house: House, path: str, **fields: Any) -> str:
-    """Press a button of a page; the text of the page that follows."""
-    done = await house.public.post(path, data={"key": strong_key()} | fields)
-    assert done.status_code in (200, 303), done.text
+    """Submit a form and return the resulting page."""
+    response = await house.public.post(path, data={"key": strong_key()} | fields)
+    assert response.status_code in (200, 303), response.text
     return (
-        html.unescape(done.text) if done.status_code == 200 else await read(house, done.headers["location"])
+        html.unescape(response.text)
+        if response.status_code == 200
+        else await read(house, response.headers["location"])
     )
 
 
-def number_of(made: dict[str, Any], category: str) -> int:
-    """The number of the seat with this category."""
-    seats = made["registration"]["seats"]
+def number_of(created: dict[str, Any], category: str) -> int:
+    """Return the number of the ticket of this type."""
+    seats = created["registration"]["seats"]
     return next(int(seat["number"]) for seat in seats if seat["category"] == category)
 
 
-async def test_a_ticket_shows_its_add_ons_and_what_they_wait_for():
-    """The ticket is confirmed though a workshop is full. What waits is not owed, and can be given up."""
+async def test_waitlisted_addon_is_shown_not_charged_and_can_be_cancelled():
     async with a_house() as house:
-        made, path = await conference(house, payment={"at_door": True})
+        created, path = await conference(house, payment={"at_door": True})
         text = await read(house, path)
         assert "You’re going" in text
         assert "Rust Waitlist, number 1" in words_on(text)
         assert "€125 to pay at the door" in text
-        text = await press(house, f"{path}/cancel", seat=number_of(made, "rust"))
+        text = await press(house, f"{path}/cancel", seat=number_of(created, "rust"))
         assert "“Rust” was cancelled." in text
         assert text.count("cancelled") == 1, "the extra is no longer listed"
-        text = await press(house, f"{path}/addons", seat=number_of(made, "conf"), category="go")
+        text = await press(house, f"{path}/addons", seat=number_of(created, "conf"), category="go")
         assert "Extra added." in text
         assert "Conference · Go · Dinner" in text
 
 
-async def test_tickets_are_counted_for_their_holder():
-    """The first ticket is number 1 whoever registered before, and extras are not counted."""
+async def test_tickets_are_numbered_per_order_without_addons():
     async with a_house() as house:
         two = {"category": "conf", "addons": ["go", "eat"]}, {"category": "conf"}
-        made, path = await conference(house, *two, returning=True)
-        first, second = [each["number"] for each in made["registration"]["seats"] if not each.get("addon_to")]
+        created, path = await conference(house, *two, returning=True)
+        first, second = [
+            item["number"] for item in created["registration"]["seats"] if not item.get("addon_to")
+        ]
         text = await read(house, path)
         assert re.findall(r"(Ticket \d+) of 2", text) == ["Ticket 1", "Ticket 2"]
         assert re.findall(r"<legend>(Ticket \d+)", await read(house, f"{path}/change")) == [
@@ -70,8 +72,7 @@ async def test_tickets_are_counted_for_their_holder():
         assert "Ticket 1 was cancelled." in await press(house, f"{path}/cancel", seat=first)
 
 
-async def test_who_waits_reads_what_is_true_for_them():
-    """Who is next is no number, a single kind of place has no rule about several, and money is due later."""
+async def test_waitlist_page_shows_the_position_and_that_payment_comes_later():
     rule = "you wait for that too"
     async with a_house() as house:
         event = await house.open_event(pools=[{"key": "main", "capacity": 1}], waitlist={"size": 5})
@@ -84,8 +85,7 @@ async def test_who_waits_reads_what_is_true_for_them():
             assert (rule in text, "You pay only if you get a ticket." in text) == (False, True)
 
 
-async def test_a_transfer_is_explained():
-    """Account, reference and deadline are shown; nobody is asked to confirm what the organizer confirms."""
+async def test_page_shows_bank_account_reference_and_deadline():
     async with a_house() as house:
         _, path = await conference(house, payment={"transfer": ACCOUNT})
         text = await read(house, path)
@@ -96,27 +96,25 @@ async def test_a_transfer_is_explained():
         assert "/confirm" not in text
 
 
-async def test_a_single_ticket_has_its_own_page():
-    """Its attendee sees and returns this ticket only, and learns nothing about the others."""
+async def test_ticket_link_shows_and_cancels_only_that_ticket():
     async with a_house() as house:
-        made, path = await conference(house, {"category": "conf"}, BOB)
-        seat = made["registration"]["seats"][1]["number"]
-        own = f"/r/{house.signer.seat_link(made['registration']['id'], seat, 1)}"
-        text = await read(house, own)
+        created, path = await conference(house, {"category": "conf"}, BOB)
+        seat = created["registration"]["seats"][1]["number"]
+        ticket_path = f"/r/{house.signer.seat_link(created['registration']['id'], seat, 1)}"
+        text = await read(house, ticket_path)
         assert "bob@example.org" in text
         assert not re.search(r"\bada\b", text.lower())  # random ids and links can contain these letters
         assert text.count('class="qr"') == 1
         assert "€" not in text
-        offered = await press(house, f"{own}/offer", seat=seat)
+        offered = await press(house, f"{ticket_path}/offer", seat=seat)
         url = re.search(r'readonly value="http://[^/]+(/o/\w+)"', offered)
         assert url is not None
         assert "Bob has a ticket for you" in await read(house, url[1])
-        assert "Ticket cancelled" in await press(house, f"{own}/cancel", seat=seat)
+        assert "Ticket cancelled" in await press(house, f"{ticket_path}/cancel", seat=seat)
         assert "You’re going" in await read(house, path)
 
 
-async def test_a_friend_accepts_a_ticket():
-    """The giver gets a link to share; the friend sees who gives it, and then has it alone."""
+async def test_accepting_an_offer_transfers_the_ticket_and_ends_the_offer():
     async with a_house() as house:
         form = {
             "version": 1,
@@ -124,23 +122,23 @@ async def test_a_friend_accepts_a_ticket():
         }
         seats = [{"category": "conf", "answers": {"diet": "x"}}] * 2
         event = await house.open_event(**CONFERENCE, form=form, payment={"at_door": True})
-        made = (await house.register(event, person("Ada") | {"seats": seats})).json()
-        path, seat = f"/r/{made['link']}", made["registration"]["seats"][1]["number"]
+        created = (await house.register(event, person("Ada") | {"seats": seats})).json()
+        path, seat = f"/r/{created['link']}", created["registration"]["seats"][1]["number"]
         offered = await press(house, f"{path}/offer", seat=seat)
         url = re.search(r'readonly value="http://[^/]+(/o/\w+)"', offered)
         assert url is not None
         page = await house.public.get(url[1])
         assert "Ada has a ticket for you" in page.text
         assert "You pay €100 at the door." in page.text
-        sent = Outline(page.text).hidden | {"name": "Fay", "email": "fay@example.org"}
-        wrong = await house.public.post(url[1], data=sent)
+        form_data = Outline(page.text).hidden | {"name": "Fay", "email": "fay@example.org"}
+        wrong = await house.public.post(url[1], data=form_data)
         assert wrong.status_code == 422
         assert re.search(r'id="s0.q.diet-error">\S', wrong.text)
-        sent |= Outline(wrong.text).hidden | {"s0.q.diet": "vegan"}
-        answers = [await house.public.post(url[1], data=sent) for _ in range(2)]
-        assert [each.status_code for each in answers] == [303, 303]
-        assert answers[0].headers["location"] == answers[1].headers["location"]
-        new = answers[0].headers["location"]
+        form_data |= Outline(wrong.text).hidden | {"s0.q.diet": "vegan"}
+        responses = [await house.public.post(url[1], data=form_data) for _ in range(2)]
+        assert [item.status_code for item in responses] == [303, 303]
+        assert responses[0].headers["location"] == responses[1].headers["location"]
+        new = responses[0].headers["location"]
         text = await read(house, new)
         assert "fay@example.org" in text
         assert "Ada" not in text
@@ -148,18 +146,17 @@ async def test_a_friend_accepts_a_ticket():
         text = await read(house, path)
         assert "Passed on" in text
         assert "Fay" not in text
-        over = await house.public.get(url[1])
-        assert over.status_code == 410
-        assert "This offer has ended" in over.text
+        ended = await house.public.get(url[1])
+        assert ended.status_code == 410
+        assert "This offer has ended" in ended.text
 
 
 async def test_a_place_on_the_waitlist_is_not_offered_as_a_ticket():
-    """Both read that it waits, and that it stays with the registration, whose contact pays."""
     async with a_house() as house:
         event = await house.open_event(**CONFERENCE, payment={"at_door": True})
         await house.register(event, person("Eve") | {"seats": [{"category": "conf"}] * 9})
-        made = (await house.register(event, person("Ada") | {"seats": [{"category": "conf"}]})).json()
-        offered = await press(house, f"/r/{made['link']}/offer", seat=number_of(made, "conf"))
+        created = (await house.register(event, person("Ada") | {"seats": [{"category": "conf"}]})).json()
+        offered = await press(house, f"/r/{created['link']}/offer", seat=number_of(created, "conf"))
         url = re.search(r'readonly value="http://[^/]+(/o/\w+)"', offered)
         assert url is not None
         offer = await read(house, url[1])
@@ -170,23 +167,21 @@ async def test_a_place_on_the_waitlist_is_not_offered_as_a_ticket():
 
 
 async def test_an_offer_names_who_made_it():
-    """Also if that is the contact, and the ticket was for somebody else."""
     async with a_house() as house:
-        made, path = await conference(house, {"category": "conf"}, BOB)
-        registration, seat = made["registration"]["id"], made["registration"]["seats"][1]["number"]
-        own = f"/r/{house.signer.seat_link(registration, seat, 1)}"
-        for giver, page in (("Ada", path), ("Bob", own)):
+        created, path = await conference(house, {"category": "conf"}, BOB)
+        registration, seat = created["registration"]["id"], created["registration"]["seats"][1]["number"]
+        ticket_path = f"/r/{house.signer.seat_link(registration, seat, 1)}"
+        for giver, page in (("Ada", path), ("Bob", ticket_path)):
             offered = await press(house, f"{page}/offer", seat=seat)
             url = re.search(r'readonly value="http://[^/]+(/o/\w+)"', offered)
             assert url is not None
             assert f"{giver} has a ticket for you" in await read(house, url[1])
 
 
-async def test_whoever_passed_on_everything_reads_so():
-    """The registration was not cancelled by anybody."""
+async def test_fully_transferred_order_shows_passed_on_instead_of_cancelled():
     async with a_house() as house:
-        made, path = await conference(house)
-        offered = await press(house, f"{path}/offer", seat=number_of(made, "conf"))
+        created, path = await conference(house)
+        offered = await press(house, f"{path}/offer", seat=number_of(created, "conf"))
         url = re.search(r'readonly value="http://[^/]+(/o/\w+)"', offered)
         assert url is not None
         await press(house, url[1], name="Fay", email="fay@example.org")
@@ -197,7 +192,6 @@ async def test_whoever_passed_on_everything_reads_so():
 
 @pytest.mark.parametrize("rule", ["passing_on", "returning"])
 async def test_pages_offer_only_what_the_event_allows(rule):
-    """Where tickets stay with their people, there is no button that is refused."""
     async with a_house() as house:
         _, path = await conference(house, {"category": "conf"}, {"category": "conf"}, **{rule: False})
         text = await read(house, path)
@@ -205,11 +199,10 @@ async def test_pages_offer_only_what_the_event_allows(rule):
         assert ("/cancel" in text) is (rule != "returning")
 
 
-async def test_pages_say_until_when_tickets_can_be_given_back():
-    """Before that time there is a button for it, and after it the event's page says that it is over."""
+async def test_pages_show_the_cancellation_deadline_and_hide_the_button_after_it():
     day = datetime.now(UTC) + timedelta(days=2)
     soon = {"starts_at": f"{day:%Y-%m-%dT10:00}", "ends_at": f"{day:%Y-%m-%dT18:00}"}
-    for hours, shown in (
+    for hours, expected in (
         (1, "You can cancel until"),
         (72, "can no longer be cancelled"),
     ):
@@ -217,7 +210,7 @@ async def test_pages_say_until_when_tickets_can_be_given_back():
             _, path = await conference(house, {"category": "conf"}, returning_until=hours, **soon)
             assert ("/cancel" in await read(house, path)) is (hours == 1)
             (event,) = (await house.organizer.get("/v1/events")).json()["items"]
-            assert shown in await read(house, f"/e/{event['id']}")
+            assert expected in await read(house, f"/e/{event['id']}")
 
 
 async def test_an_attendee_changes_their_own_answers():
@@ -232,76 +225,74 @@ async def test_an_attendee_changes_their_own_answers():
         }
         secret = {"key": "secret", "label": "Secret?"}
         form = {"version": 1, "questions": [diet, secret]}
-        made, path = await conference(
+        created, path = await conference(
             house, {"category": "conf"}, BOB | {"answers": {"diet": ["a"]}}, form=form
         )
-        seat = made["registration"]["seats"][1]["number"]
-        own = f"/r/{house.signer.seat_link(made['registration']['id'], seat, 1)}"
-        page = await house.public.get(f"{own}/change")
+        seat = created["registration"]["seats"][1]["number"]
+        ticket_path = f"/r/{house.signer.seat_link(created['registration']['id'], seat, 1)}"
+        page = await house.public.get(f"{ticket_path}/change")
         assert "Secret?" not in page.text
         assert re.search(r'name="s0.q.diet.a"[^>]* checked', page.text)
-        text = await press(house, f"{own}/change", **{"name": "Bobby", "s0.q.diet.b": "true"})
+        text = await press(house, f"{ticket_path}/change", **{"name": "Bobby", "s0.q.diet.b": "true"})
         assert "Changes saved." in text
         assert "Bobby" in text
-        read_back = (await house.public.get(f"/v1{own.replace('/r/', '/registrations/')}")).json()
+        read_back = (await house.public.get(f"/v1{ticket_path.replace('/r/', '/registrations/')}")).json()
         assert read_back["answers"] == {"diet": ["b"]}
         assert "Bobby" in await read(house, path)
         assert "Diet?" not in html.unescape((await house.public.get(f"{path}/change")).text).split("Seat")[2:]
 
 
 @pytest.mark.parametrize("waits", [False, True])
-async def test_accepting_by_the_api_can_be_repeated(waits):
-    """Whoever lost the answer gets it again, with the link; anybody else reads that the offer is over."""
+async def test_accepting_an_offer_is_idempotent_only_for_the_same_key(waits):
     async with a_house() as house:
         event = await house.open_event(
             **CONFERENCE | {"pools": [{"key": "hall", "capacity": 1}], "categories": [{"key": "conf"}]}
         )
-        made = [
+        created = [
             (await house.register(event, person(name, category="conf"))).json() for name in ("Eve", "Ada")
         ][waits]
-        ref = f"/v1/registrations/{made['link']}"
-        seat = made["registration"]["seats"][0]["number"]
+        ref = f"/v1/registrations/{created['link']}"
+        seat = created["registration"]["seats"][0]["number"]
         offer = (await house.public.post(f"{ref}/offers", json={"seat": seat})).json()["offer"]
         body, key = (
             {"contact": {"name": "Fay", "email": "fay@example.org"}},
             {"idempotency-key": strong_key()},
         )
         path = f"/v1/offers/{offer}/accept"
-        answers = [await house.public.post(path, json=body, headers=key) for _ in range(2)]
-        assert [each.status_code for each in answers] == [200, 200], answers[1].text
-        assert answers[0].json() == answers[1].json()
-        assert "Fay" in await read(house, f"/r/{answers[0].json()['link']}")
+        responses = [await house.public.post(path, json=body, headers=key) for _ in range(2)]
+        assert [item.status_code for item in responses] == [200, 200], responses[1].text
+        assert responses[0].json() == responses[1].json()
+        assert "Fay" in await read(house, f"/r/{responses[0].json()['link']}")
         late = await house.public.post(path, json=body, headers={"idempotency-key": strong_key()})
         assert late.status_code == 410
 
 
 @pytest.mark.parametrize("lost", [False, True])
-async def test_who_waits_for_a_decision_sees_only_what_is_theirs(lost):
-    """The decision shows the whole registration, so a guest and somebody who accepts a ticket look elsewhere.
+async def test_guest_and_offer_recipient_are_not_sent_to_the_decision_url(lost):
+    """The decision would expose the whole registration.
 
-    `lost`: nobody knows whether the request was stored.
+    With `lost`, the outcome of the log append is unknown.
     """
     async with a_house() as house:
-        made, _ = await conference(house, {"category": "conf"}, BOB)
-        registration, seat = made["registration"]["id"], made["registration"]["seats"][1]["number"]
+        created, _ = await conference(house, {"category": "conf"}, BOB)
+        registration, seat = created["registration"]["id"], created["registration"]["seats"][1]["number"]
         guest = house.signer.seat_link(registration, seat, 1)
-        ref = f"/v1/registrations/{made['link']}"
+        ref = f"/v1/registrations/{created['link']}"
         offer = (await house.public.post(f"{ref}/offers", json={"seat": seat})).json()["offer"]
         house.log.fault = OutcomeUnknown("lost") if lost else None
         fay = {"contact": {"name": "Fay", "email": "fay@example.org"}}
-        for path, body, place in (
+        for path, body, location in (
             (f"/v1/registrations/{guest}/cancel", {"seat": seat}, f"/v1/registrations/{guest}"),
             (f"/v1/offers/{offer}/accept", fay, f"/v1/offers/{offer}"),
         ):
             await house.pause()
-            answer = await house.public.post(path, json=body, headers={"prefer": "respond-async"})
-            assert answer.status_code == (503 if lost else 202)
-            assert answer.headers.get_list("location") == [answer.json()["location"]] == [place]
-            assert "/v1/decisions" not in answer.text
+            response = await house.public.post(path, json=body, headers={"prefer": "respond-async"})
+            assert response.status_code == (503 if lost else 202)
+            assert response.headers.get_list("location") == [response.json()["location"]] == [location]
+            assert "/v1/decisions" not in response.text
 
 
 async def test_saving_the_same_answers_changes_nothing():
-    """So nobody gets a mail about it."""
     async with a_house() as house:
         event = await house.open_event()
         link = (await house.register(event, person())).json()["link"]
@@ -311,9 +302,7 @@ async def test_saving_the_same_answers_changes_nothing():
             assert view["registration"]["version"] == version
 
 
-async def test_friends_enter_their_own_names_by_a_link():
-    """Who registers them gets the link. The friend then has the ticket, and gets it by mail. Another one who
-    had opened the same link changes nothing."""
+async def test_first_person_to_submit_a_claim_link_gets_the_ticket():
     question = {"key": "diet", "label": "Diet?", "scope": "seat", "required": True}
     async with a_house() as house:
         event = await house.open_event(
@@ -323,46 +312,50 @@ async def test_friends_enter_their_own_names_by_a_link():
         refused = await house.register(event, person() | {"seats": [first, later]})
         assert refused.status_code == 422
         later["answers_later"] = True
-        made = (await house.register(event, person() | {"seats": [first, later]})).json()
-        seats = (await house.public.get(f"/v1/registrations/{made['link']}")).json()["registration"]["seats"]
+        created = (await house.register(event, person() | {"seats": [first, later]})).json()
+        seats = (await house.public.get(f"/v1/registrations/{created['link']}")).json()["registration"][
+            "seats"
+        ]
         assert "claim_link" not in seats[0]
-        own = f"/r/{seats[1]['claim_link']}"
-        assert own in (await house.public.get(f"/r/{made['link']}")).text
-        page = await house.public.get(own, follow_redirects=True)
+        ticket_path = f"/r/{seats[1]['claim_link']}"
+        assert ticket_path in (await house.public.get(f"/r/{created['link']}")).text
+        page = await house.public.get(ticket_path, follow_redirects=True)
         assert "This ticket is for you" in page.text
         assert "Thursday 1 May 2031" in page.text.replace("\u00a0", " ") and "Old Town Hall" in page.text
-        given = {"name": "Byron", "email": "byron@example.org"}
-        faulty = await house.public.post(f"{own}/change", data=given | {"key": strong_key()})
+        attendee = {"name": "Byron", "email": "byron@example.org"}
+        faulty = await house.public.post(f"{ticket_path}/change", data=attendee | {"key": strong_key()})
         assert 's0.q.diet-error">Please answer this question.' in faulty.text
-        text = await press(house, f"{own}/change?lang=fr", **given, **{"s0.q.diet": "vegan"})
+        text = await press(house, f"{ticket_path}/change?lang=fr", **attendee, **{"s0.q.diet": "vegan"})
         assert "byron@example.org" in text
-        found = await house.ledger.registration(made["registration"]["id"])
-        (opened,) = await decrypt_registrations(house.vault, [found])
-        assert opened.seats[found.seats[1].number].locale == "fr", "their mails speak their language"
+        stored = await house.ledger.registration(created["registration"]["id"])
+        (decrypted,) = await decrypt_registrations(house.vault, [stored])
+        assert decrypted.seats[stored.seats[1].number].locale == "fr", "mails use the claimant's language"
         (row,) = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"]
-        assert row["seats"][1]["attendee"] == given
+        assert row["seats"][1]["attendee"] == attendee
         assert row["seats"][1]["answers"] == {"diet": "vegan"}
-        assert own not in (await house.public.get(f"/r/{made['link']}")).text
+        assert ticket_path not in (await house.public.get(f"/r/{created['link']}")).text
         late = {"key": strong_key(), "name": "Eve", "email": "eve@example.org", "s0.q.diet": "all"}
-        for more in ({}, {"redraw": "de"}):
-            second = await house.public.post(f"{own}/change?lang=en", data=late | more)
+        for overrides in ({}, {"redraw": "de"}):
+            second = await house.public.post(f"{ticket_path}/change?lang=en", data=late | overrides)
             assert (second.status_code, "Someone else has claimed this ticket" in second.text) == (409, True)
             assert "Byron" not in second.text and 'name="name"' not in second.text
         assert (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"] == [row]
-        twice = await house.public.post(f"{own}/change", data=late | given | {"s0.q.diet": "vegan"})
-        assert twice.status_code == 303, "who sends their own form again has the ticket"
+        twice = await house.public.post(
+            f"{ticket_path}/change", data=late | attendee | {"s0.q.diet": "vegan"}
+        )
+        assert twice.status_code == 303, "the claimant may resubmit the form"
         again = await house.public.patch(
-            f"/v1{own.replace('/r/', '/registrations/')}", json={"contact": {"email": "eve@example.org"}}
+            f"/v1{ticket_path.replace('/r/', '/registrations/')}",
+            json={"contact": {"email": "eve@example.org"}},
         )
         assert again.status_code == 422
 
 
-async def test_each_option_to_give_back_has_its_own_refund_and_form():
-    """The whole order comes first. A form gives back what its button says, and no more."""
+async def test_each_cancellation_option_has_its_own_refund_and_form():
     terms = {"payment": {"at_door": True}, "refund_steps": [{"hours": 1, "percent": 100}]}
     async with a_house() as house:
-        made, path = await conference(house, {"category": "conf", "addons": ["eat"]}, BOB, **terms)
-        payments = f"/v1/registrations/{made['registration']['id']}/payments"
+        created, path = await conference(house, {"category": "conf", "addons": ["eat"]}, BOB, **terms)
+        payments = f"/v1/registrations/{created['registration']['id']}/payments"
         assert (await house.organizer.post(payments, json={"amount_minor": 22500})).is_success
         assert "Refund of up to €225" in await read(house, path)
         dialog = await read(house, f"{path}/cancel")
@@ -390,20 +383,22 @@ async def test_each_option_to_give_back_has_its_own_refund_and_form():
     ],
 )
 async def test_a_page_opens_a_stream_only_while_something_is_pending(payment, addons, query, streams):
-    """Such as the first mail, a place on an add-on's waitlist, or a payment."""
+    """Pending means the first mail, a waitlisted add-on or a payment."""
     async with a_house() as house:
         _, path = await conference(house, {"category": "conf", "addons": addons}, payment=payment)
         assert ("data-stream" in await read(house, path + query)) is streams
 
 
 async def test_a_ticket_link_opens_no_dialog_of_the_buyer():
-    """It leads back to the ticket, and the ticket's own dialogs do not name the buyer."""
+    """The buyer's dialogs redirect to the ticket, and the ticket's dialogs do not name the buyer."""
     async with a_house() as house:
-        made, _ = await conference(house, {"category": "conf"}, BOB, payment={"transfer": ACCOUNT})
-        seat = made["registration"]["seats"][1]["number"]
-        own = f"/r/{house.signer.seat_link(made['registration']['id'], seat, 1)}"
+        created, _ = await conference(house, {"category": "conf"}, BOB, payment={"transfer": ACCOUNT})
+        seat = created["registration"]["seats"][1]["number"]
+        ticket_path = f"/r/{house.signer.seat_link(created['registration']['id'], seat, 1)}"
         for dialog in ("addons", "date", "friend", "invoice", "refund-account"):
-            assert (await house.public.get(f"{own}/{dialog}")).headers["location"] == f"{own}?lang=en"
+            assert (await house.public.get(f"{ticket_path}/{dialog}")).headers[
+                "location"
+            ] == f"{ticket_path}?lang=en"
         for dialog in ("cancel", "details", "offer"):
-            text = words_on(await read(house, f"{own}/{dialog}"))
+            text = words_on(await read(house, f"{ticket_path}/{dialog}"))
             assert ("Conference" in text, "ada" in text.lower()) == (True, False)

@@ -1,4 +1,7 @@
-"""Orders that look alike share the rendering of their page, and each reader still gets their own."""
+"""Similar orders share one rendering of their page, yet each reader sees only their own data.
+
+A skeleton is a cached page model with placeholders for the personal values.
+"""
 
 from __future__ import annotations
 
@@ -45,7 +48,7 @@ SALES = {
 
 @contextmanager
 def plain_rendering():
-    """No skeleton, no placeholder and no shared rendering."""
+    """Disable skeletons, placeholders and shared renderings."""
     with (
         patch.object(OrderSkeletons, "model", lambda _, __, viewer, arrange, *___: arrange(viewer.view())),
         patch.object(Placeholders, "name", lambda _, __, value: value),
@@ -55,13 +58,13 @@ def plain_rendering():
 
 
 def without_keys(page: str) -> str:
-    """The page without its forms' keys, which are new in each response."""
+    """Return the page without its forms' keys, which are new in each response."""
     return re.sub(r'name="key" value="\w+"', "", page)
 
 
 @pytest.fixture
 def long_second():
-    """Neither the second nor the minute ends during the test."""
+    """Keep the per-second and per-minute caches from expiring during the test."""
     get = PeriodCache.get
     with (
         patch.object(PeriodCache, "get", lambda cache, key, _, make: get(cache, key, 0, make)),
@@ -82,8 +85,7 @@ def long_second():
     ],
     ids=["free", "waitlist", "at the door", "bank transfer"],
 )
-async def test_each_reader_gets_the_page_that_would_be_rendered_for_them(event_fields, order_fields):
-    """To the last byte, although the template runs only once."""
+async def test_shared_rendering_equals_the_plain_one_and_runs_the_template_once(event_fields, order_fields):
     async with a_house() as house:
         await house.organizer.put("/v1/invoice-details", json=SELLER)
         event = await house.open_event(**event_fields)
@@ -91,32 +93,32 @@ async def test_each_reader_gets_the_page_that_would_be_rendered_for_them(event_f
         paths = []
         for number, name in enumerate(NAMES):
             contact = {"contact": {"name": name, "email": f"reader{number}@example.org"}}
-            made = await house.register(event, person("Ada") | contact | order_fields)
-            paths.append(f"/r/{made.json()['link']}?done=register")
+            created = await house.register(event, person("Ada") | contact | order_fields)
+            paths.append(f"/r/{created.json()['link']}?done=register")
         with patch.object(PageFiles, "render", autospec=True, side_effect=PageFiles.render) as render:
             shared = [(await house.public.get(path)).text for path in paths]
         assert render.call_count == 1
         with plain_rendering():
-            own = [(await house.public.get(path)).text for path in paths]
-        assert list(map(without_keys, shared)) == list(map(without_keys, own))
+            unshared = [(await house.public.get(path)).text for path in paths]
+        assert list(map(without_keys, shared)) == list(map(without_keys, unshared))
         assert ["reader1@" in page for page in shared] == [False, True, False]
 
 
-def random_order(chance: random.Random, sale: str, number: int) -> dict:
-    name = chance.choice([*NAMES, "All tickets", "1"])
+def random_order(rng: random.Random, sale: str, number: int) -> dict:
+    name = rng.choice([*NAMES, "All tickets", "1"])
     first = SEATS[0] if sale == "add-ons" else {"category": "std"}
-    guest = first | {"attendee": {"name": chance.choice([name, f"Guest {number}"])}}
+    guest = first | {"attendee": {"name": rng.choice([name, f"Guest {number}"])}}
     order = {
-        "contact": {"name": name, "email": f"reader{number}@{chance.choice(['example.org', 'gmial.com'])}"},
-        "seats": chance.choice([[first], [first, first], [first, guest]]),
+        "contact": {"name": name, "email": f"reader{number}@{rng.choice(['example.org', 'gmial.com'])}"},
+        "seats": rng.choice([[first], [first, first], [first, guest]]),
     }
     if sale == "questions":
-        order["answers"] = {"diet": f"Diet {number}", "news": chance.random() < 0.3}
+        order["answers"] = {"diet": f"Diet {number}", "news": rng.random() < 0.3}
     return order
 
 
-async def change_at_random(house, chance: random.Random, order: dict) -> bool:
-    action, body = chance.choice(
+async def change_at_random(house, rng: random.Random, order: dict) -> bool:
+    action, body = rng.choice(
         [
             ("cancel", {}),
             ("cancel", {"seat": order["seats"][-1]["number"]}),
@@ -129,46 +131,44 @@ async def change_at_random(house, chance: random.Random, order: dict) -> bool:
 
 @pytest.mark.usefixtures("long_second")
 @pytest.mark.parametrize("sale", SALES)
-async def test_skeletons_give_the_plain_rendering(sale):
-    """For random orders in two languages, also after some of them and the event have changed."""
-    chance, view = random.Random(sale), RegistrationViewBuilder.view
+async def test_skeletons_match_the_plain_rendering_for_random_orders_and_changes(sale):
+    rng, view = random.Random(sale), RegistrationViewBuilder.view
     async with a_house() as house:
         await house.adopted()
         await house.organizer.put("/v1/payment-account", json={"provider": "practice"})
         event = await house.open_event(**SALES[sale])
-        orders = [(await house.register(event, random_order(chance, sale, n))).json() for n in range(16)]
+        orders = [(await house.register(event, random_order(rng, sale, n))).json() for n in range(16)]
         for order in orders if sale == "paid online" else ():
             payment = await begun(house, order["link"])
             await house.public.post(f"/practice-payments/{payment['id']}", data={"do": "pay"})
-            back = await house.public.get(f"/r/{order['link']}/paid")
-            assert back.headers["location"].endswith("done=paid")
-        languages = chance.sample(["en", "de", "fr"], 2)
+            returned = await house.public.get(f"/r/{order['link']}/paid")
+            assert returned.headers["location"].endswith("done=paid")
+        languages = rng.sample(["en", "de", "fr"], 2)
         paths = [f"/r/{order['link']}?done=register&lang={tag}" for order in orders for tag in languages]
 
         async def read(path: str) -> str:
             return without_keys((await house.public.get(path)).raise_for_status().text)
 
-        async def count_shortcuts() -> int:
+        async def compare_and_count_cache_hits() -> int:
             with patch.object(
                 house.clock, "now_ms", return_value=house.clock.now_ms()
             ):  # pages count minutes
                 with patch.object(RegistrationViewBuilder, "view", autospec=True, side_effect=view) as built:
-                    shared = {path: await read(path) for path in chance.sample(paths, len(paths))}
+                    shared = {path: await read(path) for path in rng.sample(paths, len(paths))}
                 with plain_rendering():
                     for path in paths:
                         assert shared[path] == await read(path)
             return len(paths) - built.call_count
 
-        assert await count_shortcuts()
-        assert sum([await change_at_random(house, chance, order["registration"]) for order in orders[::2]])
-        await count_shortcuts()
+        assert await compare_and_count_cache_hits()
+        assert sum([await change_at_random(house, rng, order["registration"]) for order in orders[::2]])
+        await compare_and_count_cache_hits()
         (await house.organizer.patch(f"/v1/events/{event}", json={"venue": "The Barn"})).raise_for_status()
-        await count_shortcuts()
+        await compare_and_count_cache_hits()
 
 
 @pytest.mark.usefixtures("long_second")
 async def test_a_personal_value_without_a_placeholder_prevents_the_sharing():
-    """Also if its owner reloads the page."""
     with patch.object(RegistrationViewBuilder, "_title", lambda viewer, _: f"For {viewer.reader.name}"):
         async with a_house() as house:
             event = await house.open_event(**SALES["free"])
@@ -179,8 +179,7 @@ async def test_a_personal_value_without_a_placeholder_prevents_the_sharing():
 
 
 @pytest.mark.usefixtures("long_second")
-async def test_a_change_shows_at_once():
-    """That of the order, of the event, or of the language."""
+async def test_changed_order_event_or_language_is_shown_immediately():
     async with a_house() as house:
         event = await house.open_event()
         link = (await house.register(event)).json()["link"]
@@ -213,8 +212,7 @@ async def test_waitlisted_orders_share_a_skeleton_and_show_their_own_positions()
             assert shared == await read_pages()
 
 
-async def test_a_skeleton_shows_what_the_next_second_changes():
-    """The skeleton outlasts its second only to be compared with the next one."""
+async def test_skeleton_is_refreshed_every_second():
     async with a_house() as house:
         event = await house.open_event(**SALES["free"])
         links = [(await house.register(event, person(f"Guest{n}"))).json()["link"] for n in range(3)]
@@ -229,7 +227,7 @@ async def test_a_skeleton_shows_what_the_next_second_changes():
 
 
 def test_a_rendering_lasts_a_minute_and_needs_comparable_inputs():
-    """A page may say what time it is, and an unknown object may hide a difference."""
+    """Pages may show the current time, and an unknown object may hide a difference."""
     renderings, versions = SharedRenderings(), iter(b"%d" % number for number in range(9))
 
     def page(inputs: object, now_ms: int) -> bytes:
@@ -246,7 +244,7 @@ def test_a_rendering_lasts_a_minute_and_needs_comparable_inputs():
 
 
 async def test_a_proxy_may_keep_the_service_worker_but_no_order():
-    """Nor is an order compressed: its size would betray its link."""
+    """Order pages are not compressed either, because the compressed size could leak the secret link."""
     async with a_house() as house:
         link = (await house.register(await house.open_event())).json()["link"]
         page = await house.public.get(f"/r/{link}", headers={"Accept-Encoding": "br, gzip"})

@@ -1,4 +1,4 @@
-"""Reserved seats on the buyer's pages."""
+"""Numbered seats ("spots" in the API) on the buyer's pages and in mails."""
 
 from dataclasses import replace
 
@@ -31,8 +31,7 @@ async def test_each_order_shows_its_own_seats_and_warnings():
             assert seat in (await house.public.get(f"/r/{link}/tickets")).text
 
 
-def test_a_mail_names_each_seat():
-    """A section's name stays text."""
+def test_mail_names_each_seat_and_escapes_the_section_name():
     order = registration()
     seats = tuple(replace(seat, spot=f"<Box>/A/{number}") for number, seat in enumerate(order.seats, 1))
     mail = rendered(notice_data(NoticeKind.CONFIRMED, about=replace(order, seats=seats)))
@@ -40,8 +39,7 @@ def test_a_mail_names_each_seat():
     assert "&lt;Box&gt; · Row A, seat 2" in mail.html
 
 
-async def test_a_replaced_wish_is_shown_before_the_payment():
-    """The faster buyer goes straight to the provider."""
+async def test_checkout_stops_before_payment_if_the_requested_seat_was_replaced():
     async with a_house() as house:
         await house.organizer.put("/v1/payment-account", json={"provider": "practice"})
         event = await house.open_event(**THEATRE, payment={"online": {}})
@@ -53,14 +51,13 @@ async def test_a_replaced_wish_is_shown_before_the_payment():
         assert 'name="s1.spot"' in (await house.public.post(f"/e/{event}", data=details)).text
 
 
-def test_numbers_in_sequence_become_a_range():
-    """Odd numbers and pairs are listed."""
+def test_three_consecutive_seat_numbers_are_shown_as_a_range():
     keys = ["/E/11", "/E/10", "/E/9", "/E/2a", "/F/1", "/F/3", "/F/5", "/F/6"]
     assert spots_label(keys, "en") == "Row E, seats 2a, 9\N{EN DASH}11; Row F, seats 1, 3, 5, 6"
 
 
 def test_the_mail_marks_every_changed_seat():
-    """The fact names only the first of them."""
+    """The recorded fact names only the first changed seat."""
     order = registration()
     before, after = (
         replace(order, seats=tuple(replace(seat, spot=f"/{row}/{seat.number}") for seat in order.seats))
@@ -75,7 +72,7 @@ def test_the_mail_marks_every_changed_seat():
 
 
 async def test_a_wheelchair_ticket_names_its_companion_seat():
-    """Its map offers only wheelchair spaces."""
+    """The ticket's seat map offers only wheelchair spaces."""
     async with a_house() as house:
         categories = [{"key": "std", "pools": ["wheelchair"]}, {"key": "other", "pools": ["main"]}]
         event = await house.open_event(hall="[main]\nA: 1w 2c 3-8", choose_spots=True, categories=categories)
@@ -106,11 +103,11 @@ async def test_seats_in_a_large_hall_are_changed_without_a_script():
 
 
 def test_maps_share_their_lists_but_not_the_choice():
-    """Only parts with the ticket's price area are offered, and a section's name stays text."""
+    """Only hall parts in the ticket's price area are offered, and section names are escaped."""
     hall = parse_hall('= <"Box">\nA: 1-3\n= Gallery\n[gallery]\nA: 1-3')
     first, second, third, *_ = hall.spots
-    for own, taken in ((first, {second, third}), (second, set())):
-        ticket = MapTicket("spot", "", own)
+    for selected, taken in ((first, {second, third}), (second, set())):
+        ticket = MapTicket("spot", "", selected)
         seat_map = SeatMap(hall, taken, [ticket], "", "en")
         options = seat_map.options(ticket)
         assert len(seat_map.parts) == options.count("selected") == 1

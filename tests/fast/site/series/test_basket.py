@@ -27,7 +27,7 @@ pytestmark = pytest.mark.usefixtures("nothing_is_cached")
 
 
 def random_sale(random):
-    """The settings of a series, a selection of its tickets, and the buyer's further input."""
+    """Return the settings of a series, a selection of its tickets, and the buyer's further input."""
     early = STANDARD | {"key": "early", "pools": ["main", "early"], "price": {"amount_minor": 1333}}
     donor = STANDARD | {"key": "donor", "minimum_minor": 500}
     sizes = {"main": 24, "spa": 27, "early": random.randint(1, 3), "mats": random.randint(1, 3)}
@@ -123,7 +123,9 @@ async def test_dates_have_the_same_fields_and_prices_together_as_one_by_one(seed
 
 @pytest.mark.parametrize("waitlist", [None, {"size": 5}])
 async def test_the_summary_names_a_date_without_the_code_and_the_extra(waitlist):
-    """Sending the form again leads to the same order, although that has used both up."""
+    """Resubmitting the form returns the same order, although that order has used up the code and the
+    extra.
+    """
     async with a_house() as house:
         path, events = await three_dates(house, **YOGA, waitlist=waitlist)
         await house.register(
@@ -152,7 +154,7 @@ async def test_dates_that_need_a_code_are_booked_once_it_is_entered():
 
 
 async def test_a_price_that_rises_after_the_page_checked_it_books_nothing(monkeypatch):
-    """Only the decider can notice that."""
+    """Only the processor that decides the command can detect this race."""
     async with a_house() as house:
         path, events = await three_dates(house, **YOGA)
         page, create_booking = await details_page(house, path, {"n.std": 1}), BookingOperations.create_booking
@@ -204,7 +206,6 @@ async def test_a_subscriber_gets_the_same_seat_on_every_date(opens_map):
 
 
 async def test_a_ticket_that_one_date_lacks_is_not_replaced_by_another():
-    """The selection names that date."""
     async with a_house() as house:
         box = STANDARD | {"key": "box", "pools": ["mats"]}
         path, events = await three_dates(house, **YOGA | {"categories": [STANDARD, box]})
@@ -228,8 +229,7 @@ async def test_a_question_of_only_one_date_is_asked_for_that_date():
         assert [order["answers"] for order in await last_orders(house, events)] == [{}, {}, {"meal": "Soup"}]
 
 
-async def test_under_pinned_rules_no_bank_transfer_is_offered():
-    """Those rules would refuse it."""
+async def test_rules_12_offer_no_bank_transfer_for_several_dates():
     async with a_house(rules_version=12) as house:
         path, _ = await three_dates(house)
         page = await details_page(house, path, {"n.std": 1})

@@ -1,4 +1,4 @@
-"""A booking is ordered like a single event, and its page speaks of the whole order."""
+"""The checkout and order page for a booking of several dates."""
 
 import re
 
@@ -19,7 +19,7 @@ pytestmark = pytest.mark.usefixtures("nothing_is_cached")
 
 
 async def test_the_summary_has_a_line_for_each_person_and_names_the_tax():
-    """One person in a course does not order six seats."""
+    """One person booking six dates is shown as one ticket, not six."""
     taxed = PRICED["categories"][0] | {"tax_percent": 19}
     async with a_house() as house:
         series, _ = await a_course(house, categories=[taxed])
@@ -29,7 +29,7 @@ async def test_the_summary_has_a_line_for_each_person_and_names_the_tax():
 
 
 async def test_going_back_to_the_dates_keeps_the_details_without_a_script():
-    """Another language stays in its step, with what was chosen."""
+    """Switching the language also keeps the step and the selection."""
     async with a_house() as house:
         series = await a_series(house, event=await house.open_event(**TIMES, **PRICED))
         first, second, *_ = (f"d.{occurrence['event']}" for occurrence in await dates(house, series))
@@ -38,9 +38,9 @@ async def test_going_back_to_the_dates_keeps_the_details_without_a_script():
         german = (await house.public.get(path, params=chosen | {"lang": "de"})).text
         assert re.findall(r'name="(d\.\w+)"[^>]* checked', german) == [first]
         details = (await house.public.get(path, params=chosen | {"step": "details"})).text
-        back = (await house.public.post(path, data=hidden(details) | ADA | {"redraw": "tickets"})).text
-        assert re.findall(r'name="(d\.\w+)"[^>]* checked', back) == [first]
-        chosen = hidden(back) | {"n.std": "2", second: "1", "step": "details"}
+        dates_page = (await house.public.post(path, data=hidden(details) | ADA | {"redraw": "tickets"})).text
+        assert re.findall(r'name="(d\.\w+)"[^>]* checked', dates_page) == [first]
+        chosen = hidden(dates_page) | {"n.std": "2", second: "1", "step": "details"}
         details = (await house.public.post(path, data=chosen)).text
         assert re.search(r'name="email"[^>]*value="ada@example.org"', details)
         assert "2 × Standard €50.00" in words_on(details)
@@ -55,14 +55,14 @@ async def test_a_form_that_is_changed_after_ordering_asks_before_it_orders_again
         form = hidden((await house.public.get(f"{path}?n.std=1")).text) | ADA
         assert (await house.public.post(path, data=form)).status_code == 303
         other = ADA | {"name": "Bo", "email": "bo@example.org"}
-        asked = await house.public.post(path, data=form | other)
-        assert "already ordered" in asked.text
-        assert (await house.public.post(path, data=hidden(asked.text) | other)).status_code == 303
+        warning = await house.public.post(path, data=form | other)
+        assert "already ordered" in warning.text
+        assert (await house.public.post(path, data=hidden(warning.text) | other)).status_code == 303
 
 
 @pytest.mark.parametrize(("prefix", "name"), [("/e", "id"), ("/series", "slug")])
 async def test_a_reloaded_form_asks_before_the_same_address_books_again(prefix, name):
-    """Without a script it has a new key, which proves nothing: the page has no link to the first order."""
+    """A reloaded form has a new idempotency key, so the warning must not link to the first order."""
     async with a_shop(**TIMES) as (house, _, event):
         series = (await house.organizer.get(f"/v1/series/{await a_series(house, event=event)}")).json()
         path = f"{prefix}/acme/{series[name]}/dates"
@@ -74,31 +74,30 @@ async def test_a_reloaded_form_asks_before_the_same_address_books_again(prefix, 
         form = await new_form("ada@example.org")
         payment = (await house.public.post(path, data=form)).headers["location"]
         reloaded = await new_form("Ada@example.org")
-        asked = await house.public.post(path, data=reloaded)
-        assert asked.status_code == 409
-        assert "You already ordered with this address at" in asked.text
-        assert "/r/" not in asked.text
+        warning = await house.public.post(path, data=reloaded)
+        assert warning.status_code == 409
+        assert "You already ordered with this address at" in warning.text
+        assert "/r/" not in warning.text
         assert (await house.public.post(path, data=form)).headers["location"] == payment
         assert (await house.public.post(path, data=await new_form("bo@example.org"))).status_code == 303
-        second = await house.public.post(path, data=reloaded | hidden(asked.text))
+        second = await house.public.post(path, data=reloaded | hidden(warning.text))
         assert second.headers["location"] != payment
 
 
 async def test_a_changed_form_with_the_same_address_asks_only_once():
-    """The notice about the form's key is the question."""
     async with a_house() as house:
         series, _ = await a_course(house)
         path = f"/e/acme/{series}/dates"
         form = hidden((await house.public.get(f"{path}?n.std=1")).text) | ADA
         assert (await house.public.post(path, data=form)).status_code == 303
         renamed = ADA | {"name": "Ada King"}
-        asked = await house.public.post(path, data=form | renamed)
-        assert "already ordered" in asked.text
-        assert (await house.public.post(path, data=hidden(asked.text) | renamed)).status_code == 303
+        warning = await house.public.post(path, data=form | renamed)
+        assert "already ordered" in warning.text
+        assert (await house.public.post(path, data=hidden(warning.text) | renamed)).status_code == 303
 
 
 async def test_the_page_of_a_paid_course_leads_with_the_whole_amount():
-    """Its first mail has dates to add to a calendar, and none to update."""
+    """The confirmation mail offers to add the dates to a calendar, not to update them."""
     async with a_house() as house:
         _, events = await a_course(house)
         link = (await book(house, booking(events, payment="at_door"))).json()["dates"][0]["link"]
@@ -112,7 +111,6 @@ async def test_the_page_of_a_paid_course_leads_with_the_whole_amount():
 
 
 async def test_an_unpaid_booking_counts_the_tickets_of_all_dates():
-    """As does the amount above them."""
     async with a_shop(**TIMES) as (house, _, event):
         first, second, *_ = await dates(house, await a_series(house, event=event))
         body = booking([first["event"], second["event"]])
@@ -122,8 +120,7 @@ async def test_an_unpaid_booking_counts_the_tickets_of_all_dates():
         assert re.search(r"Please pay €100 .* Your 4 tickets", await read(house, f"/r/{link}"))
 
 
-async def test_the_old_page_says_that_the_tickets_have_moved():
-    """Nothing was cancelled."""
+async def test_page_of_a_rebooked_registration_says_moved_instead_of_cancelled():
     async with a_house() as house:
         first, second, *_ = await dates(house, await a_series(house, changeable_until=24))
         link = (await house.register(first["event"], person("Ada", 2))).json()["link"]

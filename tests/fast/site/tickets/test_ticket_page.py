@@ -1,4 +1,4 @@
-"""The page for the entrance: it comes first on the day of the event, and opens without a network."""
+"""The ticket page that attendees show at the entrance."""
 
 from __future__ import annotations
 
@@ -14,64 +14,63 @@ ANDROID = "Mozilla/5.0 (Linux; Android 15; Pixel 9) Chrome/131.0 Mobile Safari/5
 
 
 @pytest.mark.parametrize(("begins_h", "first"), [(72, False), (5, True), (-3, True)])
-async def test_on_the_day_tickets_come_first(begins_h, first):
-    """The link of the mail leads to them, and from there to the rest. A message about something that was just
-    done is never skipped."""
+async def test_link_redirects_to_the_tickets_on_the_day_of_the_event(begins_h, first):
+    """There is no redirect with `all=1`, or if a status message must be shown."""
     async with a_house() as house:
         event = await house.open_event(**times(begins_h))
         link = (await house.register(event, person("Ada", 2))).json()["link"]
-        answer = await house.public.get(f"/r/{link}?lang=de")
-        found = answer.headers.get("location", "")
-        assert found == (f"/r/{link}/tickets?lang=de" if first else "")
+        response = await house.public.get(f"/r/{link}?lang=de")
+        location = response.headers.get("location", "")
+        assert location == (f"/r/{link}/tickets?lang=de" if first else "")
         page = (await house.public.get(f"/r/{link}/tickets?lang=de")).text
         assert f"/r/{link}?lang=de&amp;all=1" in page
-        for more in ("all=1", "done=register"):
-            assert (await house.public.get(f"/r/{link}?lang=de&{more}")).status_code == 200
+        for query in ("all=1", "done=register"):
+            assert (await house.public.get(f"/r/{link}?lang=de&{query}")).status_code == 200
 
 
-async def test_without_a_valid_ticket_the_registration_comes_first():
-    """After a cancellation there is nothing to show at the entrance."""
+async def test_ticket_pages_of_a_cancelled_registration_redirect_to_the_order():
     async with a_house() as house:
         link = (await house.register(await house.open_event(**times(3)))).json()["link"]
         await house.public.post(f"/v1/registrations/{link}/cancel")
         assert (await house.public.get(f"/r/{link}")).status_code == 200
         for name in ("tickets", "wallet"):
-            answer = await house.public.get(f"/r/{link}/{name}?lang=en")
-            assert answer.headers["location"] == f"/r/{link}?lang=en&all=1"
+            response = await house.public.get(f"/r/{link}/{name}?lang=en")
+            assert response.headers["location"] == f"/r/{link}?lang=en&all=1"
 
 
 class Passes:
-    """Makes passes for both wallets."""
+    """A stub pass generator for both Apple Wallet and Google Wallet."""
 
     def write(self, content):
-        """A file."""
         return b"pass"
 
     def link(self, content, now_s):
-        """An address."""
         return "https://wallet.example/"
 
 
-async def test_a_phone_is_offered_its_own_wallet():
-    """On the pages, and where the link in the mail leads. Computers are offered both."""
+async def test_phone_is_offered_its_own_wallet_and_other_devices_both():
     async with a_house(quick(apple_passes=Passes(), google_passes=Passes())) as house:
         event = await house.open_event(pools=[{"key": "main", "capacity": 9}])
-        one, two = [(await house.register(event, person(name, count))).json()["link"]
+        single_link, double_link = [(await house.register(event, person(name, count))).json()["link"]
                     for name, count in (("Ada", 1), ("Bob", 2))]  # fmt: skip
-        for browser_, expected in ((IPHONE, ["apple"]), (ANDROID, ["google"]), ("", ["apple", "google"])):
-            phone = house.client(**{"user-agent": browser_})
-            assert (f"/r/{one}/wallet?" in (await phone.get(f"/r/{one}")).text) is bool(expected)
-            page = (await phone.get(f"/r/{one}/tickets")).text
+        for user_agent, expected in ((IPHONE, ["apple"]), (ANDROID, ["google"]), ("", ["apple", "google"])):
+            phone = house.client(**{"user-agent": user_agent})
+            assert (f"/r/{single_link}/wallet?" in (await phone.get(f"/r/{single_link}")).text) is bool(
+                expected
+            )
+            page = (await phone.get(f"/r/{single_link}/tickets")).text
             assert [name for name in ("apple", "google") if f"{name}-wallet/" in page] == expected
-            found = (await phone.get(f"/r/{one}/wallet?lang=en")).headers["location"]
-            alone = len(expected) == 1
-            assert found == f"/r/{one}/{f'{expected[0]}-wallet/1' if alone else 'tickets'}?lang=en"
-            found = (await phone.get(f"/r/{two}/wallet?lang=en")).headers["location"]
-            assert found == f"/r/{two}/tickets?lang=en"
+            location = (await phone.get(f"/r/{single_link}/wallet?lang=en")).headers["location"]
+            has_one_wallet = len(expected) == 1
+            assert (
+                location
+                == f"/r/{single_link}/{f'{expected[0]}-wallet/1' if has_one_wallet else 'tickets'}?lang=en"
+            )
+            location = (await phone.get(f"/r/{double_link}/wallet?lang=en")).headers["location"]
+            assert location == f"/r/{double_link}/tickets?lang=en"
 
 
-async def test_a_ticket_has_its_own_day():
-    """Of a longer event, it may be for one day. Nobody who comes on Tuesday reads the time of Monday."""
+async def test_day_ticket_shows_only_the_day_it_is_valid_for():
     days = [
         {"key": key, "title": key, "categories": [key], "opens_at": f"2031-06-{number}T07:00:00Z"}
         for key, number in (("mon", "09"), ("tue", "10"))
@@ -86,14 +85,14 @@ async def test_a_ticket_has_its_own_day():
     async with a_house() as house:
         event = await house.open_event(**conference)
 
-        async def shown(*tickets):
-            body = person("Ada") | {"seats": [{"category": each} for each in tickets]}
+        async def date_badges(*tickets):
+            body = person("Ada") | {"seats": [{"category": ticket_type} for ticket_type in tickets]}
             link = (await house.register(event, body)).json()["link"]
             page = (await house.public.get(f"/r/{link}/tickets?lang=en")).text.replace("\u00a0", " ")
             return re.findall(r'<time class="badge plain"(?: datetime="([^"]*)")?[^>]*>([^<]*)', page)
 
         monday, tuesday = ("2031-06-09", "Mon 9 Jun 2031"), ("2031-06-10", "Tue 10 Jun 2031")
-        assert await shown("tue") == [tuesday]
-        assert await shown("mon", "tue") == [monday, tuesday]
-        ((day, words),) = await shown("both")
+        assert await date_badges("tue") == [tuesday]
+        assert await date_badges("mon", "tue") == [monday, tuesday]
+        ((day, words),) = await date_badges("both")
         assert (day, words) == ("", "9 and 10 June 2031")

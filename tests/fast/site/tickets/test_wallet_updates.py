@@ -1,4 +1,4 @@
-"""Passes that change in the wallets of phones, with doubles of Apple's and Google's servers."""
+"""Updating Apple Wallet and Google Wallet passes, against fake Apple and Google servers."""
 
 from __future__ import annotations
 
@@ -24,29 +24,29 @@ from veltrix.wallets.pass_content import WalletPassContent
 PUSH = "a1b2c3"
 
 
-def pass_in(answer):
-    """The content of a pass file."""
-    with zipfile.ZipFile(io.BytesIO(answer.content)) as archive:
+def pass_in(response):
+    """Return the content of a pass file."""
+    with zipfile.ZipFile(io.BytesIO(response.content)) as archive:
         return json.loads(archive.read("pass.json"))
 
 
 @pytest.fixture(scope="module")
 def files(tmp_path_factory):
-    """The files that an operator has, and their settings."""
+    """Return a directory with wallet certificates and keys."""
     return wallet_files(tmp_path_factory.mktemp("wallet"))
 
 
 @pytest.fixture
 def updating(files, tmp_path, monkeypatch):
-    """A function for the settings of an operator who wants passes to change."""
-    for each in (service_settings._pushes, service_settings._objects):
-        each.cache_clear()
+    """Return a factory for settings with pass updates enabled."""
+    for cached in (service_settings._pushes, service_settings._objects):
+        cached.cache_clear()
     monkeypatch.setenv("SSL_CERT_FILE", str(tmp_path / "authority.pem"))
 
     def settings(push_url, google_url):
         account = json.loads((files / "account.json").read_text())
         (tmp_path / "account.json").write_text(json.dumps(account | {"token_uri": f"{google_url}/token"}))
-        made = configured(
+        wallet_settings = configured(
             files,
             UPDATES="true",
             APPLE_PUSH_URL=push_url,
@@ -54,29 +54,34 @@ def updating(files, tmp_path, monkeypatch):
             GOOGLE_ACCOUNT_FILE=str(tmp_path / "account.json"),
         )
         names = ("apple_passes", "google_passes", "pass_pushes", "pass_objects")
-        return replace(quick(base_url="http://house"), **{name: getattr(made, name) for name in names})
+        return replace(
+            quick(base_url="http://house"), **{name: getattr(wallet_settings, name) for name in names}
+        )
 
     return settings
 
 
 async def test_a_pass_on_an_iphone_changes_with_its_event(files, updating, tmp_path):
-    """The phone registers, is told, asks what has changed, and fetches it. A cancelled ticket is void."""
+    """The phone registers, gets a push, lists the changed passes and fetches one.
+
+    Cancelling voids the pass.
+    """
     server = Authority(tmp_path).issue("server")
-    gone = {"dead"}
-    async with apple(*server, files / "authority.pem", gone) as (push_url, told):
+    dead_tokens = {"dead"}
+    async with apple(*server, files / "authority.pem", dead_tokens) as (push_url, pushes):
         settings = updating(push_url, "http://127.0.0.1:9")
         async with a_house(settings) as house:
             event = await house.open_event()
-            made = (await house.register(event, person("Ada"))).json()
-            first = pass_in(await house.public.get(f"/r/{made['link']}/apple-wallet/1?lang=en"))
+            created = (await house.register(event, person("Ada"))).json()
+            first = pass_in(await house.public.get(f"/r/{created['link']}/apple-wallet/1?lang=en"))
             service = first["webServiceURL"].removeprefix("http://house") + "/v1"
             serial, type_ = first["serialNumber"], first["passTypeIdentifier"]
             phone = house.client(authorization=f"ApplePass {first['authenticationToken']}")
             stranger = house.client(authorization="ApplePass guessed")
             path = f"{service}/devices/phone-1/registrations/{type_}"
             for client, status in ((stranger, 401), (phone, 201), (phone, 200)):
-                answer = await client.post(f"{path}/{serial}", json={"pushToken": PUSH})
-                assert answer.status_code == status, answer.text
+                response = await client.post(f"{path}/{serial}", json={"pushToken": PUSH})
+                assert response.status_code == status, response.text
             dead = f"{service}/devices/phone-2/registrations/{type_}/{serial}"
             assert (await phone.post(dead, json={"pushToken": "dead"})).status_code == 201
             assert (await phone.get(f"{path}?passesUpdatedSince=0")).status_code == 204
@@ -84,12 +89,12 @@ async def test_a_pass_on_an_iphone_changes_with_its_event(files, updating, tmp_p
             change = {"title": "New name", "venue": "Quay", "change_note": "A pipe burst."}
             await house.organizer.patch(f"/v1/events/{event}", json=change)
 
-            async def was_told():
-                return len(told) == 2
+            async def both_phones_notified():
+                return len(pushes) == 2
 
-            await eventually(was_told)
-            assert {each for each, *_ in told} == {PUSH, "dead"}
-            assert told[0][1:] == (type_, b"{}")
+            await eventually(both_phones_notified)
+            assert {push_token for push_token, *_ in pushes} == {PUSH, "dead"}
+            assert pushes[0][1:] == (type_, b"{}")
             changed = (await house.public.get(f"{path}?passesUpdatedSince=0")).json()
             assert changed["serialNumbers"] == [serial]
             again = await house.public.get(f"{path}?passesUpdatedSince={changed['lastUpdated']}")
@@ -103,17 +108,17 @@ async def test_a_pass_on_an_iphone_changes_with_its_event(files, updating, tmp_p
                 "A pipe burst.",
                 "%@",
             )
-            known = {"if-modified-since": latest.headers["last-modified"]}
-            fresh = await phone.get(f"{service}/passes/{type_}/{serial}", headers=known)
+            conditional_headers = {"if-modified-since": latest.headers["last-modified"]}
+            fresh = await phone.get(f"{service}/passes/{type_}/{serial}", headers=conditional_headers)
             assert fresh.status_code == 304
             assert (await stranger.get(f"{service}/passes/{type_}/{serial}")).status_code == 401
 
-            await house.public.post(f"/v1/registrations/{made['link']}/cancel")
+            await house.public.post(f"/v1/registrations/{created['link']}/cancel")
 
-            async def was_told_again():
-                return len(told) == 3  # the phone that is gone is forgotten
+            async def live_phone_notified_again():
+                return len(pushes) == 3  # the dead token gets no second push
 
-            await eventually(was_told_again)
+            await eventually(live_phone_notified_again)
             void = pass_in(await phone.get(f"{service}/passes/{type_}/{serial}"))
             assert (void["voided"], "barcodes" in void) == (True, False)
             assert (await phone.delete(f"{path}/{serial}")).status_code == 200
@@ -121,51 +126,49 @@ async def test_a_pass_on_an_iphone_changes_with_its_event(files, updating, tmp_p
 
 
 async def test_a_ticket_in_google_wallet_changes_with_its_event(files, updating):
-    """Google gets it before the link, which only names it and is short however long the texts are."""
+    """The pass is uploaded to Google first, so the link only references it and stays short."""
     key = json.loads((files / "account.json").read_text())["private_key"].encode()
-    async with google(key) as (url, there), a_house(updating("http://127.0.0.1:9", url)) as house:
+    async with google(key) as (url, google_server), a_house(updating("http://127.0.0.1:9", url)) as house:
         event = await house.open_event(title="W" * 200, venue="W" * 200)
-        made = (await house.register(event, person("A" * 60))).json()
-        path = f"/r/{made['link']}/google-wallet/1?lang=en"
+        created = (await house.register(event, person("A" * 60))).json()
+        path = f"/r/{created['link']}/google-wallet/1?lang=en"
         location = (await house.public.get(path)).headers["location"]
         assert len(location) < 1_200
-        kind, ticket = there.kept.values()
-        assert kind["eventName"]["defaultValue"]["value"] == "W" * 200
-        assert (ticket["classId"], ticket["state"]) == (kind["id"], "ACTIVE")
+        ticket_class, ticket = google_server.kept.values()
+        assert ticket_class["eventName"]["defaultValue"]["value"] == "W" * 200
+        assert (ticket["classId"], ticket["state"]) == (ticket_class["id"], "ACTIVE")
         await house.organizer.patch(f"/v1/events/{event}", json={"title": "New name"})
 
         async def renamed():
-            return there.kept[kind["id"]]["eventName"]["defaultValue"]["value"] == "New name"
+            return google_server.kept[ticket_class["id"]]["eventName"]["defaultValue"]["value"] == "New name"
 
         await eventually(renamed)
-        await house.public.post(f"/v1/registrations/{made['link']}/cancel")
+        await house.public.post(f"/v1/registrations/{created['link']}/cancel")
 
         async def void():
-            return there.kept[ticket["id"]]["state"] == "INACTIVE"
+            return google_server.kept[ticket["id"]]["state"] == "INACTIVE"
 
         await eventually(void)
-        assert "barcode" not in there.kept[ticket["id"]]
-        there.away = True
+        assert "barcode" not in google_server.kept[ticket["id"]]
+        google_server.away = True
         other = (await house.register(event, person("Bob"))).json()["link"]
         location = (await house.public.get(f"/r/{other}/google-wallet/2")).headers["location"]
         token = location.removeprefix(SAVE_URL)
-        assert len(token) <= GOOGLE_TOKEN_MAX_CHARS, "then it has the whole ticket"
+        assert len(token) <= GOOGLE_TOKEN_MAX_CHARS, "the fallback link with the whole pass must fit"
 
 
-async def test_without_the_setting_passes_ask_nobody(files):
-    """They have no address to ask, and there is no service."""
-    made = configured(files)
-    assert (made.pass_pushes, made.pass_objects) == (None, None)
-    async with a_house(quick(apple_passes=made.apple_passes)) as house:
+async def test_passes_have_no_web_service_when_updates_are_disabled(files):
+    wallet_settings = configured(files)
+    assert (wallet_settings.pass_pushes, wallet_settings.pass_objects) == (None, None)
+    async with a_house(quick(apple_passes=wallet_settings.apple_passes)) as house:
         link = (await house.register(await house.open_event())).json()["link"]
-        shown = pass_in(await house.public.get(f"/r/{link}/apple-wallet/1"))
-        assert "webServiceURL" not in shown
-        serial, type_ = shown["serialNumber"], shown["passTypeIdentifier"]
+        wallet_pass = pass_in(await house.public.get(f"/r/{link}/apple-wallet/1"))
+        assert "webServiceURL" not in wallet_pass
+        serial, type_ = wallet_pass["serialNumber"], wallet_pass["passTypeIdentifier"]
         assert (await house.public.get(f"/wallet/en/v1/passes/{type_}/{serial}")).status_code == 404
 
 
-def test_the_longest_ticket_fits_into_a_link(files):
-    """Of its texts, only the ends are missing."""
+def test_long_texts_are_truncated_to_fit_a_google_wallet_link(files):
     long = "Ü" * 500
     times = ("2031-10-04T19:00:00+02:00", "2031-10-04T22:00:00+02:00")
     url = f"https://tickets.example.org/t/{'a' * 26}/{'T' * 25}"
@@ -182,14 +185,18 @@ def test_the_longest_ticket_fits_into_a_link(files):
 async def test_each_google_pass_has_the_time_of_its_own_ticket(files, updating):
     """Google takes the time from the pass's class, also after the event has moved."""
     key = json.loads((files / "account.json").read_text())["private_key"].encode()
-    async with google(key) as (url, there), a_house(updating("http://127.0.0.1:9", url)) as house:
+    async with google(key) as (url, google_server), a_house(updating("http://127.0.0.1:9", url)) as house:
         event = await house.open_event(**MUSEUM)
         for seat, name in enumerate(("Ada", "Bob"), 1):
             link = (await house.register(event, visit(name, f"entry/{seat}"))).json()["link"]
             await house.public.get(f"/r/{link}/google-wallet/{seat}")
 
         def starts():
-            classes = (there.kept[ticket["classId"]] for ticket in there.kept.values() if "classId" in ticket)
+            classes = (
+                google_server.kept[ticket["classId"]]
+                for ticket in google_server.kept.values()
+                if "classId" in ticket
+            )
             return [ticket_class["dateTime"]["start"][11:16] for ticket_class in classes]
 
         async def have_moved():
