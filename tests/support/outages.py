@@ -1,4 +1,4 @@
-"""Outages of hours in simulated time, which passes only while everything waits."""
+"""Simulates outages that last hours. Simulated time advances only while all tasks are waiting."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ def in_simulated_time(test):
 
 @asynccontextmanager
 async def a_simulated_house(partitions=1, **changes):
-    """A house with the clock of the simulated loop."""
+    """Run a platform on the simulated loop's clock."""
     clock = VirtualClock(asyncio.get_running_loop())
     log = MemoryLog(partitions, clock=clock)
     async with a_house(clock=clock, entropy=SeededEntropy(1), log=log, **changes) as house:
@@ -44,7 +44,7 @@ async def a_simulated_house(partitions=1, **changes):
 
 
 async def let_pass(hours, retries=4):
-    """Let hours pass in jumps, between which all work can be retried. What fails is stalled in the end."""
+    """Advance time in jumps with retries in between, until failing work counts as stalled."""
     for _ in range(retries):
         asyncio.get_running_loop().now_s += hours * 3600 / retries
         await asyncio.sleep(RESUMES_S)
@@ -52,6 +52,6 @@ async def let_pass(hours, retries=4):
 
 
 async def stalled_kinds(house):
-    """The kinds of work that the operator sees as stalled."""
+    """Return the kinds of work that the operator sees as stalled."""
     ages_s = await house.service.base.stores.stalls.oldest_ages_s()
     return {kind for kind, age_s in ages_s.items() if age_s >= limits.STALLED_AFTER_S}

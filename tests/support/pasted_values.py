@@ -1,4 +1,4 @@
-"""Values as people paste them, for the readers of the server and of the pages' scripts."""
+"""Messy copy-and-paste input for testing both the server's and the browser's parsers."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ _QUOTES = (("", ""), ('"', '"'), ("„", "“"), ("«\u00a0", "\u00a0»"), ("‘
 
 
 def decorated(random: Random, value: str, labels: tuple[str, ...] = ()) -> str:
-    """The value with a label, quotes, and typographic, full-width and invisible characters."""
+    """Return the value with a label, quotes, and typographic, full-width and invisible characters."""
     opening, closing = random.choice(_QUOTES)
     is_wide, text = random.random() < 0.2, ""
     for char in random.choice(("", *labels)) + opening + value + closing:
@@ -46,7 +46,7 @@ def decorated(random: Random, value: str, labels: tuple[str, ...] = ()) -> str:
 
 
 def grouped(random: Random, value: str) -> str:
-    """The value in groups, in capitals or small letters."""
+    """Return the value in groups, in capitals or small letters."""
     size, separator = random.choice((2, 4, 5)), random.choice(("", " ", "-", "."))
     text = separator.join(value[start : start + size] for start in range(0, len(value), size))
     return random.choice((text, text.lower()))

@@ -1,4 +1,4 @@
-"""A calibration with invented costs."""
+"""Sample calibration data (the resource cost of each kind of request) for capacity planning tests."""
 
 from __future__ import annotations
 

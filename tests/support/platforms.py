@@ -1,4 +1,4 @@
-"""Running platforms for tests: one that all tests of a process share, or one of a test's own."""
+"""Fixtures for a running platform, either shared by the test session or private to one test."""
 
 from __future__ import annotations
 
@@ -27,24 +27,20 @@ class SharedPlatform(Platform):
         self._thread = threading.Thread(target=self._loop.run_forever, name="shared platform", daemon=True)
 
     async def key(self, organizer: str = "") -> str:
-        """A new API key that may do everything, of a new organizer."""
+        """Create an API key with all scopes, by default for a new organizer."""
         return await super().key(organizer or f"organizer-{next(self._organizers)}")
 
     async def stop(self) -> int:
-        """Refused."""
         raise AssertionError("other tests use this platform: to stop one, take the fixture `platform`")
 
     async def kill(self) -> None:
-        """Refused."""
         await self.stop()
 
     def open(self) -> None:
-        """Start it."""
         self._thread.start()
         self._wait(self.start())
 
     def close(self) -> None:
-        """Stop it, after the last test."""
         assert self._wait(super().stop()) == 0, "\n".join(self.tail)
         self._loop.call_soon_threadsafe(self._loop.stop)
         self._thread.join()
@@ -56,8 +52,10 @@ class SharedPlatform(Platform):
 
 @pytest.fixture(scope="session")
 def shared_platform(tmp_path_factory: pytest.TempPathFactory) -> Iterator[SharedPlatform]:
-    """A running platform for tests that neither stop it nor change its settings or files: to start one takes
-    seconds. Others register there too: ask for mails by address."""
+    """Yield a platform that is shared because startup takes seconds.
+
+    Tests must not stop it or change its settings or files, and must filter mails by address.
+    """
     running = SharedPlatform(tmp_path_factory.mktemp("shared-platform") / "data")
     try:
         running.open()
@@ -68,10 +66,10 @@ def shared_platform(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Shared
 
 @pytest.fixture
 async def platform(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterator[Platform]:
-    """A platform of the test's own, running on an empty directory, stopped at the end whatever happened.
+    """Yield a private platform on an empty data directory.
 
-    `parametrize` it indirectly to give it settings. Without them it has no process for HTTP, whose start
-    would take as long again.
+    Parametrize it indirectly to pass settings. By default it has no separate HTTP process, which would double
+    the startup time.
     """
     running = Platform(tmp_path / "data")
     running.settings = dict(getattr(request, "param", {"VELTRIX_HTTP_PROCESSES": "0"}))

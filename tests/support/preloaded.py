@@ -1,4 +1,4 @@
-"""What `processes.py` loads before it forks: the modules, and what a platform prepares at its start."""
+"""Warms up the fork server of `processes.py` by importing modules and compiling mail templates."""
 
 import rich.console  # noqa: F401 - that it is loaded is all
 from typer.testing import CliRunner
@@ -13,5 +13,5 @@ from veltrix.cli.app import app
 from veltrix.notification.mail.built_in_texts import built_in_texts
 
 built_in_texts().load()
-# Typer loads what it reads options with only when it meets one. This command is refused.
+# Typer loads its option parsing lazily, so trigger it with an invalid command.
 CliRunner().invoke(app, ["serve", "--port", "none"])

@@ -5,13 +5,13 @@ from __future__ import annotations
 import pypdfium2
 
 
-def pages_of(answer):
-    """The pages of a PDF."""
-    assert answer.status_code == 200, answer.text
-    assert answer.headers["content-type"] == "application/pdf"
-    return list(pypdfium2.PdfDocument(answer.content))
+def pages_of(response):
+    """Return the pages of a PDF."""
+    assert response.status_code == 200, response.text
+    assert response.headers["content-type"] == "application/pdf"
+    return list(pypdfium2.PdfDocument(response.content))
 
 
 def text_of(page):
-    """The text on a page, with one space for each break."""
+    """Return the text on a page, with one space for each break."""
     return " ".join(page.get_textpage().get_text_bounded().split())

@@ -1,7 +1,6 @@
-"""Processes of `veltrix` that need not load its code, because they are forked from one that has.
+"""Starts `veltrix` processes quickly by forking them from a server that has already imported the code.
 
-Loading takes most of the time of a command, and of a platform's start. Below another program, or with another
-PYTHONPATH, a process starts as people start it.
+A process that needs a wrapper program or a different PYTHONPATH is started as an ordinary subprocess.
 """
 
 from __future__ import annotations
@@ -29,7 +28,7 @@ class Forked:
         self._ended = asyncio.Event()
 
     def begun(self, process: multiprocessing.process.BaseProcess) -> None:
-        """Learn of its end, once it has begun."""
+        """Record the exit code of a started process when it ends."""
         loop = asyncio.get_running_loop()
         assert process.pid is not None
         self.pid = process.pid
@@ -44,7 +43,7 @@ class Forked:
         loop.add_reader(process.sentinel, end)
 
     async def wait(self) -> int:
-        """Return its exit code; that of a signal is negative."""
+        """Wait for the exit code, which is negative if a signal ended the process."""
         await self._ended.wait()
         assert self.returncode is not None
         return self.returncode
@@ -55,11 +54,10 @@ class Forked:
             os.kill(self.pid, number)
 
     def terminate(self) -> None:
-        """SIGTERM."""
         self.send_signal(signal.SIGTERM)
 
     async def communicate(self) -> tuple[bytes, bytes]:
-        """Return what it prints, once it has ended."""
+        """Wait for the process to exit, and return its stdout and stderr."""
         errors = self.stderr.read() if self.stderr is not None else asyncio.sleep(0, b"")
         out, err = await asyncio.gather(self.stdout.read(), errors)
         await self.wait()
@@ -72,10 +70,7 @@ Process = Forked | asyncio.subprocess.Process
 async def veltrix(
     *arguments: str, env: Mapping[str, str], one_output: bool = False, below: Sequence[str] = ()
 ) -> Process:
-    """Start `veltrix ARGUMENTS`, below another program if one is given.
-
-    With `one_output`, errors go to standard output too.
-    """
+    """Start `veltrix ARGUMENTS`. `below` is a wrapper command, and `one_output` merges stderr into stdout."""
     if not below and env.get("PYTHONPATH") == os.environ.get("PYTHONPATH"):
         return await _forked(arguments, env, one_output)
     return await asyncio.create_subprocess_exec(
@@ -88,13 +83,13 @@ async def veltrix(
 
 
 async def _forked(arguments: Sequence[str], env: Mapping[str, str], one_output: bool) -> Forked:
-    out, its_out = _FORKS.Pipe(duplex=False)
-    err, its_err = (None, its_out) if one_output else _FORKS.Pipe(duplex=False)
-    # "daemon": one that a failed test leaves behind ends with the tests.
-    process = _FORKS.Process(target=_run, args=(arguments, dict(env), its_out, its_err), daemon=True)
+    out, child_out = _FORKS.Pipe(duplex=False)
+    err, child_err = (None, child_out) if one_output else _FORKS.Pipe(duplex=False)
+    # As a daemon, a process left behind by a failed test ends with the test run.
+    process = _FORKS.Process(target=_run, args=(arguments, dict(env), child_out, child_err), daemon=True)
     started = Forked(await _reading(out), await _reading(err) if err is not None else None)
     process.start()
-    for end in {its_out, its_err}:
+    for end in {child_out, child_err}:
         end.close()
     started.begun(process)
     return started

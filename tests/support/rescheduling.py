@@ -1,4 +1,4 @@
-"""An event whose time changes, with the requests of its organizer, its guests and its door."""
+"""Sample events and an API client for testing rescheduling."""
 
 import asyncio
 from contextlib import asynccontextmanager
@@ -38,7 +38,7 @@ class Show:
         return response.json() if response.content else None
 
     async def order(self, name="Ada", seats=({"category": "std"},), **fields):
-        """The registration, with its `link`."""
+        """Place an order, and return the registration with its `link`."""
         response = await self.house.register(self.id, person(name, **fields) | {"seats": list(seats)})
         assert response.is_success, response.text
         return response.json()["registration"] | {"link": response.json()["link"]}
@@ -73,7 +73,7 @@ async def a_show(house, settings=FILM, **changes):
 
 @asynccontextmanager
 async def a_mailing_host(settings=QUICK, **event):
-    """An open event whose mails are sent, on the clock that `wall_clock` moves."""
+    """Yield an open event with mail delivery running, on the clock that `wall_clock` advances."""
     async with a_house(settings) as house:
         host = Host(house, await house.open_event(**event))
         await host.notification.start()

@@ -1,4 +1,4 @@
-"""The precautions of a restore, without the loss of data."""
+"""Applies the safety measures that follow a restore, without actually losing any data."""
 
 from tests.support.clock import wall_clock
 from veltrix.domain.limits import NEWEST_RULES
@@ -7,12 +7,12 @@ from veltrix.ops.restoring.precautions import take_precautions
 
 
 async def restored(house, rules_version=NEWEST_RULES, after_ms=1):
-    """Do what a restore does, at a later time than everything before."""
+    """Advance the clock past all earlier activity, and apply a restore's safety measures."""
     wall_clock.advance(after_ms)
     await take_precautions(house.service.base, rules_version)
 
 
 async def paused(house, *, all_sales=False):
-    """Also pause events, and announce the restore to organizers."""
+    """Simulate a restore, then pause events and announce the restore to organizers."""
     await restored(house)
     await pause_events(house.service, all_sales=all_sales)

@@ -15,14 +15,14 @@ from tests.support.house import House
 
 @asynccontextmanager
 async def served(house: House) -> AsyncIterator[str]:
-    """The house's address for a browser."""
+    """Serve the platform over HTTP, and yield its URL."""
     async with served_app(house.service.app) as url:
         yield url
 
 
 @asynccontextmanager
 async def served_app(app: Any, port: int = 0, **tls: str) -> AsyncIterator[str]:
-    """The address of an ASGI application. `tls` are Uvicorn's options for a certificate."""
+    """Serve an ASGI application, and yield its URL. `tls` holds Uvicorn's certificate options."""
     listener = socket.create_server(("127.0.0.1", port))  # takes connections before the server runs
     config = uvicorn.Config(
         app,

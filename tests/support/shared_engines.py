@@ -1,9 +1,11 @@
-"""Engines that the tests of a run share: a Kafka broker and an etcd member for all processes that test, and a
-PostgreSQL server for each of them, because tests change its settings and make its commits wait.
+"""A pytest plugin that runs Kafka, etcd and PostgreSQL (the engines).
 
-The main process starts each engine when a test process first asks for it by a line in a pipe, and answers
-with a file once the engine is ready. A start that fails is retried, and reported at the end of the run. The
-engines that the collected tests need are requested at once, so that they start while other tests run.
+All workers share Kafka and etcd. Each has its own PostgreSQL server, because tests change its settings and
+block its commits.
+
+A worker requests an engine through a named pipe. The main process starts the engine, and writes a result file
+once it is ready. Failed starts are retried, and reported at the end of the run. Engines are requested right
+after collection, so that they start while other tests run.
 """
 
 from __future__ import annotations
@@ -53,23 +55,25 @@ def _kafka(tools: Tools, directory: Path, stack: ExitStack) -> tuple[Running, in
     node = KafkaNode(1, HOST, free_port(), free_port(), directory)
     configuration = directory / "server.properties"
     configuration.write_text(assignments(kafka_properties(node, [node])))
-    with configuration.open("a", encoding="utf-8") as more:  # so that a test can restrict its clients
-        more.write("authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\n")
-        more.write("allow.everyone.if.no.acl.found=true\n")
-    make = kafka.format_command(tools, configuration, "VeltrixTestsAAAAAAAAAA")
+    with configuration.open("a", encoding="utf-8") as file:  # so that a test can restrict its clients
+        file.write("authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer\n")
+        file.write("allow.everyone.if.no.acl.found=true\n")
+    initialize = kafka.format_command(tools, configuration, "VeltrixTestsAAAAAAAAAA")
     start = kafka.start_command(tools, configuration, heap_mib=256)
-    return stack.enter_context(running(_made_first(directory, make, start), directory / "log")), node.port
+    return stack.enter_context(
+        running(_made_first(directory, initialize, start), directory / "log")
+    ), node.port
 
 
 def _postgres(tools: Tools, directory: Path, stack: ExitStack) -> tuple[Running, int]:
     node = postgres.PostgresNode("postgres", HOST, free_port(), directory)
     account = unprivileged()
     account.own(directory)
-    make = [*postgres.init_command(tools, node), "--no-sync"]
+    initialize = [*postgres.init_command(tools, node), "--no-sync"]
     # A test's data need not outlive a power cut.
     unsafe = {"fsync": "off", "synchronous_commit": "off", "full_page_writes": "off"}
     start = postgres.start_command(tools, node, unsafe)
-    command = _made_first(directory, make, start)
+    command = _made_first(directory, initialize, start)
     return stack.enter_context(running(command, directory / "log", signal.SIGQUIT, account)), node.port
 
 
@@ -79,46 +83,49 @@ def _etcd(tools: Tools, directory: Path, stack: ExitStack) -> tuple[Running, int
     return stack.enter_context(running(start, directory / "log")), member.port
 
 
-def _made_first(directory: Path, make: Sequence[str], start: Sequence[str]) -> list[str]:
-    """A command that makes the data and then becomes the engine."""
-    script = f"cd {shlex.quote(str(directory))} && {shlex.join(make)} && exec {shlex.join(start)}"
+def _made_first(directory: Path, initialize: Sequence[str], start: Sequence[str]) -> list[str]:
+    """Return a shell command that initializes the data and then executes the engine."""
+    script = f"cd {shlex.quote(str(directory))} && {shlex.join(initialize)} && exec {shlex.join(start)}"
     return ["sh", "-c", script]
 
 
 @dataclass(frozen=True)
 class Engines:
-    """The engines, as a test process asks for them. `directory` is all that it must know."""
+    """A worker's handle for requesting engines through the shared `directory`."""
 
     directory: Path
 
     def ask(self, name: str) -> None:
-        """Have an engine started, and do not wait for it."""
+        """Request an engine without waiting for it."""
         with (self.directory / "asked").open("w") as pipe:
             pipe.write(f"{name}\n")
 
     def port(self, name: str) -> int:
-        """Wait until an engine is ready. The host answers in any case, at the latest when it gives up."""
+        """Wait for an engine, and return its port.
+
+        No timeout is needed, since failures also write a result.
+        """
         self.ask(name)
         file = self.directory / f"{name}.json"
         while not file.exists():
             time.sleep(0.02)
-        answer = json.loads(file.read_text())
-        if "missing" in answer:
-            unavailable(answer["missing"])
-        if "failure" in answer:
-            pytest.fail(f"{name} {answer['failure']}", pytrace=False)
-        return int(answer["port"])
+        result = json.loads(file.read_text())
+        if "missing" in result:
+            unavailable(result["missing"])
+        if "failure" in result:
+            pytest.fail(f"{name} {result['failure']}", pytrace=False)
+        return int(result["port"])
 
     def kafka(self) -> str:
-        """The broker, as "host:port"."""
+        """Return the Kafka broker's "host:port"."""
         return f"{HOST}:{self.port('kafka')}"
 
     def postgres(self) -> PostgresServer:
-        """This process's server."""
+        """Return this worker's PostgreSQL server."""
         return PostgresServer(HOST, self.port(POSTGRES), postgres.SUPERUSER)
 
     def etcd(self) -> str:
-        """The member, as "host:port"."""
+        """Return etcd's "host:port"."""
         return f"{HOST}:{self.port('etcd')}"
 
 
@@ -159,10 +166,10 @@ ENGINES = {
 
 @contextmanager
 def hosting() -> Iterator[Engines]:
-    """Starts what is asked for within the block, and ends it all with the block."""
+    """Start engines on request, and stop them all on exit."""
     with directory_for("engines") as directory:
         os.mkfifo(directory / "asked")
-        # Open for writing too, so that it does not end when a test process closes it.
+        # Also opened for writing, so that the reader sees no EOF when a worker closes the pipe.
         requests = os.open(directory / "asked", os.O_RDWR)
         thread = threading.Thread(target=_host, args=(directory, requests), name=THREAD_NAME, daemon=True)
         thread.start()
@@ -192,15 +199,15 @@ def _host(directory: Path, requests: int) -> None:
 
 def _run(name: str, directory: Path, finished: threading.Event) -> None:
     with ExitStack() as stack:
-        answer: dict[str, Any]
+        result: dict[str, Any]
         try:
-            answer = _start(name, directory, stack, finished)
+            result = _start(name, directory, stack, finished)
         except EngineMissing as missing:
-            answer = {"missing": str(missing)}
+            result = {"missing": str(missing)}
         except Exception as error:
-            answer = {"failure": f"cannot be started: {error!r}"}
+            result = {"failure": f"cannot be started: {error!r}"}
         unfinished = directory / f"{name}.unfinished"
-        unfinished.write_text(json.dumps(answer))
+        unfinished.write_text(json.dumps(result))
         unfinished.rename(directory / f"{name}.json")
         finished.wait()
 
@@ -225,9 +232,11 @@ _STACK = pytest.StashKey[ExitStack]()
 
 def pytest_configure(config: pytest.Config) -> None:
     """The main process hosts the engines; the workers of pytest-xdist are told where."""
-    told = getattr(config, "workerinput", {}).get("engines")
+    directory = getattr(config, "workerinput", {}).get("engines")
     config.stash[_STACK] = ExitStack()
-    config.stash[_KEY] = Engines(Path(told)) if told else config.stash[_STACK].enter_context(hosting())
+    config.stash[_KEY] = (
+        Engines(Path(directory)) if directory else config.stash[_STACK].enter_context(hosting())
+    )
 
 
 @pytest.hookimpl(optionalhook=True)
@@ -256,7 +265,8 @@ def pytest_collection_finish(session: pytest.Session) -> None:
 
 
 def engines_of(item: pytest.Item) -> Iterator[str]:
-    """The engines that a test needs: as a fixture, or for the adapter that its parameter is or names."""
+    """Yield the engines that a test needs: as a fixture, or for the adapter that its parameter is or
+    names."""
     names = set(getattr(item, "fixturenames", ()))
     parameters = getattr(getattr(item, "callspec", None), "params", {})
     for value in parameters.values():
@@ -266,7 +276,7 @@ def engines_of(item: pytest.Item) -> Iterator[str]:
 
 @pytest.fixture(scope="session")
 def engines(pytestconfig: pytest.Config) -> Engines:
-    """The engines that all tests of a run share."""
+    """Return the engines that all tests of a run share."""
     return pytestconfig.stash[_KEY]
 
 
@@ -278,7 +288,6 @@ def kafka_broker(engines: Engines) -> str:
 
 @pytest.fixture(scope="session")
 def postgres_server(engines: Engines) -> PostgresServer:
-    """A PostgreSQL server."""
     return engines.postgres()
 
 

@@ -1,4 +1,4 @@
-"""An event with timed entry and tours."""
+"""Sample events with time slots or day tickets."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ from typing import Any
 
 
 def item(key: str, time: str, category: str = "tour", **row: Any) -> dict[str, Any]:
-    """A programme item with three slots of half an hour."""
+    """Build a programme item with three slots of half an hour."""
     slots = {"key": key, "minutes": 30, "count": 3, "capacity": 1, "categories": [category]}
     return {"time": time, "title": key.title(), "slots": slots | row}
 
@@ -36,11 +36,11 @@ EXAM: dict[str, Any] = EVENING | {
     "payment": {"at_door": True},
     "refund_steps": [{"hours": 0, "percent": 75}],
 }
-"""The ticket has the price, and is valid only for its slots."""
+"""An event whose priced ticket is valid only during its booked slots."""
 
 
 def visit(name: str, entry: str, *tours: str, tickets: int = 1) -> dict[str, Any]:
-    """The body of a registration."""
+    """Build a registration body with an entry slot and tour slots."""
     addons = [{"category": "tour", "slot": slot} for slot in tours]
     seat = {"category": "std", "timed_addons": addons} | ({"slot": entry} if entry else {})
     return {"contact": {"name": name, "email": f"{name.lower()}@example.org"}, "seats": [seat] * tickets}

@@ -9,10 +9,11 @@ THEATRE: dict[str, Any] = {"hall": HALL, "choose_spots": True}
 
 
 def party(name: str, *wishes: str | None) -> dict[str, Any]:
-    """An order with one ticket for each wish, such as `A/1`."""
+    """Build an order with one ticket for each requested seat, such as `A/1`. None requests no seat."""
     seats = [{"category": "std"} | ({"spot": f"Stalls/{wish}"} if wish else {}) for wish in wishes]
     return person(name) | {"seats": seats}
 
 
 def moves(*spots: str, first: int = 1) -> dict[str, Any]:
+    """Build a request that assigns these seats to consecutive tickets, starting at number `first`."""
     return {"seats": [{"seat": seat, "spot": f"Stalls/{spot}"} for seat, spot in enumerate(spots, first)]}

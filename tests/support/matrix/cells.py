@@ -1,4 +1,8 @@
-"""The cells of the matrix, and which of them a run plays."""
+"""Selects the test cases (cells) of the sales matrix.
+
+A cell combines a way to get tickets, a set of event features, and an interlude: something that happens to the
+event before the tickets are issued.
+"""
 
 from dataclasses import dataclass
 from datetime import timedelta
@@ -19,16 +23,16 @@ from tests.support.matrix.axes import (
 from tests.support.matrix.sales import BASE, Sale
 
 MAIN_INTERLUDES = ("nothing", "day passes", "day is cancelled")
-"""Even a sample plays these with every way and every feature."""
+"""Interludes that even a sampled run combines with every way and every feature."""
 FIXED_COMBINATIONS = (
     ("second ticket cheaper", "limited code", "late joiners"),
     ("extra", "bank transfer"),
     ("tables", "group ticket"),
 )
 DRAW_DELAY = timedelta(minutes=20)
-"""From the interlude until a draw closes."""
+"""The time between the interlude and the closing of a draw."""
 _SHARING_WAYS = [way for way in Way if way not in (*DRAWS, *SERIES_WAYS)]
-"""These can be set up with every feature."""
+"""The ways that support every feature."""
 COMBINATIONS, COMBINATIONS_IN_FULL = 1, 10
 
 
@@ -62,8 +66,11 @@ def cells_of(way: Way, *, full: bool, seed: int = 0) -> list[Cell]:
 
 
 def _cells_with(way: Way, interlude: str, *, full: bool, seed: int) -> list[Cell]:
-    """Single features and random combinations. In a sample, the ways share the features of a minor
-    interlude among them, so that all pairs still occur."""
+    """Return cells with single features and random combinations.
+
+    A sampled run distributes the features of a minor interlude across the ways, so that all pairs still
+    occur.
+    """
     needed = INTERLUDES[interlude].only_with
     features = list(needed or FEATURES)
     if not (full or needed or interlude in MAIN_INTERLUDES):

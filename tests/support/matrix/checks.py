@@ -1,4 +1,4 @@
-"""Compares orders, mails, invoices, refunds and the door with the model's outcome."""
+"""Assertions of the sales matrix: orders, mails, invoices, refunds and check-in must match the model."""
 
 import re
 from datetime import UTC, datetime
@@ -22,7 +22,7 @@ from tests.support.money_stories.snapshot import ACTIVE, signed_total
 
 
 def places_of(*orders: Json) -> list[Json]:
-    """The tickets and extras that have a place."""
+    """Return the tickets and extras that are active or held."""
     seats = (seat for order in orders if order["status"] in ACTIVE for seat in order["seats"])
     return [seat for seat in seats if seat["status"] in ("active", "held")]
 
@@ -40,7 +40,7 @@ def _names(seats: list[Json]) -> list[str]:
 
 
 def check_refusal(shop: Shop, before: list[Json], orders: list[Json], mails: list[Mail]) -> None:
-    """Nothing is given out or charged. An order that waits in vain ends with a mail."""
+    """Check that nothing was issued or charged, and that a pending order is cancelled with a mail."""
     expect("places", _names(places_of(*orders)), _names(places_of(*before)))
     active, were_active = ([order for order in group if places_of(order)] for group in (orders, before))
     expect(
@@ -111,7 +111,7 @@ async def _check_code_uses(shop: Shop, order: Json, outcome: Outcome) -> None:
 
 
 def check_mailed_amounts(orders: list[Json], mails: list[Mail]) -> None:
-    """The latest mail asks for exactly what is due, and names no other total."""
+    """Check that the latest mail asks for exactly what is due, and names no other total."""
     expect("a mail is sent", bool(mails), True)
 
     def mailed(label: str) -> set[int]:
@@ -126,7 +126,7 @@ def check_mailed_amounts(orders: list[Json], mails: list[Mail]) -> None:
 
 
 def check_mailed_times(shop: Shop, outcome: Outcome, mails: list[Mail]) -> datetime | None:
-    """The latest mail names only the tickets' times. Returns the last ticket's next one."""
+    """Check the times in the latest mail, and return the next start time of the last ticket."""
     text = mails[-1].text
     times = re.findall(r"(\d+) Apr\w*(?: 2031)?, (\d\d):(\d\d) to \d", text) + re.findall(
         r"DTSTART:203104(..)T(..)(..)", text
@@ -157,7 +157,7 @@ async def check_invoice(shop: Shop, orders: list[Json], *, was_requested: bool) 
 
 
 async def check_return(shop: Shop, own_path: str, order: Json, outcome: Outcome) -> None:
-    """The buyer returns the first ticket where they got it."""
+    """Return the first ticket through the channel that sold it, and check the refund."""
     ticket = tickets_of(order)[0]
     expect("has a ticket code", "ticket" in ticket, ticket["category"] != DONATION)
     if shop.cell.way is Way.BOX_OFFICE and "ticket" in ticket:

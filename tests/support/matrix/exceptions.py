@@ -1,4 +1,7 @@
-"""The one table of how ways differ from the checkout. A row is a product decision, never a fault."""
+"""Lists how each way to get tickets (import, box office, waitlist and so on) differs from the checkout.
+
+Every row is a product decision, never a known bug.
+"""
 
 from dataclasses import dataclass
 from enum import Enum, auto
@@ -33,7 +36,7 @@ class Policy(Enum):
 
 
 class Rule(Enum):
-    """A rule that a way has, and the checkout has not."""
+    """A rule that applies to a way but not to the checkout."""
 
     KEEPS_LIST_PRICE = auto()
     KEEPS_TERMS = auto()

@@ -1,6 +1,8 @@
-"""What a cell must give: the checkout's verdict and price, changed only by the declared exceptions.
+"""Computes the expected outcome of a test case (cell) of the sales matrix: the checkout's result and price,
+adjusted by the differences in `exceptions.py`.
 
-The model follows the organizers' manual, and imports nothing of Veltrix."""
+The model follows the organizers' manual and imports nothing from Veltrix.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +30,7 @@ from tests.support.matrix.sales import (
 
 @dataclass(frozen=True)
 class Ticket:
-    """`seat` is as in an order. `starts` are the times from which it admits, one for each of its days."""
+    """An expected ticket. `seat` is its JSON in the order, and `starts` has the start time of each day."""
 
     seat: Json
     price_minor: int
@@ -58,7 +60,7 @@ class Model:
         return any(Excludes(name) in self._differences for name in names)
 
     def outcome(self) -> Outcome | None:
-        """None if the way is refused, and so changes nothing."""
+        """Return the expected outcome, or None if the request must be refused."""
         seats = self._requested_seats()
         if self._is_refused(seats):
             return None
@@ -175,7 +177,7 @@ class Model:
         return "access_code" in self._order and not is_added
 
     def _share(self, seat: Json) -> Fraction:
-        """The part of a ticket's days that is charged. A recorded past visit costs the full price."""
+        """Return the part of a ticket's days that is charged. A recorded past visit costs the full price."""
         if seat["category"] == DONATION:
             return Fraction(1)
         had_place = self._cell.way in AMENDING_WAYS and seat["category"] == ORDINARY
@@ -200,7 +202,7 @@ class Model:
         )
 
     def _total(self, tickets: list[Ticket], party_size: int) -> int:
-        """The dearest tickets count first. Each gets the better of its code and the quantity discount."""
+        """Sum the prices, most expensive first. Each ticket gets the better of code and quantity discount."""
         party_size -= sum(self._is_freely_priced(ticket.seat) for ticket in tickets)
         total = position = 0
         for ticket in sorted(tickets, key=lambda ticket: -ticket.price_minor):

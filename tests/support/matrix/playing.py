@@ -1,4 +1,4 @@
-"""Plays cells side by side on one platform in virtual time, each with an event of its own."""
+"""Runs test cases (cells) of the sales matrix concurrently in virtual time, each with its own event."""
 
 import asyncio
 from collections.abc import AsyncIterator, Sequence
@@ -17,13 +17,13 @@ from tests.support.money_stories.player import SELLER
 from tests.support.money_stories.transport import Transport
 
 Timeline = AsyncIterator[datetime]
-"""Yields each moment that it waits for."""
+"""A running cell, which yields each point in time at which it must be resumed."""
 PAUSE = timedelta(minutes=5)
-"""Longer than the platform postpones any consequence of a change."""
+"""A wait long enough for all delayed effects of a change."""
 
 
 def wrong_cells(cells: Sequence[Cell]) -> list[str]:
-    """Each cell that differs from the model, with its first difference."""
+    """Run the cells, and describe the first mismatch of each cell that differs from the model."""
     return run_in_process(0, lambda transport: _play_all(transport, cells))
 
 

@@ -1,4 +1,7 @@
-"""An event and an order for it, as bodies of the API. Ways, features and interludes each add a part."""
+"""Builds the API request bodies for an event and an order.
+
+Each test case of the sales matrix merges partial `Sale` objects into `BASE`.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +17,7 @@ DAYS = {f"day-{week + 1}": datetime(2031, 4, 4, 10, tzinfo=UTC) + timedelta(week
 FIRST_DAY, SECOND_DAY, LAST_DAY = DAYS
 DAY_LENGTH, SLOT_LENGTH = timedelta(hours=8), timedelta(hours=2)
 SLOT_DELAY = timedelta(hours=3)
-"""From the start of a day to the slot that orders ask for, which is not the earliest."""
+"""The offset of the ordered slot from the start of its day. It is not the earliest slot."""
 BEFORE_EVENT = datetime(2031, 3, 14, 10, tzinfo=UTC)
 TESTED, ORDINARY, NEXT_STEP = "tested", "ordinary", "regular"
 """Ticket types. Features and interludes change only the tested one, which may have a next price step."""
@@ -25,8 +28,11 @@ PARTY_SIZE = 2
 
 @dataclass(frozen=True)
 class Sale:
-    """`ticket_type` has the fields of the tested type, and `seat` those of each ticket of that type in the
-    order. `quota` limits both types. In a `mixed_party`, the first ticket is an ordinary one."""
+    """Event and order settings that can be merged with `|`.
+
+    `ticket_type` holds the fields of the tested type, and `seat` those of each ordered ticket of that type.
+    `quota` limits both types. In a `mixed_party`, the first ticket has the ordinary type.
+    """
 
     event: Json = field(default_factory=dict)
     ticket_type: Json = field(default_factory=dict)
@@ -110,14 +116,14 @@ def select(body: Json, *names: str) -> Json:
 
 
 def without(body: Any, *names: str) -> Any:
-    """A copy that has these fields at no depth."""
+    """Return a copy with the named fields removed at every depth."""
     if isinstance(body, dict):
         return {name: without(value, *names) for name, value in body.items() if name not in names}
     return [without(item, *names) for item in body] if isinstance(body, list) else body
 
 
 def shifted(body: Any, shift: timedelta) -> Any:
-    """The body of an event whose days and programme are so much later."""
+    """Return the event body with its days and programme moved by `shift`."""
     if isinstance(body, list):
         return [shifted(item, shift) for item in body]
     if not isinstance(body, dict):

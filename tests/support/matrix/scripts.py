@@ -1,4 +1,7 @@
-"""The requests of each way. The interlude happens at a script's `yield`."""
+"""One script of requests for each way to get tickets.
+
+At a script's `yield`, the runner applies the interlude, such as a price change or a cancelled day.
+"""
 
 import asyncio
 import json

@@ -1,4 +1,4 @@
-"""The event of one cell on a running platform, with the requests of its organizer and its buyer."""
+"""Organizer and buyer requests for the event of one test case (cell) of the sales matrix."""
 
 from __future__ import annotations
 
@@ -95,7 +95,7 @@ class Client:
 
 
 class Shop:
-    """`events` has the event, or the dates of the series. `contact` is whoever is to get the tickets."""
+    """The event or series of one cell. `contact` is the person who should receive the tickets."""
 
     def __init__(self, client: Client, cell: Cell) -> None:
         self.client, self.cell, self.sale = client, cell, cell.before
@@ -134,7 +134,7 @@ class Shop:
         return await self.client.mails_to(self.contact["email"])
 
     async def mailed(self, pattern: str) -> str:
-        """The pattern's group in the latest mail that has it."""
+        """Return the pattern's first group from the latest matching mail."""
         for mail in reversed(await self.mails()):
             if match := re.search(pattern, mail.text):
                 return match[1]
@@ -164,7 +164,10 @@ class Shop:
             ]
 
     async def play_interlude(self) -> None:
-        """In a series, it concerns the first date. Dates that are booked together keep equal settings."""
+        """Apply the cell's change to the event, or to the first date of a series.
+
+        Dates that are booked together keep equal settings.
+        """
         before, self.sale = self.sale.event_body(), self.cell.after
         if patch := {
             name: value for name, value in self.sale.event_body().items() if value != before.get(name)
@@ -187,7 +190,7 @@ class Shop:
             await self.post(f"{self.path}/days/{FIRST_DAY}/cancel", {"refund": True})
 
     async def orders(self) -> list[Json]:
-        """The contact's registrations, in the order of the dates."""
+        """Return the contact's registrations, in the order of the dates."""
         pages = [
             await self.get(f"/v1/events/{event}/registrations?consistency=strong") for event in self.events
         ]
@@ -202,7 +205,7 @@ class Shop:
     # The buyer
 
     async def order_body(self, event: str = "", seats: list[Json] | None = None) -> Json:
-        """The sale's order, with its files uploaded."""
+        """Return the sale's order, with its files uploaded."""
         text = json.dumps({"contact": self.contact, "seats": seats or self.sale.party} | self.sale.order)
         while UPLOAD in text:
             upload = await self.post(f"/v1/events/{event or self.events[0]}/answer-files", PDF)
@@ -225,7 +228,7 @@ class Shop:
         return order
 
     async def checkout_total(self, page: str, fields: Json) -> int | None:
-        """The total on the last page of the checkout, unless the checkout does not get that far."""
+        """Return the total on the last page of the checkout, unless the checkout does not get that far."""
         fields = fields | {"step": "details", "redraw": "details", "seats": len(self.sale.party)}
         fields |= Counter(f"n.{seat['category']}" for seat in self.sale.party)
         fields |= {"code": self.sale.order["access_code"]} if "access_code" in self.sale.order else {}

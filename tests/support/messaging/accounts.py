@@ -1,4 +1,6 @@
-"""A console whose deployment only writes mails to files, and mail servers on loopback for its organizers."""
+"""Fixtures for organizers' own mail accounts: a console whose default transport writes mails to files, and
+an SMTP server on loopback.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +30,7 @@ from veltrix.outbound.guard import GuardedSockets, Names
 
 
 class Resolver:
-    """Knows `alias.test` and 127.0.0.1, both at `address`."""
+    """A fake DNS resolver that maps `alias.test` and 127.0.0.1 to `address`."""
 
     address = "127.0.0.1"
 
@@ -64,7 +66,7 @@ class PostOffice:
         (await self.house.organizer.post(f"/v1/events/{event}/invitations", json=body)).raise_for_status()
 
     async def until_invitations(self, event: str, **deliveries: int) -> dict[str, Any]:
-        """Wait until so many have each state, and return their list."""
+        """Wait until the delivery counts equal `deliveries`, and return the list of invitations."""
         page: dict[str, Any] = {}
 
         async def is_reached() -> bool:
@@ -97,7 +99,7 @@ async def a_post_office(
     tls: ssl.SSLContext | None = None,
     **changes: Any,
 ):
-    """With notification running, and a server that needs STARTTLS and a login."""
+    """Run a console, the notification service, and an SMTP server that requires STARTTLS and a login."""
     for_server, for_client = certificate(directory)
     resolver, spool = Resolver(), Spool(directory / "spool")
     sockets = GuardedSockets(networks, names=Names(resolver))

@@ -15,19 +15,19 @@ NOTICE = "ntc_" + "cd" * 16
 
 
 def status_part(*groups: dict[str, str]) -> email.message.Message:
-    """What machines read of a delivery status: groups of fields."""
+    """Build the machine-readable part of a delivery status notification."""
     text = "\n".join("".join(f"{k}: {v}\n" for k, v in group.items()) for group in groups)
     return email.message_from_string(f"Content-Type: message/delivery-status\n\n{text}")
 
 
 def failed(status: str = "5.1.1", action: str = "failed", diagnostic: str = "") -> dict[str, str]:
-    """The group of one recipient."""
+    """Return the delivery status fields for one recipient."""
     group = {"Final-Recipient": "rfc822; ada@example.org", "Action": action, "Status": status}
     return group | ({"Diagnostic-Code": diagnostic} if diagnostic else {})
 
 
 def returned(message_id: str = f"<{NOTICE}@tickets.example>", *, whole: bool = True) -> MIMEBase:
-    """The mail that came back, or its headers."""
+    """Build the attachment that holds the bounced mail, or only its headers."""
     mail = MIMEText("Hello", "plain")
     mail["From"], mail["To"] = "no-reply@tickets.example", "ada@example.org"
     mail["Message-ID"] = message_id
@@ -39,26 +39,25 @@ def returned(message_id: str = f"<{NOTICE}@tickets.example>", *, whole: bool = T
 
 
 def multipart(kind: str) -> MIMEMultipart:
-    """An empty report of a kind."""
     report = MIMEMultipart("report")
     report.set_param("report-type", kind)
     return report
 
 
-def dsn(*groups: dict[str, str], to: str = "no-reply@tickets.example", **more: Any) -> bytes:
-    """A report as a mail server writes it, by the standard library."""
+def dsn(*groups: dict[str, str], to: str = "no-reply@tickets.example", **options: Any) -> bytes:
+    """Build a delivery status notification (a bounce)."""
     report = multipart("delivery-status")
     report["From"], report["To"] = "MAILER-DAEMON@mx.example", to
     report["Subject"] = "Undelivered Mail Returned to Sender"
     report.attach(MIMEText("I am sorry to have to inform you …", "plain", "utf-8"))
     report.attach(status_part({"Reporting-MTA": "dns; mx.example"}, *groups))
-    if more.get("back", True):
-        report.attach(returned(whole=more.get("whole", True)))
-    return report.as_bytes(policy=more.get("policy", email.policy.SMTP))
+    if options.get("back", True):
+        report.attach(returned(whole=options.get("whole", True)))
+    return report.as_bytes(policy=options.get("policy", email.policy.SMTP))
 
 
 def arf(kind: str = "abuse") -> bytes:
-    """A complaint as a mailbox provider sends it."""
+    """Build a complaint in the Abuse Reporting Format."""
     report = multipart("feedback-report")
     report["To"] = "abuse@tickets.example"
     report.attach(MIMEText("This is an email abuse report", "plain"))

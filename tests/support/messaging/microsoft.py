@@ -16,7 +16,7 @@ SECRET = "made~up+secret&"
 
 @dataclass
 class Microsoft:
-    """`tokens` are those that are valid. They are as long as real ones."""
+    """Issues OAuth tokens of realistic length. `tokens` lists the valid ones."""
 
     tokens: list[str] = field(default_factory=list)
     lifetime_s: int = 3599

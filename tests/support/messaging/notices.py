@@ -1,4 +1,4 @@
-"""Stored notices and a webhook endpoint."""
+"""Builds sample notices. A notice is the stored record of a mail or webhook to deliver."""
 
 from __future__ import annotations
 
@@ -12,7 +12,6 @@ MS = 1_900_000_000_000
 
 
 def a_notice(seq: int, organizer: str = "acme", channel: str = WEBHOOK, **changes) -> Notice:
-    """The obligation to tell an endpoint (or somebody by mail) of a fact."""
     recipient = ENDPOINT if channel == WEBHOOK else "hash-of-an-address"
     return Notice(
         id=notice_id(0, seq, recipient, channel),

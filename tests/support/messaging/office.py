@@ -1,4 +1,4 @@
-"""An event whose organizer sends messages, with a mailbox that keeps them."""
+"""A harness for testing the messages that organizers send to an event's attendees."""
 
 from __future__ import annotations
 
@@ -23,7 +23,7 @@ NOW = {"when": "now"}
 
 
 class Office:
-    """An event, and notification, whose mails are kept."""
+    """An event with a notification service that delivers to an in-memory mailbox."""
 
     def __init__(self, house: Any, event: str) -> None:
         self.house, self.event, self.mailbox = house, event, MemoryMailbox()
@@ -43,45 +43,44 @@ class Office:
             ),
         )
 
-    async def register(self, name: str, **more: Any) -> str:
+    async def register(self, name: str, **fields: Any) -> str:
         """Register somebody; returns the registration's id."""
-        made = await self.house.register(self.event, person(name, **more))
-        return made.json()["registration"]["id"]
+        response = await self.house.register(self.event, person(name, **fields))
+        return response.json()["registration"]["id"]
 
     async def write(self, status: int = 201, **body: Any) -> dict[str, Any]:
-        """Write a message."""
-        answer = await self.house.organizer.post(self.path, json={"texts": WORDS, **body})
-        assert answer.status_code == status, answer.text
-        return answer.json()
+        response = await self.house.organizer.post(self.path, json={"texts": WORDS, **body})
+        assert response.status_code == status, response.text
+        return response.json()
 
     async def ended(self, message: str, waiting: int = 0) -> dict[str, Any]:
-        """The message when it has ended and no more of its mails wait than these."""
-        found: dict[str, Any] = {}
+        """Return the message once it has ended and at most `waiting` mails are pending."""
+        state: dict[str, Any] = {}
 
-        async def over() -> bool:
-            found.update((await self.house.organizer.get(f"{self.path}/{message}")).json())
-            return bool(found["message"]["ended_at"]) and found["deliveries"]["waiting"] <= waiting
+        async def has_ended() -> bool:
+            state.update((await self.house.organizer.get(f"{self.path}/{message}")).json())
+            return bool(state["message"]["ended_at"]) and state["deliveries"]["waiting"] <= waiting
 
-        await self.until(over)
-        return found
+        await self.until(has_ended)
+        return state
 
     async def until(self, condition: Callable[[], Awaitable[bool]]) -> None:
         """Give way to other tasks until the condition holds."""
         async with asyncio.timeout(30):
-            while not await condition():  # noqa: ASYNC110 - what is waited for has no event of its own
+            while not await condition():  # noqa: ASYNC110 - there is no event to await
                 await asyncio.sleep(POLL_S)
 
     def told(self) -> dict[str, str]:
-        """The texts of all messages that arrived, by the name in the address."""
-        mails = [(each.recipient, opened(each.content)) for each in self.mailbox.sent.values()]
-        found = [(to, mail) for to, mail in mails if str(mail.message["subject"]).startswith("Ne")]
-        assert len(dict(found)) == len(found), "nobody gets a message twice"
-        return {to.partition("@")[0]: mail.text for to, mail in found}
+        """Return the text of each delivered message, keyed by the local part of the address."""
+        mails = [(sent.recipient, opened(sent.content)) for sent in self.mailbox.sent.values()]
+        messages = [(to, mail) for to, mail in mails if str(mail.message["subject"]).startswith("Ne")]
+        assert len(dict(messages)) == len(messages), "nobody gets a message twice"
+        return {to.partition("@")[0]: mail.text for to, mail in messages}
 
 
 @asynccontextmanager
 async def an_office(sending: bool = True, **changes: Any):
-    """An open event with places for three, and notification."""
+    """Yield a harness with an open event of capacity three."""
     async with a_house() as house:
         office = Office(house, await house.open_event(**changes))
         if sending:

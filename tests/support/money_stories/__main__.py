@@ -1,4 +1,6 @@
-"""`make stories`: plays many stories, and prints the broken laws with a shrunk example of each symptom."""
+"""`make stories`: runs random payment scenarios (stories), and prints each violated invariant (law) with a
+minimized example.
+"""
 
 import argparse
 import sys

@@ -1,4 +1,4 @@
-"""Steps by which people get seats or lose them: approval, draws, waitlists and overdue bank transfers."""
+"""Steps of the random payment scenarios for approvals, draws, waitlists and overdue bank transfers."""
 
 import re
 from datetime import timedelta
@@ -13,7 +13,7 @@ PARTIES = ("std", "std std", "std std", "kid kid std", "vip std kid")
 
 
 async def order_party(player: Player, choose: Chooser):
-    """The order costs what the checkout showed. An entrant confirms their address."""
+    """Place an order, confirm the address if needed, and compare the price with the checkout page."""
     require(len(player.world.purchases) < PURCHASES_MAX)
     event, name = player.events[0], choose(player.world.unused_names()[:1])
     require(not event.cancelled)
@@ -48,9 +48,9 @@ def _with_status(player: Player, status: str) -> list[Actor]:
 
 
 async def answer_application(player: Player, choose: Chooser):
-    actor, answer = choose(_with_status(player, "applied")), "decline" if choose.chance(5) else "approve"
-    player.say(f"{actor} {answer}s the application.")
-    await player.act(None, f"{actor.path}/{answer}", {})
+    actor, decision = choose(_with_status(player, "applied")), "decline" if choose.chance(5) else "approve"
+    player.say(f"{actor} {decision}s the application.")
+    await player.act(None, f"{actor.path}/{decision}", {})
 
 
 async def await_draw(player: Player, _choose: Chooser):

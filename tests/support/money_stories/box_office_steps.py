@@ -1,4 +1,7 @@
-"""Steps at the box office. Buyers give their address, so that the other steps can go on with them."""
+"""Box office steps of the random payment scenarios.
+
+Buyers give an e-mail address, so that later steps can act as them.
+"""
 
 from tests.support.money_stories.laws import Law, Violation
 from tests.support.money_stories.player import Player
@@ -12,7 +15,7 @@ def _scan(player: Player) -> dict[str, str]:
 
 
 async def sell_at_door(player: Player, choose: Chooser):
-    """A sale or a reservation, which is sometimes undone at once."""
+    """Sell or reserve tickets, and sometimes undo the sale immediately."""
     require(player.setup.kind in ("event", "series") and len(player.world.purchases) < PURCHASES_MAX)
     name, basket = choose(player.world.unused_names()[:1]), choose(BASKETS)
     paid_by, is_mistake = choose(["at_door", "terminal", "terminal", None]), choose.chance(4)

@@ -1,5 +1,7 @@
-"""The transport to a house in this process. It runs on virtual time, so waiting costs nothing and a seed
-always gives the same story."""
+"""Runs random payment scenarios (stories) against an in-process platform.
+
+Time is virtual, so waiting costs nothing and a seed always gives the same story.
+"""
 
 import asyncio
 import logging
@@ -24,10 +26,10 @@ from veltrix.notification.service import NotificationService
 from veltrix.notification.stores import NotificationStores
 
 START = datetime(2031, 3, 4, 10, tzinfo=UTC)
-"""Day and month of 4 March can be mistaken for those of 3 April, where stories continue."""
+"""Stories start on 4 March and continue on 3 April, which exposes a swapped day and month."""
 PARTITIONS = 2
 BASE_URL = "http://house.example.org"
-"""Public, because Mollie sends webhooks nowhere else. Nothing connects to it."""
+"""The URL looks public because Mollie sends webhooks only to public URLs. Nothing connects to it."""
 POLL_ROUND_S = 1.3 * limits.JOB_POLL_S
 """Every worker looks for due work within this time."""
 QUIET_S = limits.INVOICE_QUIET_S + 1
@@ -36,7 +38,7 @@ SETTLE_ROUNDS_MAX = 30
 STORY_MAX_S = 10 * 365 * 86_400
 
 PROVIDERS = ((StripeDouble, Stripe), (MollieDouble, Mollie))
-"""Seeds take turns in pairs, because odd and even ones end differently."""
+"""The provider alternates every two seeds, because stories with odd and even seeds end differently."""
 
 T = TypeVar("T")
 
@@ -168,7 +170,7 @@ class InProcess:
         return datetime.fromtimestamp(self._clock.now_s(), UTC)
 
     def skip(self, duration: timedelta) -> None:
-        """Like a machine that was suspended: overdue timers fire once."""
+        """Advance the clock as if the machine had been suspended: overdue timers fire once."""
         self._loop.now_s += duration.total_seconds()
 
     async def _activity(self) -> tuple[object, ...]:

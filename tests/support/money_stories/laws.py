@@ -1,7 +1,10 @@
-"""The laws of money. Each yields a `Violation` for whatever contradicts it.
+"""The invariants (laws) of the random payment scenarios (stories).
 
-`STANDING_LAWS` are checked after every step, when the platform is idle. The others compare the state before
-and after a certain step, which calls them.
+Each check yields `Violation`s. `world` records what really happened to the money, and `snapshot` what the
+platform reports.
+
+`STANDING_LAWS` are checked after every step, once the platform is idle. Individual steps call the other
+checks to compare the state before and after.
 """
 
 from __future__ import annotations
@@ -68,7 +71,7 @@ class Law(StrEnum):
 
 @dataclass(frozen=True)
 class Violation:
-    """`symptom` has no names or amounts, so that failures can be grouped and shrunk by it."""
+    """A failed invariant. `symptom` has no names or amounts, so that failures can be grouped by it."""
 
     law: Law
     symptom: str
@@ -88,7 +91,7 @@ def no_errors(player: Player) -> Violations:
 
 
 def payers_get_their_own_money(player: Player) -> Violations:
-    """Counts what the organizer is told to send as well."""
+    """Check that nobody is refunded more than they paid, including refunds that are still to be sent."""
     world, snapshot = player.world, player.snapshot
     executed = {file.id for file in world.refund_files if file.transfers}
     to_send: list[tuple[Person | None, int]] = [
@@ -146,7 +149,7 @@ def invoices_equal_charges(player: Player) -> Violations:
 
 
 def journal_agrees_with_the_world(player: Player) -> Violations:
-    """Cards are compared by person, and other money by purchase: nobody knows whose cash it is."""
+    """Compare card payments by person, and other money by purchase, since the payer of cash is unknown."""
     world, snapshot = player.world, player.snapshot
     for person in world.people:
         entries = snapshot.entries(person)
@@ -196,7 +199,7 @@ def _sending(entries: list[Json]) -> int:
 
 
 def _waiting(snapshot: Snapshot, *people: Person) -> int:
-    """Their bank transfers that wait for the organizer's decision."""
+    """Sum these people's bank transfers that await the organizer's decision."""
     return sum(
         question["amount_minor"]
         for question in snapshot.questions.values()
@@ -205,7 +208,7 @@ def _waiting(snapshot: Snapshot, *people: Person) -> int:
 
 
 def _executed(world: World, purchase: Purchase) -> int:
-    """What the bank has refunded by files that the organizer has not marked as sent yet."""
+    """Return what the bank has refunded by files that the organizer has not marked as sent yet."""
     return sum(
         minor
         for file in world.refund_files
@@ -221,7 +224,7 @@ def _compare(what: str, whose: object, in_journal: int, real: int) -> Violations
 
 
 def journal_agrees_with_orders(player: Player) -> Violations:
-    """The rows add up to the sums of each order and of each registration, and leave nothing in between."""
+    """Check that journal rows add up to each order's and registration's totals, with nothing in transit."""
     world, snapshot = player.world, player.snapshot
     entries = snapshot.entries(*world.people)
     for payment in dict.fromkeys(entry["payment"] for entry in entries):
@@ -293,8 +296,10 @@ def nobody_sees_others(player: Player) -> Violations:
 
 
 def _secrets(player: Player, sighting: Sighting) -> Iterator[tuple[str, Person]]:
-    """What is private in a text, and whose it is. A ticket transfer introduces its two people to each other,
-    but not on their pages."""
+    """Yield the kind and owner of each private item in a text.
+
+    The two parties of a ticket transfer may see each other's names, but not on their pages.
+    """
     text, lower_text = sighting.text, sighting.text.lower()
     for link in LINK.findall(text):
         yield "link", player.link_owners[link]
@@ -365,7 +370,7 @@ def places_have_one_ticket(player: Player) -> Violations:
 
 
 def codes_keep_their_limit(player: Player) -> Violations:
-    """Transferred and rebooked tickets count. A cancelled date still lists its tickets, but they are void."""
+    """Count the limited code's uses, including transferred and rebooked tickets but not cancelled dates."""
     orders = [order for order in player.snapshot.registrations if not order.event.cancelled]
     tickets = [ticket for order in orders for ticket in order.tickets]
     if (count := sum(ticket["price"]["amount_minor"] == LIMITED_PRICE for ticket in tickets)) > LIMITED_USES:
@@ -373,8 +378,11 @@ def codes_keep_their_limit(player: Player) -> Violations:
 
 
 def paid_elsewhere_is_not_ours(player: Player) -> Violations:
-    """It is not charged again, wherever the ticket goes. The other laws see to it that it is neither counted
-    nor refunded, because the world has no such money."""
+    """Check that a ticket paid outside the platform is never charged again.
+
+    The other laws ensure that the amount is neither counted nor refunded, because `World` does not contain
+    it.
+    """
     for purchase in (purchase for purchase in player.world.purchases if purchase.paid_elsewhere):
         covered = min(PRICES[key] for key in purchase.paid_elsewhere)
         registrations = player.snapshot.of(purchase)
@@ -444,7 +452,7 @@ async def closed_months_stay(player: Player) -> AsyncIterator[Violation]:
 
 
 async def sales_equal_money_kept(player: Player) -> AsyncIterator[Violation]:
-    """For the end of a story, after the organizer has settled everything."""
+    """Compare sales with retained money at the end of a story, once everything is settled."""
     if unsettled := [entry for entry in player.snapshot.registrations if entry.payable or entry.refundable]:
         detail = ", ".join(
             f"{entry.holder} at {entry.event}: {entry.amount('due')} due" for entry in unsettled
@@ -475,7 +483,7 @@ async def sales_equal_money_kept(player: Player) -> AsyncIterator[Violation]:
 
 
 def _in_open_disputes(player: Player) -> int:
-    """What pays for tickets and fees, although the provider reports it as taken."""
+    """Sum the charged-back money that still covers tickets and fees."""
     world = player.world
     taken = set(map(world.provider.payment_id, filter(world.charged_back, world.provider.payments.values())))
     entries = [entry for entry in player.snapshot.entries(*world.people) if entry["payment"] in taken]
@@ -483,20 +491,22 @@ def _in_open_disputes(player: Player) -> int:
 
 
 def _balance_equals_the_providers(world: World, month: str, books: Books) -> Violations:
-    """Line by line. The books take payments, refunds and chargebacks from the orders."""
+    """Compare each line of the provider's balance with the books, which are derived from the orders."""
     real = Counter[str]()
-    for moved in world.provider.transactions():
-        its_month = f"{datetime.fromtimestamp(moved.at_s, UTC):%Y-%m}"
-        amount, fee = (round(value / world.provider.units(1)) for value in (moved.amount, moved.fee))
-        if its_month > month:
+    for transaction in world.provider.transactions():
+        transaction_month = f"{datetime.fromtimestamp(transaction.at_s, UTC):%Y-%m}"
+        amount, fee = (
+            round(value / world.provider.units(1)) for value in (transaction.amount, transaction.fee)
+        )
+        if transaction_month > month:
             continue
         real["Closing balance"] += amount - fee
-        if its_month < month:
+        if transaction_month < month:
             real["Opening balance"] += amount - fee
-        elif moved.kind == "charge" and moved.page is None:
+        elif transaction.kind == "charge" and transaction.page is None:
             real["Money that belongs to no order here"] += amount - fee
         else:
-            real[BALANCE_LINES[moved.kind.partition("_")[0]]] += amount
+            real[BALANCE_LINES[transaction.kind.partition("_")[0]]] += amount
             real["Fees"] -= fee
     booked = Counter({name: round(amount * 100) for name, _, amount in books.sheet("Provider balance")})
     if booked != real:
@@ -506,7 +516,7 @@ def _balance_equals_the_providers(world: World, month: str, books: Books) -> Vio
 
 
 def money_position(snapshot: Snapshot, purchase: Purchase) -> dict[str, object]:
-    """What neither a ticket transfer nor a rebooking may change."""
+    """Return the amounts that neither a ticket transfer nor a rebooking may change."""
     refunds = {str(person): snapshot.world.refunded_to(person) for person in purchase.people}
     return {
         "the refunds": {name: minor for name, minor in refunds.items() if minor},
@@ -519,7 +529,7 @@ def money_position(snapshot: Snapshot, purchase: Purchase) -> dict[str, object]:
 
 
 def position_is_unchanged(action: str, before: dict[str, object], after: dict[str, object]) -> Violations:
-    """Compares what `before` has, and reports the first difference: the others follow from it."""
+    """Report only the first value of `before` that changed, since later differences follow from it."""
     for name, value in before.items():
         first_invoice = name == "the invoices" and not value  # one that was ordered may be issued only now
         if value != after[name] and not first_invoice:

@@ -1,4 +1,4 @@
-"""Steps that move money or decide about it, invoices, and the passing of time."""
+"""Steps of the random payment scenarios: payments, refunds, invoices and the passing of time."""
 
 import math
 from datetime import timedelta
@@ -19,7 +19,7 @@ def _amount(choose: Chooser, due_minor: int) -> int:
 
 
 async def _due_for_all_dates(player: Player, actor: Actor) -> int:
-    """What is due for a booking; 0 for a registration that is in none."""
+    """Return the amount due for a booking, or 0 if the registration is not part of one."""
     if player.setup.kind not in ("series", "course"):
         return 0
     booking = await player.request(actor.person, "GET", f"{actor.path}/dates")
@@ -30,7 +30,7 @@ async def _due_for_all_dates(player: Player, actor: Actor) -> int:
 
 
 async def _open_page(player: Player, actor: Actor) -> str | None:
-    """The provider's id of the checkout, unless the product refuses."""
+    """Start an online payment. Return the provider's session id, or None if the request is refused."""
     payment = await player.act(actor.person, f"{actor.path}/online-payments", {})
     if payment.ok and not payment.json["url"]:
         await player.settle()
@@ -101,8 +101,10 @@ async def refund_card(player: Player, choose: Chooser):
 
 
 async def _refund_part(player: Player, actor: Actor, operation: str, body: Json, asked_minor: int):
-    """Never more is released than was asked for. If the purchase has paid exactly these seats and nothing is
-    refunded yet, it is not less either."""
+    """Request a partial refund, and check that it does not exceed `asked_minor`.
+
+    It must be exact if the purchase has paid for exactly these tickets and has no earlier refund.
+    """
 
     def retained_minor() -> int:
         return pot_balance(player.snapshot.entries(*actor.purchase.people), "price", "fee", "undecided")
@@ -283,7 +285,7 @@ async def _upload_file(player: Player, file: RefundFile) -> None:
 
 
 async def _close_file(player: Player, file: RefundFile) -> None:
-    """Marks it as sent if the bank has executed it, and otherwise discards it."""
+    """Mark the refund file as sent if the bank has executed it, and otherwise discard it."""
     player.world.refund_files.remove(file)
     player.say(f"The organizer {'marks the file as sent' if file.transfers else 'discards the file'}.")
     await player.require(*(("POST", f"{file.path}/sent") if file.transfers else ("DELETE", file.path)))
@@ -463,7 +465,7 @@ async def ask_for_invoice(player: Player, choose: Chooser):
 
 
 async def wait(player: Player, choose: Chooser):
-    """Long enough for holds to expire: of online payments, or also of bank transfers."""
+    """Advance time until holds for online payments, and sometimes for bank transfers, expire."""
     require(player.transport.can_skip_time)
     days = choose([2, 2, 15])
     player.say(f"{days} days pass.")
@@ -533,7 +535,7 @@ async def _send_refunds(player: Player) -> None:
 
 
 async def _settle_by_hand(player: Player) -> None:
-    """One registration after the other, because a payment may reach several."""
+    """Settle registrations one at a time, because one payment may affect several."""
     for registration_id in [registration.id for registration in player.snapshot.registrations]:
         registration = player.snapshot.registration(registration_id)
         actor = Actor(None, registration_id, registration)

@@ -1,7 +1,7 @@
-"""A bug against each law, with a seed whose story finds it by that law.
+"""Deliberate bugs, each with the invariant (law) that detects it and the seed of a scenario that triggers it.
 
-A change of the steps or their weights changes all stories. Then this prints new seeds:
-`python -m tests.support.money_stories.mutants`.
+Changing the steps or their weights changes all scenarios. To find new seeds, run `python -m
+tests.support.money_stories.mutants`.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ from tests.support.money_stories.story import Story, play
 from tests.support.simulator.mutants.planting import Patch
 
 SEEDS_SEARCHED = 500
-"""From a bug's present seed on."""
+"""The number of seeds to try, starting at a mutant's current seed."""
 
 
 @dataclass(frozen=True)
@@ -238,7 +238,7 @@ def planted(patch: Patch) -> Iterator[None]:
 
 
 def _functions(source: str) -> set[tuple[str, str]]:
-    """The qualified name and the syntax tree of each function and method."""
+    """Return the qualified name and the syntax tree of each function and method."""
     module = ast.parse(source)
     scopes = {"": module} | {f"{node.name}.": node for node in module.body if isinstance(node, ast.ClassDef)}
     return {

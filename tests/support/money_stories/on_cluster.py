@@ -1,4 +1,7 @@
-"""The transport to a cluster whose processes are killed. Stories share it, each with its own organizer."""
+"""Runs random payment scenarios (stories) against a shared cluster while its processes are killed.
+
+Each story has its own organizer.
+"""
 
 from __future__ import annotations
 
@@ -35,7 +38,7 @@ SHORT_MAIL_LEASE = {"VELTRIX_NOTIFICATION_LEASE": "5 s", "VELTRIX_SMTP_TIMEOUT":
 
 
 class StripeAccounts(Double):
-    """One address for several doubles. The secret key says which one is asked."""
+    """Routes requests to one of several fake Stripe accounts by their secret key."""
 
     def __init__(self, killer: Killer) -> None:
         super().__init__()
@@ -49,11 +52,11 @@ class StripeAccounts(Double):
         return account
 
     def answer(self, asked: Asked):
-        answer = self._accounts[asked.secret].answer(asked)
+        response = self._accounts[asked.secret].answer(asked)
         if asked.method != "GET":
             killing = self._killer.provider_has_acted(asked.port)
             asyncio.run_coroutine_threadsafe(killing, self._loop).result()
-        return answer
+        return response
 
 
 class Stage:
@@ -110,7 +113,7 @@ async def open_stage(cluster: Cluster, killer: Killer) -> AsyncIterator[Stage]:
 
 
 class OnCluster:
-    """Logs do not say whose request failed, so an error is reported to the story that asks first."""
+    """One story's access to the cluster. Logged errors name no story, so the first to poll receives them."""
 
     can_skip_time = False
 
@@ -138,7 +141,7 @@ class OnCluster:
                 await asyncio.sleep(POLL_S)
 
     async def settle(self) -> None:
-        """The platform is idle when the backlog is empty twice, and nothing was done in between."""
+        """Wait until two consecutive reads show the same empty backlog."""
         began_s, backlog = time.monotonic(), await self._backlog()
         while (waited_s := time.monotonic() - began_s) < DEADLINE_S:
             await asyncio.sleep(min(POLL_S + waited_s / 5, BUSY_POLL_MAX_S) if backlog.waiting else QUIET_S)

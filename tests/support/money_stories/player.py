@@ -1,4 +1,6 @@
-"""Acts for the organizer and for people, and remembers what each person was shown."""
+"""Sends the requests of a random payment scenario (story) as the organizer or as a buyer, and records what
+each person was shown.
+"""
 
 from __future__ import annotations
 
@@ -47,7 +49,7 @@ JOB_WAITS_MAX = 10
 
 
 class ServerError(Exception):
-    """A 5xx, or a refusal of something that cannot be refused, such as reading a list."""
+    """A 5xx response, or a refusal of a request that must succeed."""
 
 
 @dataclass(frozen=True)
@@ -97,7 +99,7 @@ class Actor:
 
 @dataclass
 class FormerHolder:
-    """Acts by the order link that they got for passing on all tickets."""
+    """A person who has transferred all tickets, and now acts through an order link."""
 
     person: Person
     ref: str
@@ -116,7 +118,7 @@ class FormerHolder:
 
 @dataclass
 class Sighting:
-    """Something that a person was shown. `address` is set for a mail."""
+    """A page, response or mail that a person saw. `address` is set for a mail."""
 
     person: Person
     where: str
@@ -125,10 +127,13 @@ class Sighting:
 
 
 class Player:
-    """`sightings` and `introduced`, the two people of a ticket transfer, concern the present step only.
-    `link_owners` has who was shown a link first, and `views` what each working link opens in the API.
-    `paid_seats` are seats with their price that a registration had while nothing was due. `journal_rows` has
-    every row as it was first read, by id."""
+    """The client and state of one story.
+
+    `sightings` and `introduced` (the two parties of a ticket transfer) cover the current step only.
+    `link_owners` maps a link to the first person who saw it, and `views` to the registration it opens.
+    `paid_seats` holds the tickets and prices seen while nothing was due. `journal_rows` holds every row as
+    first read.
+    """
 
     def __init__(self, transport: Transport, setup: Setup, seed: int) -> None:
         self.transport, self.setup = transport, setup
@@ -158,13 +163,13 @@ class Player:
         self.lines.append(line)
 
     def entry_time(self, choose: Callable[[Iterable[str]], str]) -> Json:
-        """The field that a new ticket needs in a story with slots."""
+        """Return the field that a new ticket needs in a story with slots."""
         return {"slot": choose(SLOTS["entry"])} if "slots" in self.setup.venue else {}
 
     # Requests
 
     async def request(self, person: Person | None, method: str, path: str, body: Any = None) -> Response:
-        """A request of a person, or of the organizer. `body` is JSON, or a bank statement."""
+        """Send a request as `person`, or as the organizer if None. `body` is JSON or a bank statement."""
         headers = {"accept-language": "en"}
         if person is None:
             headers["authorization"] = f"Bearer {self.transport.api_key}"
@@ -180,7 +185,7 @@ class Player:
         return response
 
     async def act(self, person: Person | None, path: str, body: Any = None, method: str = "POST") -> Response:
-        """A change that the product may refuse. The refusal is added to the story's last line."""
+        """Request a change that may be refused, and note any refusal in the story's last line."""
         response = await self.request(person, method, path, body)
         self.responses["accepted" if response.ok else response.problem] += 1
         if not response.ok:
@@ -227,7 +232,7 @@ class Player:
             self.show(Sighting(self.world.named(address), f"the mail {message['subject']!r}", text, address))
 
     async def observe(self) -> Snapshot:
-        """Settle, and read the organizer's view; again if the platform has worked meanwhile."""
+        """Wait until the platform is idle and take a snapshot. Retry if it did more work meanwhile."""
         before = self.snapshot
         while self.snapshot is before or await self.transport.resumes(0):
             await self.settle()
@@ -273,11 +278,11 @@ class Player:
             await self.request(person, "GET", f"/v1/registrations/{link}/{name}")
 
     def holders(self) -> list[Actor]:
-        """Everybody with each of their working links."""
+        """Return an actor for each working link."""
         return [Actor(view.holder, link, view) for link, view in self.views.items()]
 
     def organizer(self) -> list[Actor]:
-        """The organizer with each registration."""
+        """Return an organizer actor for each registration."""
         return [Actor(None, registration.id, registration) for registration in self.snapshot.registrations]
 
     async def make_books(self, month: str) -> Books:
@@ -290,7 +295,7 @@ class Player:
         raise ServerError(f"the books of {month} are {job['status']}: {job['problem']}")
 
     def months(self) -> list[str]:
-        """All months of the story, including the present one."""
+        """Return all months of the story, including the present one."""
         months, moment = [], self.started
         while moment <= self.transport.now():
             months.append(f"{moment:%Y-%m}")
@@ -404,7 +409,7 @@ class Player:
 
 
 def next_month(moment: datetime) -> datetime:
-    """The first instant of the following month."""
+    """Return the first instant of the following month."""
     first = moment.replace(day=1, hour=0, minute=0, second=0, microsecond=0)
     return (first + timedelta(32)).replace(day=1)
 
@@ -414,5 +419,5 @@ def seat_key(registration: Registration, seat: Json) -> tuple[str, int, int]:
 
 
 def _route(path: str) -> str:
-    """A path without ids, links and query."""
+    """Return a path without ids, links and query."""
     return re.sub(r"[\w-]{20,}(?<!-problems)", "…", path.partition("?")[0])

@@ -1,4 +1,4 @@
-"""Steps that read a preview, act, and compare it with what the journal says was moved."""
+"""Steps of the random payment scenarios that compare a previewed amount with the amount in the journal."""
 
 import re
 from decimal import Decimal
@@ -25,7 +25,7 @@ def _retained(player: Player, *payers: Person) -> int:
 
 
 async def _released(player: Player, *payers: Person) -> int:
-    """What has become owed or was refunded since the last observation."""
+    """Return the amount that became owed or was refunded since the last snapshot."""
     before = _retained(player, *payers)
     for purchase in player.world.purchases:
         purchase.parking_payer = None
@@ -34,7 +34,7 @@ async def _released(player: Player, *payers: Person) -> int:
 
 
 async def return_ticket(player: Player, choose: Chooser):
-    """By its holder, who reads the dialog first, or by the organizer."""
+    """Cancel one ticket, either as its holder after reading the dialog or as the organizer."""
     actors = player.organizer() if choose.chance(4) else player.holders()
     actor = choose(actor for actor in actors if len(actor.registration.tickets) > 1)
     before, person = player.snapshot.registration(actor.registration.id), actor.person
@@ -91,7 +91,10 @@ async def cancel_course(player: Player, _choose: Chooser):
 
 
 async def refund_everybody(player: Player, choose: Chooser):
-    """The preview of a full refund includes what is owed already, so nothing may be."""
+    """Run a bulk refund.
+
+    A full refund requires that nothing is owed yet, since its preview includes such sums.
+    """
     require(_retained(player))
     percent = choose([0, 25, 33])
     require(percent or not pot_balance(player.snapshot.entries(*player.world.people), "owed"))

@@ -1,4 +1,6 @@
-"""Steps at the provider: a balance that runs out, refunds in its dashboard, disputes, fees and payouts."""
+"""Steps of the random payment scenarios that happen at the payment provider: an empty balance, dashboard
+refunds, disputes, fees and payouts.
+"""
 
 from tests.payment_doubles.stripe import StripeDouble
 from tests.support.money_stories.laws import Law, Violation
@@ -20,8 +22,10 @@ async def top_up(player: Player, _choose: Chooser):
 
 
 async def refund_in_dashboard(player: Player, choose: Chooser):
-    """Only while nothing was returned in another way, so that the organizer refunds nothing twice.
-    Mollie sends no webhook about a queued refund, so the product would learn of it only days later."""
+    """Refund in the provider's dashboard, unless money was already returned in another way.
+
+    Queued Mollie refunds are excluded: they cause no webhook, so the platform would notice them days later.
+    """
     world = player.world
     require(world.provider.has_balance or isinstance(world.provider, StripeDouble))
     session, payer = choose(world.cards.items(), lambda card: card[1])
@@ -53,7 +57,7 @@ async def dispute(player: Player, choose: Chooser):
 
 
 async def end_dispute(player: Player, choose: Chooser):
-    """Even a lost one can be won later."""
+    """Win or lose a dispute. A lost dispute can still be won later."""
     world, payments = player.world, player.world.provider.payments
     session = choose((key for key in world.disputes if world.charged_back(payments[key])), world.cards.get)
     is_lost = payments[session].dispute_status != "lost" and choose.chance(2)

@@ -1,4 +1,4 @@
-"""Reduces a failing story to the steps that its failure needs."""
+"""Minimizes a failing random payment scenario (story) to the steps that reproduce the failure."""
 
 from collections.abc import Callable, Sequence
 

@@ -1,4 +1,4 @@
-"""What the product tells the organizer about money, read through the API while it is idle."""
+"""Reads the organizer's financial data through the API while the platform is idle."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ class Registration:
 
     @property
     def seats(self) -> list[Json]:
-        """Its tickets and add-ons that are valid or held."""
+        """The active or held tickets and add-ons."""
         seats = self.data["seats"] if self.active else ()
         return [seat for seat in seats if seat["status"] in ("active", "held")]
 
@@ -54,7 +54,7 @@ class Registration:
         return [seat for seat in self.seats if "addon_to" not in seat]
 
     def amount(self, name: str) -> int:
-        """`total`, `paid`, `due`, `undecided` or `promised`, in minor units."""
+        """Return the named amount (total, paid, due, undecided or promised) in minor units."""
         return self.data.get("payment", {}).get(f"{name}_minor", 0)
 
     @property
@@ -109,27 +109,27 @@ class Snapshot:
         return totals
 
     def charged(self, order: str, *pots: str) -> int:
-        """The sum of an order's charge rows of these kinds."""
+        """Return the sum of an order's charge rows of these kinds."""
         rows = (row for row in self.journal if row["order"] == order and row["charge"])
         return sum(row["amount_minor"] for row in rows if row["charge"]["pot"] in pots)
 
     def entries(self, *payers: Person) -> list[Json]:
-        """The journal's entries about these people's payments, each with its `order` and amount."""
+        """Return the journal's entries about these people's payments, each with its `order` and amount."""
         rows = (row | row["entry"] for row in self.journal if row["entry"])
         return [row for row in rows if self.world.buyers[row["payer"]] in payers]
 
     def decided_refunds(self, purchase: Purchase) -> int:
-        """What is owed and decided, and not recorded as sent."""
+        """Sum the approved refunds that are not yet recorded as sent."""
         return pot_balance(self.entries(*purchase.people), "owed", "sending")
 
 
 def signed_total(document: Json) -> int:
-    """Negative for a credit note."""
+    """Return the total of an invoice, or the negated total of a credit note."""
     return abs(document["total_minor"]) * (-1 if document["cancels"] else 1)
 
 
 def pot_balance(entries: Iterable[Json], *pots: str) -> int:
-    """How much these entries have brought into these pots."""
+    """Return the net amount that the entries moved into these journal accounts (pots)."""
     return sum(
         entry["amount_minor"] * ((entry["to_pot"] in pots) - (entry["from_pot"] in pots)) for entry in entries
     )
@@ -147,7 +147,7 @@ def _require_readable(items: list[Json], encrypted_field: str) -> None:
 async def read_snapshot(
     read: Callable[[str], Awaitable[Json]], world: World, events: list[Event]
 ) -> Snapshot:
-    """Lists that nothing in the world can have filled yet are not read."""
+    """Read the current state, skipping lists that must still be empty."""
     snapshot = Snapshot(world)
     for event in events:
         path = f"/v1/events/{event.id}"
@@ -210,12 +210,12 @@ class Books:
         return sum(rate["total_minor"] for rate in self.job.get("taxes_together", ()))
 
     def sheet(self, name: str) -> list[list[Any]]:
-        """The rows below the header; none if the sheet is missing."""
+        """Return the rows below the header; none if the sheet is missing."""
         workbook = CalamineWorkbook.from_filelike(io.BytesIO(self.workbook))
         return workbook.get_sheet_by_name(name).to_python()[1:] if name in workbook.sheet_names else []
 
     def parts(self) -> dict[str, list[str]]:
-        """Everything that must stay the same once the month is closed, in any order of rows."""
+        """Return everything that must stay the same once the month is closed, in any order of rows."""
         workbook = CalamineWorkbook.from_filelike(io.BytesIO(self.workbook))
         sheets = {
             f"sheet {name}": workbook.get_sheet_by_name(name).to_python() for name in workbook.sheet_names

@@ -1,6 +1,8 @@
-"""What steps are made of. A step is a function that chooses among what is possible now, acts, and may report
-violations of laws that concern only it. Its choices are recorded, so that it can be played again after
-earlier steps were removed."""
+"""Building blocks for the steps of random payment scenarios.
+
+A step chooses among the available options, acts, and may report violated invariants. Its choices are recorded
+so that it can be replayed after earlier steps are removed.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Plays stories: draws their steps from a seed or repeats recorded ones, and checks the laws after each."""
+"""Runs a story: a scenario of orders, payments and refunds whose steps are generated from a seed or replayed.
+
+The invariants in `laws.py` are checked after each step.
+"""
 
 from __future__ import annotations
 
@@ -78,7 +81,7 @@ PROVIDER_WEIGHTS: dict[Action, float] = {
     provider_steps.refund_in_dashboard: 8,
 }
 PROVIDER_EVERY = 5
-"""One story in so many is about refunds, and also draws the steps at the provider."""
+"""Every nth story is about refunds, and also draws the steps at the provider."""
 BOOKS_WEIGHTS: dict[Action, float] = {
     money_steps.pay_online: 200,
     money_steps.end_month: 8,
@@ -96,10 +99,10 @@ BOX_OFFICE_WEIGHTS: dict[Action, float] = {
 }
 BOX_OFFICE_SEEDS = range(209, sys.maxsize, 22)
 MOVE_IN_EVERY = 27
-"""One story in so many begins with an import instead of an order."""
+"""Every nth story begins with an import instead of an order."""
 DAYS_WEIGHTS: dict[Action, float] = {money_steps.cancel_day: 15}
 DAYS_EVERY = 53
-"""One story in so many is about an event with several days, and also cancels some."""
+"""Every nth story is about an event with several days, and also cancels some."""
 PARTIAL_REFUND_WEIGHTS: dict[Action, float] = {
     money_steps.pay_online: 200,
     ticket_steps.cancel_event: 25,
@@ -107,7 +110,7 @@ PARTIAL_REFUND_WEIGHTS: dict[Action, float] = {
     money_steps.refund_card: 20,
 }
 PARTIAL_REFUNDS_EVERY = 29
-"""One story in so many is about partial refunds, before and after the event is cancelled."""
+"""Every nth story is about partial refunds, before and after the event is cancelled."""
 ADMISSION_WEIGHTS: dict[Action, float] = {
     ticket_steps.order: 1,
     money_steps.pay_online: 40,
@@ -148,7 +151,7 @@ THEMES = {
     "months": ("end_month", "record_payment", "add_meal", "transfer", "undo_mistake"),
     "passes": ("pay_online", "book_visit", "transfer", "rebook", "withdraw", "wait"),
 }
-"""Steps that meet in faults. A story has one theme, whose steps it draws more often."""
+"""Groups of steps whose interaction exposes bugs. Each story favours one theme."""
 THEME_FACTOR = 4
 LAST_STEP = money_steps.pay_after_transfer
 """Ends every story in which it is possible."""
@@ -169,7 +172,7 @@ ACTIONS = {
 KINDS = ("event", "event", "series", "series", "series", "series", "course", "pass", "pass")
 DRAWS_MAX = 300
 LATE_WORK_S = 30
-"""How long a broken law waits for work that the transport did not see coming."""
+"""How long to wait for late background work before reporting a violation."""
 IRREPARABLE = (Law.NO_ERRORS, Law.PRIVACY)
 
 

@@ -1,4 +1,4 @@
-"""Steps that change tickets and their holders: ordering, cancelling, transferring, rebooking and passes."""
+"""Steps of the random payment scenarios that order, cancel, transfer and rebook tickets, and use passes."""
 
 import json
 import re
@@ -58,7 +58,7 @@ async def order(player: Player, choose: Chooser):
 
 
 async def move_in(player: Player, choose: Chooser):
-    """The organizer imports somebody who has paid another product."""
+    """Import an order that was paid in another ticketing system."""
     require(player.setup.kind != "pass")
     basket = choose(BASKETS)
     buyer = player.world.add_person(player.world.unused_names()[0])
@@ -293,7 +293,7 @@ async def correct_address(player: Player, choose: Chooser):
 
 
 async def correct_former_address(player: Player, choose: Chooser):
-    """The same for somebody who has passed on all tickets, and has only an order link there."""
+    """Correct the mistyped address of a former holder, who has only an order link."""
     person = choose(former.person for former in player.former_holders if len(former.person.addresses) == 1)
     orders = [
         (registration, former["order"])

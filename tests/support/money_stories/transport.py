@@ -1,4 +1,4 @@
-"""All that a story needs of a running Veltrix, whether that is in this process or a cluster."""
+"""The interface through which a random payment scenario (story) uses a platform, in-process or clustered."""
 
 import json
 from collections.abc import Mapping
@@ -42,23 +42,23 @@ class Transport(Protocol):
     can_skip_time: bool
 
     async def request(self, method: str, path: str, headers: Mapping[str, str], body: bytes) -> Response:
-        """The final response. Where processes may die, repeat the request until it is decided: each change
-        has an Idempotency-Key."""
+        """Return the final response. Where processes may die, repeat the request until it is decided: each
+        change has an Idempotency-Key."""
 
     async def settle(self) -> None:
         """Return when jobs, workers and mails are idle, including work that waits for a quiet period."""
 
     async def resumes(self, within_s: float) -> bool:
-        """Whether the platform has worked since `settle` returned, or begins to within this time."""
+        """Return whether the platform has worked since `settle` returned, or begins to within this time."""
 
     async def new_mails(self) -> list[tuple[str, bytes]]:
-        """Recipient and content of the mails that were sent since the last call."""
+        """Return recipient and content of the mails that were sent since the last call."""
 
     def new_errors(self) -> list[str]:
-        """Errors that the platform has logged since the last call."""
+        """Return errors that the platform has logged since the last call."""
 
     def now(self) -> datetime:
-        """The platform's time, in UTC."""
+        """Return the platform's time, in UTC."""
 
     def skip(self, duration: timedelta) -> None:
         """Move the clock forward. Called only if `can_skip_time`."""

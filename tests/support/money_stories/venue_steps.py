@@ -1,4 +1,4 @@
-"""Steps with reserved seats, time slots and a limited code."""
+"""Steps of the random payment scenarios for reserved seats, time slots and a limited discount code."""
 
 from tests.support.money_stories.player import HALL_SEATS, LIMITED_CODE, SLOTS, Actor, Player
 from tests.support.money_stories.snapshot import Json
@@ -55,7 +55,7 @@ async def cancel_slot(player: Player, choose: Chooser):
 
 
 async def order_with_limited_code(player: Player, choose: Chooser):
-    """Always for the first date, because each date counts its own uses."""
+    """Order with the limited code, always on the first date because each date counts its own uses."""
     require("limited code" in player.setup.venue and player.setup.kind in ("event", "series"))
     require(len(player.world.purchases) < PURCHASES_MAX)
     name, count = choose(player.world.unused_names()[:1]), choose([1, 2])

@@ -1,5 +1,7 @@
-"""The world outside Veltrix: people, their cards, the bank and cash. It is the truth that the laws compare
-the product with."""
+"""Models the people, cards, bank and cash outside Veltrix.
+
+The random payment scenarios use this model as the ground truth for the platform's figures.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +25,7 @@ SURNAMES = {
     "Gus": "Zimmerholt",
     "Hana": "Pemberlake",
 }
-"""No page or mail has these words by chance."""
+"""Distinctive surnames, which cannot appear in a page or mail by accident."""
 
 
 def iban(account: int) -> str:
@@ -124,7 +126,7 @@ class Bank:
     outgoing: list[tuple[str, int]] = field(default_factory=list)
 
     def statement(self, rows: int) -> bytes:
-        """The latest incoming transfers as CSV."""
+        """Return the latest incoming transfers as CSV."""
         lines = [
             f"{row.day},{euros(row.amount_minor)},EUR,{row.account_name},{row.account},{row.text}"
             for row in self.incoming[-rows:]
@@ -154,11 +156,13 @@ class CashPayment:
 
 @dataclass
 class World:
-    """`cards` has the payer of each completed checkout, and `open_pages` who has one before them.
-    `compensations` are failed refunds that the organizer paid out in another way. `mistyped` are addresses
-    that turned out to be a stranger's. `buyers` has, for each order, the first holder who was seen with it.
-    `paid_for` has the registration that each reference on a bank transfer was meant for. `asked` has the
-    registration that a person transferred before it was paid, as it was then."""
+    """All money and people of one scenario.
+
+    `cards` and `open_pages` map completed and open checkouts to their payer. `compensations` are failed
+    refunds paid out in another way. `mistyped` are addresses that belong to a stranger. `buyers` maps an
+    order to its first holder, and `paid_for` a payment reference to its registration. `asked` maps a person
+    to the unpaid registration that they transferred, as it was then.
+    """
 
     provider: StripeDouble | MollieDouble
     domain: str
@@ -185,7 +189,7 @@ class World:
         return [name for name in SURNAMES if name not in used]
 
     def add_person(self, first_name: str, purchase: Purchase | None = None) -> Person:
-        """A new holder within a purchase, or without one a buyer."""
+        """Add a holder to `purchase`, or a buyer with a new purchase."""
         if purchase is None:
             self.purchases.append(purchase := Purchase())
         person = Person(first_name, purchase, [f"{SURNAMES[first_name].lower()}@{self.domain}"])
@@ -193,7 +197,7 @@ class World:
         return person
 
     def named(self, text: str) -> Person:
-        """The person with this name, company or e-mail address."""
+        """Return the person with this name, company or e-mail address."""
         (person,) = (person for person in self.people if person.surname.lower() in text.lower())
         return person
 
@@ -218,7 +222,7 @@ class World:
         return sum(self.provider.minor(payment, payment.refunded) for payment in self.card_payments(*people))
 
     def waiting_for_balance(self, *people: Person) -> int:
-        """The part of `refunded_to_card` that the provider has not sent."""
+        """Return the part of `refunded_to_card` that the provider has not sent."""
         return sum(self.provider.minor(payment, payment.queued) for payment in self.card_payments(*people))
 
     def charged_back(self, payment: Payment) -> int:
@@ -228,12 +232,12 @@ class World:
         return sum(row.amount_minor for row in self.bank.incoming if row.payer in people)
 
     def paid_by(self, *people: Person) -> int:
-        """Includes all cash that may have been theirs."""
+        """Sum these people's payments, including all cash that may have been theirs."""
         in_cash = sum(payment.amount_minor for payment in self.cash if set(payment.payers) & set(people))
         return self.paid_by_card(*people) + self.paid_by_bank(*people) + in_cash
 
     def refunded_to(self, *people: Person) -> int:
-        """Without refunds by hand."""
+        """Sum the refunds to these people, excluding manual refunds."""
         by_bank = sum(minor for account, minor in self.bank.outgoing if self.account_owner(account) in people)
         compensated = sum(minor for payer, minor in self.compensations if payer in people)
         return self.refunded_to_card(*people) + by_bank + compensated
@@ -242,5 +246,5 @@ class World:
         return self.refunded_to(*purchase.people) + purchase.handed_back_minor
 
     def kept_for(self, purchase: Purchase) -> int:
-        """What the organizer really has, before chargebacks."""
+        """Return what the organizer really has, before chargebacks."""
         return self.paid_by(*purchase.people) - self.refunded_for(purchase)

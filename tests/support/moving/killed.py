@@ -35,7 +35,7 @@ _forks.set_forkserver_preload(["tests.support.moving.preloaded"])
 
 @dataclass(frozen=True, slots=True)
 class Ended:
-    """How a command ended. `changes` counts those that it made, or would have made next."""
+    """The result of a command. `changes` counts its writes, including one at which it was killed."""
 
     code: int
     said: str
@@ -54,18 +54,18 @@ class _Countdown:
             os._exit(137)
 
     def watch(self, event: str, arguments: tuple[Any, ...]) -> None:
-        """An audit hook (PEP 578)."""
+        """Count file changes. This is an audit hook (PEP 578)."""
         if event in _CHANGES or (event == "open" and _writes(arguments)):
             self.change()
 
     def connect(self, *arguments: Any, **options: Any) -> sqlite3.Connection:
-        """`sqlite3.connect`, whose commits are changes."""
+        """Wrap `sqlite3.connect` so that each commit counts as a change."""
         connection = _connect(*arguments, **options)
         connection.set_trace_callback(lambda statement: self._statement(connection, statement))
         return connection
 
     def sync(self, file: int) -> None:
-        """`os.fsync`."""
+        """Wrap `os.fsync` so that each call counts as a change."""
         self.change()
         _sync(file)
 
@@ -145,13 +145,13 @@ def _child(arguments: tuple[str, ...], home: str, at: int, output: str) -> None:
 
 
 def veltrix(home: Path, *arguments: str | Path, die_at: int = 0) -> Ended:
-    """Run `veltrix ARGUMENTS`; it dies before the change with that number."""
+    """Run `veltrix ARGUMENTS`, and kill it before change number `die_at`."""
     output = home / "said"
     process = _forks.Process(target=_child, args=(tuple(map(str, arguments)), str(home), die_at, str(output)))
     process.start()
     process.join()
-    said, _, changes = output.read_text("utf-8").rpartition("\nchanges ")
+    text, _, changes = output.read_text("utf-8").rpartition("\nchanges ")
     assert process.exitcode is not None
     if process.exitcode == 137:
-        return Ended(KILLED, said, die_at)
-    return Ended(process.exitcode, said, int(changes))
+        return Ended(KILLED, text, die_at)
+    return Ended(process.exitcode, text, int(changes))

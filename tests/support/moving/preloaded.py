@@ -1,4 +1,4 @@
-"""What the process loads that `killed.py` forks."""
+"""Imports modules in the fork server of `killed.py`, so that its child processes start quickly."""
 
 from importlib import import_module
 
@@ -19,4 +19,4 @@ for module in (
     import_module(module)
 
 COMMAND = get_command(app)
-"""Making it takes longer than most commands."""
+"""The CLI is built once, because building it takes longer than running most commands."""

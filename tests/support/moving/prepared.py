@@ -1,4 +1,4 @@
-"""A cluster on the engines that all tests share, with names of its own, prepared and empty."""
+"""Creates an empty, uniquely named Veltrix cluster on the shared Kafka, PostgreSQL and etcd servers."""
 
 from __future__ import annotations
 
@@ -22,7 +22,7 @@ WAIT_S = 60.0
 
 @dataclass
 class Cluster:
-    """Where it is, and what runs of it."""
+    """A test cluster's configuration and running services."""
 
     directory: Path
     file: Path
@@ -42,7 +42,7 @@ class Cluster:
         *,
         prepared: bool = True,
     ) -> Cluster:
-        """Prepare one. `more` are settings of other sections."""
+        """Create a cluster. `extra_toml` is appended to its configuration file."""
         name = f"t{os.urandom(5).hex()}"
         directory.mkdir()  # noqa: ASYNC240 - once, for a test
         file = directory / "cluster.toml"
@@ -77,7 +77,7 @@ port = 0
         return cluster
 
     async def sql(self, query: str, *, vault: bool = False) -> list[tuple[object, ...]]:
-        """Ask a database as its superuser."""
+        """Run a query as the database superuser."""
         postgres = self.config.postgres
         connection = await asyncpg.connect(
             host=self.server.host,
@@ -98,14 +98,14 @@ port = 0
         return process.returncode, out.decode(), err.decode()
 
     async def key(self, organizer: str = "acme", *scopes: str) -> str:
-        """A new API key, which may read and write unless there are other scopes."""
+        """Create an API key, by default with the read and write scopes."""
         options = [option for scope in scopes or ("read", "write") for option in ("--scope", scope)]
         code, out, err = await self.veltrix("key", "create", "--organizer", organizer, *options, "--json")
         assert code == 0, err
         return str(json.loads(out)["key"])
 
     async def run(self, kind: str) -> str:
-        """Start a service; returns where it is reached once it is ready."""
+        """Start a service, and return its URL once it is ready."""
         env = _environment() | {"VELTRIX_LOGGING_FORMAT": "json"}
         process = await veltrix("run", kind, "--config", str(self.file), env=env, one_output=True)
         ready: asyncio.Future[str] = asyncio.get_running_loop().create_future()
@@ -113,7 +113,7 @@ port = 0
         return await asyncio.wait_for(ready, WAIT_S)
 
     async def stop(self) -> None:
-        """Stop what runs, in order."""
+        """Stop all services gracefully."""
         for process, _ in reversed(self.running):
             if process.returncode is None:
                 process.terminate()
@@ -123,7 +123,7 @@ port = 0
         self.running.clear()
 
     async def drop(self) -> None:
-        """Let the server forget it."""
+        """Stop all services and drop the databases."""
         await self.stop()
         connection = await asyncpg.connect(
             host=self.server.host, port=self.server.port, user=self.server.superuser, database="postgres"
@@ -137,7 +137,6 @@ port = 0
 
 @asynccontextmanager
 async def clusters(directory: Path, kafka: str, server: PostgresServer, etcd: str) -> AsyncIterator[Cluster]:
-    """A cluster for a test."""
     cluster = await Cluster.make(directory, kafka, server, etcd)
     try:
         yield cluster
@@ -146,16 +145,16 @@ async def clusters(directory: Path, kafka: str, server: PostgresServer, etcd: st
 
 
 async def _read(process: Process, ready: asyncio.Future[str]) -> None:
-    """Read what it says to the end, so that it never waits for a reader."""
+    """Drain the process's output so that it never blocks, and resolve `ready` with its URL."""
     assert process.stdout is not None
-    said: list[str] = []
+    last_lines: list[str] = []
     async for raw in process.stdout:
         line = raw.decode(errors="replace")
-        said = [*said[-30:], line]
+        last_lines = [*last_lines[-30:], line]
         if '"running"' in line and not ready.done():
             ready.set_result(str(json.loads(line)["watch"]))
     if not ready.done():
-        ready.set_exception(AssertionError("the service did not run:\n" + "".join(said)))
+        ready.set_exception(AssertionError("the service did not run:\n" + "".join(last_lines)))
 
 
 def _environment() -> dict[str, str]:

@@ -1,4 +1,4 @@
-"""Notification that sends to a mail server with faults."""
+"""Connects the notification service to an SMTP server that injects faults."""
 
 from __future__ import annotations
 
@@ -15,10 +15,10 @@ DAY_MS = 86_400_000
 
 
 @asynccontextmanager
-async def mailing(server: MailServer, stores: tuple[Any, Any] | None = None, **more):
-    """(stage, parts, outreach): notification with a channel to that server, which is started."""
+async def mailing(server: MailServer, stores: tuple[Any, Any] | None = None, **options):
+    """Start the server, and yield the harness, its components and the notification settings."""
     async with serving(server):
-        channel = SmtpChannel("127.0.0.1", server.port, Security.NONE, **more)
+        channel = SmtpChannel("127.0.0.1", server.port, Security.NONE, **options)
         notices, notification_settings = stores or (MemoryNotices(), MemoryNotificationSettings())
         stage = await Stage(notices=notices, mailbox=channel).begin()
         notification_stores = NotificationStores(
@@ -31,7 +31,7 @@ async def mailing(server: MailServer, stores: tuple[Any, Any] | None = None, **m
 
 
 async def in_time(stage: Stage, parts: Parts, days: int = 4) -> None:
-    """Let the retries' time pass, until nothing is due any more."""
+    """Advance the clock by `days`, dispatching due notices every six hours."""
     for _ in range(days * 4):
         await parts.dispatch()
         stage.clock.ms += DAY_MS // 4

@@ -1,4 +1,4 @@
-"""A real SMTP server on the test's event loop that fails as a test says."""
+"""A real SMTP server with configurable faults, running on the test's event loop."""
 
 from __future__ import annotations
 
@@ -24,13 +24,15 @@ from tests.support.clock import VALID_FROM, VALID_UNTIL
 
 @dataclass
 class MailServer:
-    """Keeps what it accepted. `answers` maps a step (MAIL, RCPT, DATA) to what to say instead of yes.
+    """An SMTP handler that records accepted mails and injects faults.
 
-    `drop` names the step whose answer never comes: the connection ends. `hang` names one that waits for
-    `release`; with `mute` a mail is kept, and that is not said before `release`. `closes` ends the connection
-    after each mail, as servers do with idle clients. `pipelining` is offered, and what is `withheld`
-    (`8BITMIME`, say) is not; `options` are those of the last MAIL. `hello` is the client's name in EHLO.
-    `answers` apply only after `free_per_connection` mails on a connection. `tokens` let `tickets` log in.
+    `answers` maps a step (MAIL, RCPT, DATA) to a reply that replaces success, after `free_per_connection`
+    mails on a connection. The connection is aborted at the step named by `drop`, and waits for `release` at
+    the step named by `hang`. `mute` stores a mail but delays the reply until `release`. `closes` closes the
+    connection after each mail.
+
+    `withheld` lists extensions not to advertise, and `tokens` the valid OAuth tokens. `options` and `hello`
+    record the last MAIL options and EHLO name.
     """
 
     accepted: list[tuple[str, list[str], bytes, dict[str, Any]]] = field(default_factory=list)
@@ -55,10 +57,9 @@ class MailServer:
     async def handle_EHLO(  # noqa: N802 - aiosmtpd looks for this name
         self, server: SMTP, session: Session, envelope: Envelope, hostname: str, responses: list[str]
     ) -> list[str]:
-        """EHLO: what is offered."""
         session.host_name = self.hello = hostname
-        kept = [each for each in responses if each[4:].split()[0] not in self.withheld]
-        return [*kept[:-1], "250-PIPELINING", kept[-1]] if self.pipelining else kept
+        offered = [line for line in responses if line[4:].split()[0] not in self.withheld]
+        return [*offered[:-1], "250-PIPELINING", offered[-1]] if self.pipelining else offered
 
     async def auth_XOAUTH2(self, server: SMTP, arguments: list[str]) -> AuthResult:  # noqa: N802 - as above
         valid = [f"user=tickets\1auth=Bearer {token}\1\1".encode() for token in self.tokens]
@@ -67,29 +68,26 @@ class MailServer:
     async def handle_MAIL(  # noqa: N802 - aiosmtpd looks for this name
         self, server: SMTP, session: Session, envelope: Envelope, address: str, options: list[str]
     ) -> str:
-        """MAIL FROM."""
         self.options = options
-        said = await self._say("MAIL", server)
-        if said.startswith("250"):
+        reply = await self._say("MAIL", server)
+        if reply.startswith("250"):
             envelope.mail_from = address
             envelope.mail_options.extend(options)
-        return said
+        return reply
 
     async def handle_RCPT(  # noqa: N802 - as above
         self, server: SMTP, session: Session, envelope: Envelope, address: str, options: list[str]
     ) -> str:
-        """RCPT TO."""
-        said = await self._say("RCPT", server)
-        if said.startswith("250"):
+        reply = await self._say("RCPT", server)
+        if reply.startswith("250"):
             envelope.rcpt_tos.append(address)
-        return said
+        return reply
 
     async def handle_DATA(  # noqa: N802 - as above
         self, server: SMTP, session: Session, envelope: Envelope
     ) -> str:
-        """The whole message has arrived."""
-        said = await self._say("DATA", server)
-        if said.startswith("250"):
+        reply = await self._say("DATA", server)
+        if reply.startswith("250"):
             content = envelope.original_content
             assert content is not None
             login = {"tls": session.ssl is not None, "login": session.authenticated}
@@ -100,7 +98,7 @@ class MailServer:
                 await self.release.wait()
         if self.closes:
             asyncio.get_running_loop().call_soon(transport_of(server).close)
-        return said
+        return reply
 
     async def _say(self, step: str, server: SMTP) -> str:
         if self.hang == step:
@@ -122,7 +120,7 @@ class _Session(SMTP):
 
 
 def transport_of(server: SMTP) -> asyncio.Transport:
-    """The connection of one session."""
+    """Return the connection of one session."""
     assert isinstance(server.transport, asyncio.Transport)
     return server.transport
 
@@ -130,10 +128,10 @@ def transport_of(server: SMTP) -> asyncio.Transport:
 def authenticator(
     server: SMTP, session: Session, envelope: Envelope, mechanism: str, data: Any
 ) -> AuthResult:
-    """Lets in `tickets` with the password `secret`."""
-    right = isinstance(data, LoginPassword) and (data.login, data.password) == (b"tickets", b"secret")
+    """Accept the user `tickets` with the password `secret`."""
+    is_valid = isinstance(data, LoginPassword) and (data.login, data.password) == (b"tickets", b"secret")
     refusal = server.event_handler.answers.get("AUTH")
-    return AuthResult(success=right and not refusal, handled=False, message=refusal)
+    return AuthResult(success=is_valid and not refusal, handled=False, message=refusal)
 
 
 @asynccontextmanager
@@ -144,7 +142,7 @@ async def serving(
 
     def protocol() -> SMTP:
         server.connections += 1
-        made = _Session(
+        smtp = _Session(
             server,
             hostname="mail.test",
             enable_SMTPUTF8=True,
@@ -155,8 +153,8 @@ async def serving(
             authenticator=authenticator if login else None,
             loop=asyncio.get_running_loop(),
         )
-        protocols.append(made)
-        return made
+        protocols.append(smtp)
+        return smtp
 
     protocols: list[SMTP] = []
     listening = await asyncio.get_running_loop().create_server(
@@ -169,23 +167,23 @@ async def serving(
         server.release.set()
         listening.close()
         tasks = []
-        for each in protocols:
-            if each.transport is not None and not transport_of(each).is_closing():
-                transport_of(each).abort()
-            if each._handler_coroutine is not None:
-                each._handler_coroutine.cancel()  # one whose handshake failed would wait for minutes
-                tasks.append(each._handler_coroutine)
-            if each._timeout_handle is not None:
-                each._timeout_handle.cancel()
+        for session in protocols:
+            if session.transport is not None and not transport_of(session).is_closing():
+                transport_of(session).abort()
+            if session._handler_coroutine is not None:
+                session._handler_coroutine.cancel()  # one whose handshake failed would wait for minutes
+                tasks.append(session._handler_coroutine)
+            if session._timeout_handle is not None:
+                session._timeout_handle.cancel()
         await asyncio.gather(*tasks, return_exceptions=True)
         await listening.wait_closed()
 
 
 def certificate(directory: Path) -> tuple[ssl.SSLContext, ssl.SSLContext]:
-    """(server's, client's) context for 127.0.0.1, by a certificate made for it."""
+    """Return server and client TLS contexts that share a self-signed certificate for 127.0.0.1."""
     key = ec.generate_private_key(ec.SECP256R1())
     name = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "mail.test")])
-    made = (
+    self_signed = (
         x509.CertificateBuilder()
         .subject_name(name)
         .issuer_name(name)
@@ -200,7 +198,7 @@ def certificate(directory: Path) -> tuple[ssl.SSLContext, ssl.SSLContext]:
         .sign(key, hashes.SHA256())
     )
     path = directory / "mail.pem"
-    pem = made.public_bytes(serialization.Encoding.PEM)
+    pem = self_signed.public_bytes(serialization.Encoding.PEM)
     secret = key.private_bytes(
         serialization.Encoding.PEM, serialization.PrivateFormat.PKCS8, serialization.NoEncryption()
     )

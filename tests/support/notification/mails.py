@@ -40,13 +40,13 @@ FOR_SINGLE = {NoticeKind.TICKET, NoticeKind.TICKET_WITHDRAWN}
 
 
 def event(**changes: Any) -> Event:
-    """An open event of three versions; the changes are of its specification."""
+    """Build an open event at version 3, with `changes` applied to its specification."""
     return Event(EVENT, "org_1", event_spec(**changes), "key_hash", 0, 0, EventStatus.OPEN, 3)
 
 
 def registration(status: RegistrationStatus = CONFIRMED, **changes: Any) -> Registration:
-    """A registration of two seats."""
-    made = Registration(
+    """Build a registration with two tickets."""
+    default = Registration(
         REGISTRATION,
         EVENT,
         1042,
@@ -58,7 +58,7 @@ def registration(status: RegistrationStatus = CONFIRMED, **changes: Any) -> Regi
         NOW_MS,
         hold_deadline_ms=NOW_MS + 900_000 if status is HELD else None,
     )
-    return replace(made, **changes)
+    return replace(default, **changes)
 
 
 def notice_data(
@@ -72,7 +72,7 @@ def notice_data(
     single: bool | None = None,
     seq: int = 42,
 ) -> NoticeData:
-    """The data of a notice of this kind, to the contact or to the holder of a single seat."""
+    """Build the data of a notice for the contact or, if `single`, for the holder of one ticket."""
     single = kind in FOR_SINGLE if single is None else single
     if about is None:
         about = registration(STATUS.get(kind, CONFIRMED))
@@ -94,14 +94,14 @@ def notice_data(
         box.key_id,
         NOW_MS,
     )
-    said = Fact(fact, EVENT, "org_1", about, seat=seat)
-    return NoticeData(notice, seq, said, about, box, of, person or Person("Ada Lovelace", "ada@example.org"))
+    source_fact = Fact(fact, EVENT, "org_1", about, seat=seat)
+    return NoticeData(
+        notice, seq, source_fact, about, box, of, person or Person("Ada Lovelace", "ada@example.org")
+    )
 
 
 @dataclass
 class ParsedMail:
-    """A parsed mail."""
-
     raw: bytes
     message: EmailMessage
     text: str
@@ -112,7 +112,6 @@ class ParsedMail:
 
     @property
     def seen(self) -> str:
-        """What a person sees of the HTML."""
         return " ".join(" ".join(self._read().seen).split())
 
     def _read(self) -> _Reader:
@@ -122,12 +121,12 @@ class ParsedMail:
 
     @property
     def links(self) -> list[str]:
-        """Its links, except the one to all tickets of a person, which stands below each."""
-        return [each for each in self._read().links if not each.endswith("/tickets")]
+        """The mail's links, except the footer link to all of a person's tickets."""
+        return [link for link in self._read().links if not link.endswith("/tickets")]
 
     @property
     def images(self) -> list[str]:
-        """What pictures the HTML shows."""
+        """The sources of the images in the HTML."""
         return self._read().images
 
 
@@ -156,14 +155,14 @@ class _Reader(HTMLParser):
             self.seen.append(data)
 
 
-def rendered(of: NoticeData, renderer: Renderer | None = None) -> ParsedMail:
-    """The mail, parsed by the standard library and icalendar."""
-    mail = (renderer or Renderer(SENDER, SIGNER, TEXTS)).mail(of)
+def rendered(data: NoticeData, renderer: Renderer | None = None) -> ParsedMail:
+    """Render a notice, and parse the resulting mail."""
+    mail = (renderer or Renderer(SENDER, SIGNER, TEXTS)).mail(data)
     return opened(mail.content)
 
 
 def mail_text(kind: NoticeKind, about: Registration, of: Event, at_ms: int, template: str = "") -> str:
-    """The text of a notice at this time, with an organizer's template if one is given."""
+    """Return the text of a notice at this time, with an organizer's template if one is given."""
     custom = CustomText(Draft(kind, "en", "Subject", template)) if template else None
     renderer = Renderer(SENDER, SIGNER, TEXTS, SimpleNamespace(find=lambda *_: custom))
     data = notice_data(kind, about=about, of=of)
@@ -172,7 +171,7 @@ def mail_text(kind: NoticeKind, about: Registration, of: Event, at_ms: int, temp
 
 
 def opened(content: bytes) -> ParsedMail:
-    """A mail's bytes, parsed by the standard library and icalendar."""
+    """Parse a mail and its calendar attachment, asserting that both are well-formed."""
     message = email.message_from_bytes(content, policy=email.policy.default)
     assert isinstance(message, EmailMessage)
     assert not any(part.defects for part in message.walk()), [part.defects for part in message.walk()]
@@ -182,9 +181,9 @@ def opened(content: bytes) -> ParsedMail:
     calendar, method = None, ""
     for part in message.iter_attachments():
         assert part.get_content_type() == "text/calendar"
-        whole = icalendar.Calendar.from_ical(part.get_content())
-        [calendar] = whole.events
-        method = str(whole["method"])
+        parsed_calendar = icalendar.Calendar.from_ical(part.get_content())
+        [calendar] = parsed_calendar.events
+        method = str(parsed_calendar["method"])
         assert part.get_param("method") == method
         assert part.get_filename() == "invite.ics"
     pictures = {

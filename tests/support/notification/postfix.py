@@ -59,9 +59,9 @@ smtpd_tls_cert_file = {home}/mail.pem
 anvil_rate_time_unit = 3s
 """
 _MASTER = """
-127.0.0.1:{it.smtp} inet n - n - - smtpd
-127.0.0.1:{it.limited_at_mail} inet n - n - - smtpd -o smtpd_client_message_rate_limit={rate}
-127.0.0.1:{it.limited_at_rcpt} inet n - n - - smtpd -o smtpd_client_recipient_rate_limit={rate}
+127.0.0.1:{host.smtp} inet n - n - - smtpd
+127.0.0.1:{host.limited_at_mail} inet n - n - - smtpd -o smtpd_client_message_rate_limit={rate}
+127.0.0.1:{host.limited_at_rcpt} inet n - n - - smtpd -o smtpd_client_recipient_rate_limit={rate}
 cleanup unix n - n - 0 cleanup
 qmgr unix n - n 300 1 qmgr
 tlsmgr unix - - n - 1 tlsmgr
@@ -118,10 +118,10 @@ service anvil {{
 }}
 service imap-login {{
   inet_listener imap {{
-    port = {it.imap}
+    port = {host.imap}
   }}
   inet_listener imaps {{
-    port = {it.imaps}
+    port = {host.imaps}
   }}
 }}
 """
@@ -141,7 +141,7 @@ class MailHost:
     imaps: int = field(default_factory=free_port)
 
     def unread(self, mailbox: str) -> list[bytes]:
-        """The mails that no client has seen or changed."""
+        """Return the mails that no client has seen or changed."""
         return [path.read_bytes() for path in (self.home / "boxes" / mailbox / "new").glob("*")]
 
     def logs(self) -> str:
@@ -163,8 +163,8 @@ def a_mail_host(engines: Path) -> Iterator[MailHost]:
             (host.smtp, f"/usr/lib/postfix/sbin/master -d -c {home}"),
         ):
             script = f'mount -t overlay overlay -o "lowerdir=$0:/usr" /usr && {command}'
-            apart = ["unshare", "--mount", "--pid", "--fork", "--kill-child"]
-            process = subprocess.Popen([*apart, "sh", "-c", script, engines.resolve() / "debian" / "usr"])
+            unshare = ["unshare", "--mount", "--pid", "--fork", "--kill-child"]
+            process = subprocess.Popen([*unshare, "sh", "-c", script, engines.resolve() / "debian" / "usr"])
             stack.callback(process.wait)
             stack.callback(process.kill)
             while not listens("127.0.0.1", port):
@@ -179,7 +179,7 @@ def _configure(host: MailHost) -> None:
     users = [f"box{number}@{DOMAIN}:{{PLAIN}}{PASSWORD}::::::" for number in range(20)]
     users.append(f"full@{DOMAIN}:::::::userdb_quota_rule=*:bytes=1")
     files = {
-        name: text.format(home=home, it=host, domain=DOMAIN, rate=MAILS_PER_PERIOD)
+        name: text.format(home=home, host=host, domain=DOMAIN, rate=MAILS_PER_PERIOD)
         for name, text in (("main.cf", _MAIN), ("master.cf", _MASTER), ("dovecot.conf", _DOVECOT))
     }
     files["users"] = "\n".join(users)

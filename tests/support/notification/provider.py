@@ -47,7 +47,7 @@ class Provider(MemoryMailbox):
         await self.wait(1, step_s=0)
 
     async def wait(self, steps: int, step_s: int) -> None:
-        """The processes take turns."""
+        """Advance the clock in steps, dispatching from the next process after each step."""
         for _ in range(steps):
             self.stage.clock.ms += 1000 * step_s
             self._turn += 1

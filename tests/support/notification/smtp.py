@@ -1,4 +1,4 @@
-"""A plain mail and its accepted attempt."""
+"""A sample mail and a successful delivery result for SMTP tests."""
 
 from __future__ import annotations
 
@@ -8,5 +8,4 @@ ACCEPTED = Attempt(Sent.ACCEPTED, code=250)
 
 
 def plain(content: bytes = b"Subject: x\r\n\r\nbody\r\n", recipient: str = "ada@example.org") -> Mail:
-    """A small mail."""
     return Mail("ntc_" + "a" * 32, "no-reply@tickets.example", recipient, content)

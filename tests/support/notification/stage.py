@@ -1,7 +1,7 @@
-"""The setup for tests of notification: real decisions on a memory ledger, and the parts of the service.
+"""A test harness for the notification service, backed by real decisions on an in-memory ledger.
 
-A `Stage` decides commands and publishes their facts only as a test says; planner, fan-out and dispatcher
-are driven step by step, so that no test waits for a clock.
+Tests publish facts (domain events) explicitly, and step the planner, fan-out and dispatcher themselves, so no
+test waits for a clock. A notice is a mail or webhook to deliver.
 """
 
 from __future__ import annotations
@@ -63,20 +63,19 @@ TEXTS = built_in_texts()  # compiled once for all tests
 
 
 def settings(partitions: int = 1, **changes: Any) -> NotificationConfig:
-    """What a service is told, unless the changes say otherwise."""
-    said = NotificationConfig(
+    defaults = NotificationConfig(
         "https://tickets.example", "Autumn Tickets <no-reply@tickets.example>", SIGNER, partitions
     )
-    return replace(said, **changes)
+    return replace(defaults, **changes)
 
 
 def text(en: str, de: str | None = None) -> Text:
-    """A text in English, and perhaps in German."""
+    """Build a text in English, and perhaps in German."""
     return Text("en", {"en": en} if de is None else {"en": en, "de": de})
 
 
 def event_spec(**changes: Any) -> EventSpec:
-    """A conference in Berlin: two categories, a waitlist, no holds, unless the changes say otherwise."""
+    """Build a conference in Berlin, by default with two ticket types, a waitlist and no holds."""
     spec = EventSpec(
         slug="autumn",
         title=text("Autumn Conference & Fair", "Herbsttagung & Messe"),
@@ -98,19 +97,16 @@ HOLDS = Holds(900)
 
 
 class Dice:
-    """Random numbers from a fixed seed."""
-
     def __init__(self, seed: int = 7) -> None:
         self._random = random.Random(seed)
 
     def token(self, size: int) -> bytes:
-        """`size` bytes."""
         return self._random.randbytes(size)
 
 
 @dataclass
 class Parts:
-    """Notification's parts, as the service puts them together, for a test to drive."""
+    """The components of the notification service, for a test to step manually."""
 
     planner: Planner
     fan_outs: FanOuts
@@ -125,7 +121,7 @@ class Parts:
             pass
 
     async def dispatch(self) -> None:
-        """Send all that is due, and record how it went."""
+        """Send all due notices and record the results."""
         while await self.dispatcher.step() or self.dispatcher.busy:
             await self.dispatcher.flush()
             await asyncio.sleep(0)
@@ -137,14 +133,13 @@ class Parts:
 
 
 async def no_throttle() -> None:
-    """Never waits."""
+    """Return immediately, in place of a real throttle."""
 
 
 class NoPoster:
-    """Posts nothing."""
+    """A webhook client that fails the test if it is used."""
 
     async def post(self, post: Post) -> Attempt:
-        """Nothing goes."""
         raise AssertionError(post.url)
 
     async def close(self) -> None:
@@ -158,7 +153,7 @@ def stores_of(notices: Any) -> NotificationStores:
 
 @dataclass
 class Stage:
-    """A partition that decides, with everything that notification reads and writes."""
+    """One partition, with all stores that the notification service reads and writes."""
 
     clock: ManualClock = field(default_factory=ManualClock)
     notices: Notices = field(default_factory=MemoryNotices)
@@ -171,20 +166,18 @@ class Stage:
     numbers: Any = field(default_factory=lambda: itertools.count(1))
 
     async def begin(self) -> Stage:
-        """Take the partition; returns the stage."""
+        """Take ownership of the partition, and return self."""
         await self.ledger.take_over(0, TERM, "stage", LogIdentity("topic", 1, 0))
         return self
 
     async def now_ms(self) -> int:
-        """The store's time, which is the stage's."""
         return self.clock.ms
 
     def parts(self, stores: NotificationStores | None = None, **changes: Any) -> Parts:
-        """Notification's parts, as `NotificationService` connects them: each call is another process.
+        """Wire up components as `NotificationService` does. Each call simulates another process.
 
-        Without `stores`, no circuit breaker or budget delays a notice.
-
-        Changes: `budget`, `hold`, `entropy`, `metrics`, `queries`, `throttle`, and `more` channels by name.
+        Without `stores`, no circuit breaker or budget delays a notice. `changes` accepts `budget`, `hold`,
+        `entropy`, `metrics`, `queries`, `throttle`, and `more` for additional channels.
         """
         hold = changes.get("hold", False)
         throttle = changes.get("throttle") or no_throttle
@@ -237,7 +230,7 @@ class Stage:
     async def ask(
         self, body: Command, event: str = "", *, actor: Actor = Actor.ORGANIZER, identity: str = ""
     ) -> list[NumberedFact]:
-        """Decide a command and commit it; its facts are published when the test says so."""
+        """Decide and commit a command, without publishing its facts."""
         identity = identity or command_id(["stage", str(next(self.numbers))])
         holder = 1 if actor is Actor.REGISTRANT else None
         envelope = Envelope(identity, ORGANIZER, event, body, actor, self.clock.ms, "f", holder)
@@ -250,14 +243,14 @@ class Stage:
         return list(outcome.changes.facts)
 
     async def publish(self, facts: Sequence[NumberedFact] | None = None) -> None:
-        """Let the ledger and the feed say that everything so far is published."""
+        """Mark all facts as relayed, and publish `facts` (by default all) on the feed."""
         if self.facts:
             await self.ledger.relayed(0, TERM, self.facts[-1].seq)
         for_hint = self.facts if facts is None else facts
         await self.feed.publish(0, for_hint, self.state.next_offset)
 
     def hint(self, facts: Sequence[NumberedFact]) -> Published:
-        """What the feed would hand to a subscriber."""
+        """Build the message that a feed subscriber would receive."""
         return Published(0, facts, self.state.next_offset)
 
     async def event(self, spec: EventSpec | None = None) -> str:
@@ -267,16 +260,16 @@ class Stage:
         return facts[0].fact.event
 
     async def box(self, event: str, person: Person) -> EncryptedPayload:
-        """Personal data, sealed under a key of the vault."""
+        """Encrypt personal data with a new key from the vault."""
         [(key_id, key)] = await self.vault.reserve(1)
         command = command_id(["stage", str(next(self.numbers))])
         return encrypt_person(person, key, b"n" * 12, event, command, key_id, 1)
 
     async def register(
-        self, event: str, name: str = "Ada", *categories: str, locale: str = "en", **more: Any
+        self, event: str, name: str = "Ada", *categories: str, locale: str = "en", **fields: Any
     ) -> Registration:
-        """Register one seat for each category; returns the registration as it was decided."""
-        person = Person(name, more.pop("email", address_of(name)), locale, **more)
+        """Register one ticket of each type, and return the registration."""
+        person = Person(name, fields.pop("email", address_of(name)), locale, **fields)
         body = Register(person_of(name), await self.box(event, person), categories or ("std",), 1)
         facts = await self.ask(body, event, actor=Actor.REGISTRANT)
         registration = facts[0].fact.registration
@@ -289,41 +282,38 @@ class Stage:
         await self.ask(Transfer(registration.id, person_of(name), box, seat), registration.event)
 
     async def view(self, event: str) -> Event:
-        """An event as it stands."""
-        found = await self.ledger.event(event)
-        assert found is not None
-        return found.event
+        """Return the current state of an event."""
+        stored = await self.ledger.event(event)
+        assert stored is not None
+        return stored.event
 
     async def of(self, registration: Registration) -> list[tuple[str, str, NoticeStatus]]:
-        """(kind, recipient, status) of a registration's notices, oldest first."""
+        """Return (kind, recipient, status) of a registration's notices, oldest first."""
         rows = await self.notices.of_registration(registration.id)
         return [(notice.kind, notice.recipient, status) for notice, status, _, _ in rows]
 
     async def told(self, registration: Registration) -> list[tuple[str, str]]:
-        """(kind, recipient) of a registration's notices, oldest first."""
+        """Return (kind, recipient) of a registration's notices, oldest first."""
         return [(kind, recipient) for kind, recipient, _ in await self.of(registration)]
 
     async def only(self, registration: Registration) -> tuple[Notice, NoticeStatus, int, str]:
-        """The only notice of a registration, with what is known of it."""
         [row] = await self.notices.of_registration(registration.id)
         return row
 
     def mails(self) -> list[Mail]:
-        """What arrived in the mailbox."""
         assert isinstance(self.mailbox, MemoryMailbox)
         return list(self.mailbox.sent.values())
 
 
 def address_of(name: str) -> str:
-    """The address of a sample person."""
+    """Return the address of a sample person."""
     return f"{name.lower()}@example.org"
 
 
 def person_of(name: str) -> str:
-    """The keyed hash of a sample person."""
+    """Return the keyed hash of a sample person."""
     return KeyedHashes(b"k" * 32).person(address_of(name))
 
 
 def attendees(*names: str | None) -> list[Attendee | None]:
-    """Who sits on each seat."""
     return [None if name is None else Attendee(name) for name in names]

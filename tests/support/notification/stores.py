@@ -15,7 +15,7 @@ from veltrix.adapters.sqlite import OutreachFile, SqliteNotices
 
 @pytest.fixture(params=["sqlite", "postgres"])
 async def stores(request: pytest.FixtureRequest, tmp_path: Path) -> AsyncIterator[tuple[Any, Any]]:
-    """(notices, outreach) of a real engine, closed at the end."""
+    """Yield the notice store and the settings store on a real database."""
     notices: Any
     notification_settings: Any
     if request.param == "sqlite":

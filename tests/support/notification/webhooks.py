@@ -24,24 +24,23 @@ OK = Attempt(Sent.ACCEPTED, code=200)
 
 @dataclass
 class Poster:
-    """Answers as it is told, by endpoint."""
+    """A webhook client that records each request and returns the result of `answer`."""
 
     answer: Callable[[Post], Any]
     posts: list[Post] = field(default_factory=list)
 
     async def post(self, post: Post) -> Attempt:
-        """Keep it and answer."""
         self.posts.append(post)
-        answer = self.answer(post)
-        return answer if isinstance(answer, Attempt) else await answer
+        result = self.answer(post)
+        return result if isinstance(result, Attempt) else await result
 
     async def close(self) -> None:
-        """Nothing is kept."""
+        """Do nothing, since there is no connection to close."""
 
 
 @dataclass
 class WebhookStage:
-    """A stage, endpoints, and a dispatcher that posts."""
+    """A notification harness with webhook endpoints."""
 
     stage: Stage
     store: MemoryNotices
@@ -53,7 +52,7 @@ class WebhookStage:
 
     @classmethod
     async def build(cls, answer: Callable[[Post], Any], *endpoints: Endpoint, **changes: Any) -> WebhookStage:
-        """With an event, and endpoints that get registrations from now on."""
+        """Create a harness with an open event and the given endpoints."""
         store, notification_settings = MemoryNotices(), MemoryNotificationSettings()
         stage = await Stage(notices=store).begin()
         event = await stage.event(event_spec(pools=(PoolSpec("main", 1_000),)))
@@ -71,28 +70,28 @@ class WebhookStage:
         return cls(stage, store, notification_settings, poster, parts, event, organizer)
 
     async def register(self, count: int) -> None:
-        """So many people register, and that is planned."""
+        """Register `count` people, and plan their notices."""
         for number in range(count):
             await self.stage.register(self.event, f"P{number}-{self.stage.state.next_seq}")
         await self.stage.publish()
         await self.parts.plan()
 
     async def dispatch(self, later_s: float = 0.0) -> None:
-        """Send what is due then."""
+        """Advance the clock by `later_s`, and send the due notices."""
         self.stage.clock.ms += round(later_s * 1000)
         await self.parts.dispatch()
 
     async def hooks(self, **wanted: Any) -> list[Delivery]:
-        """The webhooks, oldest first."""
+        """Return the webhooks, oldest first."""
         return (await self.store.search(Wanted(channel="webhook", **wanted), None, 1_000))[::-1]
 
     async def state(self, endpoint: str = "ep_1") -> TargetState:
-        """How an endpoint stands."""
-        found = await self.store.targets([endpoint])
-        return found[0].state if found else TargetState.CLOSED
+        """Return the state of an endpoint's circuit breaker."""
+        targets = await self.store.targets([endpoint])
+        return targets[0].state if targets else TargetState.CLOSED
 
 
 def endpoint(name: str = "ep_1", *kinds: str, ordered: bool = False) -> Endpoint:
-    """An endpoint for registrations."""
+    """Build an endpoint for registrations."""
     wanted = frozenset(kinds or (FactKind.REGISTRATION_CONFIRMED.value,))
     return Endpoint(name, "", f"https://example.org/{name}", wanted, ordered)

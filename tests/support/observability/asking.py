@@ -1,4 +1,4 @@
-"""A real Prometheus, and every question that the shipped dashboards and rules ask it."""
+"""Runs a real Prometheus, and evaluates the queries of the shipped dashboards and rules against it."""
 
 from __future__ import annotations
 
@@ -45,7 +45,7 @@ class Asked:
 
 
 def queries(rate_interval_s: int) -> Iterator[Asked]:
-    """Every query of every panel that is shipped, its variables filled in as for "All"."""
+    """Yield every query of every panel that is shipped, its variables filled in as for "All"."""
     reasons = {
         (board.uid, panel.heading): panel.empty for board in BOARDS for panel in board.panels() if panel.empty
     }
@@ -70,42 +70,42 @@ class Prometheus:
     url: str
 
     def get(self, path: str, **parameters: str | float) -> Any:
-        """The data of an answer; fails with Prometheus' own words where it refuses."""
+        """Return the response's data, or fail with Prometheus's error message."""
         address = f"{self.url}/api/v1/{path}?{urllib.parse.urlencode(parameters)}"
         opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
         try:
-            with opener.open(address, timeout=20) as answer:
-                return json.load(answer)["data"]
+            with opener.open(address, timeout=20) as response:
+                return json.load(response)["data"]
         except urllib.error.HTTPError as error:
             raise AssertionError(f"{parameters}: {error.read().decode()}") from None
 
     def ask(self, expr: str) -> list[dict[str, Any]]:
-        """The series that an expression has now."""
+        """Run an instant query."""
         data = self.get("query", query=expr)
         assert data["resultType"] in ("vector", "scalar"), data
         return list(data["result"]) if data["resultType"] == "vector" else [{"metric": {}}]
 
     def over_time(self, expr: str) -> list[dict[str, Any]]:
-        """The series that an expression has had within the last minute."""
+        """Return the series that an expression has had within the last minute."""
         now_s = time.time()
         data = self.get("query_range", query=expr, start=now_s - 60, end=now_s, step=STEP_S)
         assert data["resultType"] == "matrix"
         return list(data["result"])
 
-    def unanswered(self, asked: Asked) -> str:
-        """Why a query has no good answer; empty where it has one."""
-        series = self.over_time(asked.expr) if asked.over_time else self.ask(asked.expr)
+    def unanswered(self, query: Asked) -> str:
+        """Describe the series or labels missing from a query's result, or return ""."""
+        series = self.over_time(query.expr) if query.over_time else self.ask(query.expr)
         if not series:
-            return "" if asked.may_be_empty else f"{asked}: no series"
-        lacking = {label for one in series for label in asked.labels - one["metric"].keys()}
-        return f"{asked}: no label {sorted(lacking)}" if lacking else ""
+            return "" if query.may_be_empty else f"{query}: no series"
+        lacking = {label for entry in series for label in query.labels - entry["metric"].keys()}
+        return f"{query}: no label {sorted(lacking)}" if lacking else ""
 
     def all_unanswered(self, rate_interval_s: int) -> list[str]:
-        """Every query of every panel that has no good answer."""
-        return [why for asked in queries(rate_interval_s) if (why := self.unanswered(asked))]
+        """Return the problems of all dashboard queries."""
+        return [problem for query in queries(rate_interval_s) if (problem := self.unanswered(query))]
 
     def unknown(self, groups: frozenset[str]) -> list[str]:
-        """Metrics that an alert reads and nobody exposes, of the groups that the processes show."""
+        """Return the metrics of these groups that an alert uses but no process exposes."""
         shown = {metric.exposed: metric for metric in CATALOGUE if metric.group in groups}
         return sorted(
             name
@@ -117,13 +117,13 @@ class Prometheus:
         )
 
     def ill_rules(self) -> dict[str, str]:
-        """Rules that Prometheus could not evaluate, and why; it must have loaded all."""
+        """Assert that all rules are loaded, and return the error of each unhealthy rule."""
         loaded = self.rules()
         assert loaded.keys() == shipped_rules().keys()
         return {key: str(rule.get("lastError")) for key, rule in loaded.items() if rule["health"] != "ok"}
 
     def rules(self) -> dict[str, dict[str, Any]]:
-        """Each rule that is loaded, by its name and labels, as Prometheus sees it."""
+        """Return each rule that is loaded, by its name and labels, as Prometheus sees it."""
         return {
             rule_key(rule["name"], rule["labels"]): rule
             for group in self.get("rules")["groups"]
@@ -131,37 +131,35 @@ class Prometheus:
         }
 
     def alert(self, name: str) -> str:
-        """The state of an alert: inactive, pending or firing."""
+        """Return the state of an alert: inactive, pending or firing."""
         states = [rule["state"] for rule in self.rules().values() if rule["name"] == name]
         return str(max(states, key=("inactive", "pending", "firing").index))
 
     def targets(self) -> Mapping[str, str]:
-        """The health of each target, by instance."""
-        return {one["labels"]["instance"]: one["health"] for one in self.get("targets")["activeTargets"]}
+        """Return the health of each target, by instance."""
+        return {
+            target["labels"]["instance"]: target["health"] for target in self.get("targets")["activeTargets"]
+        }
 
 
 def rule_key(name: str, labels: Mapping[str, str]) -> str:
-    """A name for each rule."""
     return f"{name} {sorted(labels.items())}"
 
 
 def shipped_rules() -> dict[str, Alert | Recording]:
-    """Each rule of the code, by the same names."""
-    found: dict[str, Alert | Recording] = {
+    """Return all alerting and recording rules by `rule_key`."""
+    alert_rules: dict[str, Alert | Recording] = {
         rule_key(alert.name, {"severity": alert.severity.value} | dict(alert.labels)): alert
         for alert in alerts()
     }
-    return found | {rule_key(rule.record, rule.labels): rule for rule in recordings()}
+    return alert_rules | {rule_key(rule.record, rule.labels): rule for rule in recordings()}
 
 
 @contextmanager
 def prometheus(
     tools: Tools, directory: Path, targets: Sequence[Target], interval_s: int = 1
 ) -> Iterator[Prometheus]:
-    """A Prometheus of its own that scrapes and evaluates the shipped rules more often than they ask for.
-
-    What must last stays as long as it is shipped.
-    """
+    """Run Prometheus with short scrape and evaluation intervals. The rules' `for` durations are unchanged."""
     program = tools.prometheus()
     if program is None:
         unavailable(EngineMissing("Prometheus", "prometheus in PATH"))
@@ -184,7 +182,7 @@ def prometheus(
 
 
 def until(condition: Callable[[], object], what: Callable[[], str], timeout_s: float = 90.0) -> None:
-    """Return once it holds; Prometheus gives no signal when it has scraped."""
+    """Poll until the condition holds, because Prometheus does not signal a scrape."""
     deadline_s = time.monotonic() + timeout_s
     while not condition():
         if time.monotonic() > deadline_s:

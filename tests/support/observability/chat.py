@@ -1,4 +1,4 @@
-"""A chat that takes Slack's format, and counts heartbeats."""
+"""A fake Slack-compatible webhook that records alerts and counts heartbeats."""
 
 import json
 from dataclasses import dataclass, field
@@ -25,6 +25,6 @@ class Chat:
         await send({"type": "http.response.body"})
 
     def about(self, words):
-        """`Problem` or `Resolved`, for each paragraph with these words."""
+        """Return `Problem` or `Resolved`, for each paragraph with these words."""
         parts = (part for message in self.messages for part in message.split("\n\n"))
         return [part.partition(":")[0] for part in parts if words in part]

@@ -1,4 +1,4 @@
-"""A collector of traces, as far as OTLP over HTTP goes: what was sent can be looked at, and waited for."""
+"""A minimal OTLP/HTTP trace collector whose spans tests can inspect and wait for."""
 
 from __future__ import annotations
 
@@ -37,7 +37,7 @@ class Received:
 
 
 class Collector:
-    """Everything that came. `status` is what the next requests are answered with."""
+    """Stores received spans. `status` is the HTTP status for subsequent requests."""
 
     def __init__(self) -> None:
         self.spans: list[Received] = []
@@ -47,17 +47,19 @@ class Collector:
 
     def take(self, request: ExportTraceServiceRequest) -> None:
         """Keep the spans of one request."""
-        found = []
+        spans = []
         for resource in request.resource_spans:
-            of = {each.key: each.value.string_value for each in resource.resource.attributes}
+            attributes = {
+                attribute.key: attribute.value.string_value for attribute in resource.resource.attributes
+            }
             for scope in resource.scope_spans:
-                found += [_received(of["service.name"], span) for span in scope.spans]
+                spans += [_received(attributes["service.name"], span) for span in scope.spans]
         with self._came:
-            self.spans += found
+            self.spans += spans
             self._came.notify_all()
 
     def until(self, condition: Callable[[Sequence[Received]], bool]) -> list[Received]:
-        """The spans, once the condition holds for them."""
+        """Wait until the spans satisfy the condition, and return them."""
         deadline_s = time.monotonic() + PATIENCE_S
         with self._came:
             while not condition(self.spans):
@@ -78,7 +80,10 @@ def _received(service: str, span: Any) -> Received:
         span.kind,
         span.start_time_unix_nano,
         span.end_time_unix_nano,
-        {each.key: getattr(each.value, each.value.WhichOneof("value")) for each in span.attributes},
+        {
+            attribute.key: getattr(attribute.value, attribute.value.WhichOneof("value"))
+            for attribute in span.attributes
+        },
         tuple((link.trace_id.hex(), link.span_id.hex()) for link in span.links),
         span.status.code == 2,
     )
@@ -86,14 +91,13 @@ def _received(service: str, span: Any) -> Received:
 
 @contextmanager
 def collecting() -> Iterator[Collector]:
-    """A collector on a free port of the loopback."""
+    """Run a collector on a free port of the loopback."""
     collector = Collector()
 
     class Handler(BaseHTTPRequestHandler):
         """POST /v1/traces."""
 
         def do_POST(self) -> None:
-            """Takes one request in."""
             body = self.rfile.read(int(self.headers["content-length"]))
             if self.headers.get("content-encoding") == "gzip":
                 body = gzip.decompress(body)
@@ -102,15 +106,15 @@ def collecting() -> Iterator[Collector]:
                 request = ExportTraceServiceRequest()
                 request.ParseFromString(body)
                 collector.take(request)
-            answer = ExportTraceServiceResponse().SerializeToString()
+            response = ExportTraceServiceResponse().SerializeToString()
             self.send_response(status)
             self.send_header("content-type", "application/x-protobuf")
-            self.send_header("content-length", str(len(answer)))
+            self.send_header("content-length", str(len(response)))
             self.end_headers()
-            self.wfile.write(answer)
+            self.wfile.write(response)
 
         def log_message(self, *_: Any) -> None:
-            """Says nothing."""
+            """Suppress the access log."""
 
     server = ThreadingHTTPServer(("127.0.0.1", 0), Handler)
     collector.url = f"http://127.0.0.1:{server.server_address[1]}"

@@ -1,4 +1,4 @@
-"""What the tests know of PromQL: which metrics and labels an expression names."""
+"""Checks that a PromQL expression uses only metrics and labels that exist."""
 
 from __future__ import annotations
 
@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from veltrix.observability.catalogue import CATALOGUE, Type
 from veltrix.observability.rules.alerts import recordings
 
-# What Prometheus itself gives to every series that it scrapes as it is told to here, and to alerts.
+# Labels that Prometheus adds to every scraped series and alert in our configuration.
 TARGET = frozenset({"job", "instance", "service"})
 OWN = {"up": TARGET, "ALERTS": TARGET | {"alertname", "alertstate", "severity"}}
 _SELECTOR = re.compile(r"\b([a-zA-Z_:][a-zA-Z0-9_:]*)\s*\{([^}]*)\}")
@@ -19,7 +19,7 @@ _STRING = re.compile(r'"(?:[^"\\]|\\.)*"')
 
 
 def exposed() -> dict[str, frozenset[str]]:
-    """Every series that there may be, with the labels that it may have."""
+    """Map each known series name to its labels."""
     known = dict(OWN)
     for metric in CATALOGUE:
         labels = frozenset(metric.labels) | TARGET
@@ -32,18 +32,18 @@ def exposed() -> dict[str, frozenset[str]]:
 
 
 def wrong(expr: str) -> Iterator[str]:
-    """Metrics and labels in an expression that nothing exposes."""
+    """Yield a message for each unknown metric or label."""
     known = exposed()
     bare = _STRING.sub('""', expr)
     named = set(_NAME.findall(bare))
     for name in sorted(named - known.keys()):
         yield f"nothing exposes {name}"
-    for name, inside in _SELECTOR.findall(bare):
-        for label in _LABEL.findall(inside):
+    for name, label_list in _SELECTOR.findall(bare):
+        for label in _LABEL.findall(label_list):
             if name in known and label not in known[name]:
                 yield f"{name} has no label {label}"
-    every = frozenset().union(*(known[name] for name in named if name in known))
-    for inside in _GROUPING.findall(bare):
-        for label in filter(None, (part.strip() for part in inside.split(","))):
-            if label not in every:
+    known_labels = frozenset().union(*(known[name] for name in named if name in known))
+    for label_list in _GROUPING.findall(bare):
+        for label in filter(None, (part.strip() for part in label_list.split(","))):
+            if label not in known_labels:
                 yield f"nothing here has the label {label}"

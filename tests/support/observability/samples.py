@@ -9,7 +9,7 @@ CLIENT = ClientFigures(7, 700, 10, 1000, 20, 2000, {"1": BROKER})
 
 
 def samples(metrics):
-    """Every sample of the page: (name, labels) → value."""
+    """Return every sample of the page: (name, labels) → value."""
     page, _ = metrics.page()
     return {
         (sample.name, tuple(sorted(sample.labels.items()))): sample.value
@@ -24,7 +24,7 @@ def value(metrics, name, **labels):
 
 
 def total(metrics, name, **labels):
-    """The sum of a metric's samples that have these labels; there must be one."""
+    """Return the sum of a metric's samples that have these labels; there must be one."""
     values = [
         number
         for (sample, own_labels), number in samples(metrics).items()

@@ -1,7 +1,7 @@
-"""Provokes four troubles with money on a running platform, and waits for their alerts.
+"""Provokes refund, webhook, provider and job failures on a running platform, and waits for their alerts.
 
-with closing(TroubledStripe(prompt=True)) as stripe:  # the platform's payments.stripe_url is stripe.url
-    with closing(TroubledShop(url, key, stripe)) as shop:
+with closing(FaultyStripe(prompt=True)) as stripe:  # the platform's payments.stripe_url is stripe.url
+    with closing(FaultInjectingShop(url, key, stripe)) as shop:
         shop.sell_normally()
         began_s = shop.provoke_all(lambda: plant_stalled_jobs(config))
         print(seconds_until_alerts(Prometheus(prometheus_url), began_s))
@@ -53,9 +53,9 @@ class TroubledStripe(StripeDouble):
             raise Refused(400, {"error": {"code": "balance_insufficient"}})
         return super().do(asked)
 
-    def notify(self, *which):
-        """Like Stripe, it goes on after a refused webhook."""
-        for webhook in which or tuple(self.notices):
+    def notify(self, *webhooks):
+        """Send webhooks, continuing after a rejected one as Stripe does."""
+        for webhook in webhooks or tuple(self.notices):
             try:
                 super().notify(webhook)
             except HTTPError as error:
@@ -152,7 +152,7 @@ class TroubledShop:
         self._stripe.notify()
 
     def buy(self) -> tuple[str, str]:
-        """The ids of a registration and of its completed payment."""
+        """Buy a ticket, and return the registration id and the payment id."""
         registration = self._register()
         checkout = self._checkout(registration)
         self._pay(checkout)

@@ -14,18 +14,18 @@ PAID = {
 
 
 async def carried_out(house, job):
-    """The job after its end, and its report."""
+    """Start a job, and return its final state and its report rows."""
     path = f"/v1/jobs/{job['id']}"
     await house.organizer.post(f"{path}/begin")
     async with asyncio.timeout(30):
-        found = (await house.organizer.get(path)).json()
-        while found["ended_at"] is None:
+        state = (await house.organizer.get(path)).json()
+        while state["ended_at"] is None:
             await asyncio.sleep(POLL_S)
-            found = (await house.organizer.get(path)).json()
-    return found, (await house.organizer.get(f"{path}/report")).json()["items"]
+            state = (await house.organizer.get(path)).json()
+    return state, (await house.organizer.get(f"{path}/report")).json()["items"]
 
 
 async def registered(house, event, *names):
-    """New registrations by name."""
-    made = [(await house.register(event, person(name))).json() for name in names]
-    return {name: each["registration"]["id"] for name, each in zip(names, made, strict=True)}
+    """Register each person, and return the ids by name."""
+    responses = [(await house.register(event, person(name))).json() for name in names]
+    return {name: response["registration"]["id"] for name, response in zip(names, responses, strict=True)}

@@ -1,4 +1,4 @@
-"""Images to upload."""
+"""Generates image files for upload tests."""
 
 from __future__ import annotations
 
@@ -7,15 +7,15 @@ from io import BytesIO
 from PIL import Image, PngImagePlugin
 
 
-def image(form: str, size=(1200, 300), mode="RGB", **options) -> bytes:
-    """An image file with a name of its author in it."""
-    written = BytesIO()
-    if form == "PNG":
+def image(image_format: str, size=(1200, 300), mode="RGB", **options) -> bytes:
+    """Return an image whose metadata contains an author's name."""
+    buffer = BytesIO()
+    if image_format == "PNG":
         options["pnginfo"] = PngImagePlugin.PngInfo()
         options["pnginfo"].add_text("Author", "Ada Lovelace")
     else:
         options["exif"] = Image.Exif()
         options["exif"][0x013B] = "Ada Lovelace"
-    Image.new(mode, size, "teal").save(written, form, **options)
-    assert b"Ada Lovelace" in written.getvalue()
-    return written.getvalue()
+    Image.new(mode, size, "teal").save(buffer, image_format, **options)
+    assert b"Ada Lovelace" in buffer.getvalue()
+    return buffer.getvalue()

@@ -4,7 +4,7 @@ from tests.support.serving import served_app
 
 
 def a_website(script: str):
-    """A page on another port, which has this line of HTML."""
+    """Serve a page that embeds `script` on a separate port."""
     page = f"<!doctype html><html lang=de><title>Club</title><body><p>Welcome</p>{script}"
 
     async def app(_scope, _receive, send):

@@ -1,4 +1,4 @@
-"""Runs the account check without a platform, and replays the report of one."""
+"""Replays a recorded check of a payment provider account, without a platform."""
 
 import time
 from collections import defaultdict, deque
@@ -17,7 +17,7 @@ def a_check(check_id="chk_1", currency="EUR", notice_url=NOTICE_URL):
 
 
 async def replay(report):
-    """The state of each step, if the present adapter gets the responses of a downloaded report."""
+    """Return the state of each step, if the present adapter gets the responses of a downloaded report."""
     responses = defaultdict(deque)
     for exchange in report["transcript"]:
         responses[exchange["request"]].append((exchange["status"], exchange["response"].encode()))

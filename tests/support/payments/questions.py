@@ -1,4 +1,4 @@
-"""Bank transfers that the organizer must assign."""
+"""Helpers for importing bank statements and resolving unmatched payments ("payment questions" in the API)."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ CSV = {"content-type": "text/csv"}
 
 @dataclass
 class Desk:
-    """An organizer's event, and what they do with payments."""
+    """Sends the organizer's payment requests for one event."""
 
     house: Any
     event: str
@@ -23,34 +23,36 @@ class Desk:
             f"04.01.2031;{row};EUR\n" for row in rows
         )
         path = f"/v1/events/{self.event}/payments{query}"
-        answer = await self.house.organizer.post(path, content=text.encode(), headers=CSV)
-        assert answer.status_code == 200, answer.text
-        return answer.json()
+        response = await self.house.organizer.post(path, content=text.encode(), headers=CSV)
+        assert response.status_code == 200, response.text
+        return response.json()
 
     async def registered(self, name: str) -> dict[str, Any]:
-        """A new registration under a name that is no address, held until it is paid."""
+        """Create a registration that is held until paid. Its e-mail address does not contain the name."""
         body = person("guest", payment="transfer")
         body["contact"] = {"name": name, "email": f"{len(name)}@example.org"}
         return (await self.house.register(self.event, body)).json()["registration"]
 
     async def questions(self) -> list[dict[str, Any]]:
-        """What waits for a decision."""
-        answer = await self.house.organizer.get(f"/v1/events/{self.event}/payment-questions")
-        return answer.json()["items"]
+        """Return the unmatched payments."""
+        response = await self.house.organizer.get(f"/v1/events/{self.event}/payment-questions")
+        return response.json()["items"]
 
     async def answer(self, question: dict[str, Any], action: str = "record", **body: Any) -> Any:
-        """Decide about a payment."""
+        """Resolve an unmatched payment."""
         path = f"/v1/events/{self.event}/payment-questions/{question['id']}/{action}"
         return await self.house.organizer.post(path, json=body)
 
-    async def balance(self, made: dict[str, Any]) -> tuple[str, int, int]:
-        """Status, what was paid and what is due."""
-        found = (await self.house.organizer.get(f"/v1/registrations/{made['id']}")).json()["registration"]
-        return found["status"], found["payment"]["paid_minor"], found["payment"]["due_minor"]
+    async def balance(self, registration: dict[str, Any]) -> tuple[str, int, int]:
+        """Return the status, the amount paid and the amount due."""
+        current = (await self.house.organizer.get(f"/v1/registrations/{registration['id']}")).json()[
+            "registration"
+        ]
+        return current["status"], current["payment"]["paid_minor"], current["payment"]["due_minor"]
 
 
 def statement(*rows: str) -> str:
-    """A bank statement in euros with these rows of day, amount, name, account and text."""
+    """Build a bank statement in euros with these rows of day, amount, name, account and text."""
     return "Date,Amount,Name,IBAN,Purpose,Currency\n" + "".join(f"{row},EUR\n" for row in rows)
 
 
@@ -68,7 +70,7 @@ class Treasurer:
         return response.json()
 
     async def results(self, *rows: str) -> list[str]:
-        """For each row the reason of its question, or else its result."""
+        """Import the rows. Return why each was left unmatched, or else its result."""
         payments = (await self.send(statement(*rows)))["payments"]
         return [payment.get("reason", payment["result"]) for payment in payments]
 

@@ -1,4 +1,4 @@
-"""An organizer who refunds by bank file."""
+"""Helpers for testing refunds through SEPA files."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ STATEMENT = """Date,Amount,Payer,Payer IBAN,Purpose
 
 
 class Office:
-    """An event with somebody who has paid by transfer, and what its organizer does."""
+    """Sends the organizer's payment and refund requests for one event."""
 
     def __init__(self, house, event):
         self.house = house
@@ -21,27 +21,29 @@ class Office:
         self.path = f"/v1/events/{event}"
 
     async def paid(self, name, iban="", amount=2500):
-        """Somebody who has paid, by a bank's file if it names their account."""
-        made = await paid_by_transfer(self.house, self.event, name)
+        """Create a paid registration: through a bank statement if `iban` is given, otherwise manually."""
+        registration = await paid_by_transfer(self.house, self.event, name)
         if iban:
-            text = STATEMENT.format(iban=iban, reference=made["payment"]["reference"])
-            answer = await self.house.organizer.post(
+            text = STATEMENT.format(iban=iban, reference=registration["payment"]["reference"])
+            response = await self.house.organizer.post(
                 f"{self.path}/payments", content=text.encode(), headers={"content-type": "text/csv"}
             )
-            assert answer.json()["summary"]["recorded"] == 1, answer.text
+            assert response.json()["summary"]["recorded"] == 1, response.text
         else:
-            await self.pay(made, amount)
-        return made
+            await self.pay(registration, amount)
+        return registration
 
-    async def pay(self, made, amount):
+    async def pay(self, registration, amount):
         """Record a payment by hand."""
-        path = f"/v1/registrations/{made['id']}/payments"
+        path = f"/v1/registrations/{registration['id']}/payments"
         assert (await self.house.organizer.post(path, json={"amount_minor": amount})).is_success
 
-    async def cancel(self, *made):
+    async def cancel(self, *registrations):
         """Cancel registrations, and leave open what is refunded."""
-        for each in made:
-            assert (await self.house.organizer.post(f"/v1/registrations/{each['id']}/cancel")).is_success
+        for registration in registrations:
+            assert (
+                await self.house.organizer.post(f"/v1/registrations/{registration['id']}/cancel")
+            ).is_success
 
     async def refund(self, *registrations):
         """Cancel registrations without a fee, so that their money is owed."""
@@ -71,7 +73,7 @@ class Office:
         return (await self.house.organizer.get(f"{self.path}/transfer-refunds")).json()["items"]
 
     async def transfers(self, file):
-        """IBAN and amount of each bank transfer in a file."""
+        """Return IBAN and amount of each bank transfer in a file."""
         response = await self.house.organizer.get(f"{self.path}/refund-files/{file['id']}")
         assert response.status_code == 200, response.text
         return [
@@ -83,15 +85,15 @@ class Office:
         """Name, amount, account and file of everybody who is owed money."""
         items = (await self.house.organizer.get(f"{self.path}/transfer-refunds")).json()["items"]
         return [
-            (each["name"], each["amount_minor"], (each["account"] or {}).get("iban"), each["file"])
-            for each in items
+            (refund["name"], refund["amount_minor"], (refund["account"] or {}).get("iban"), refund["file"])
+            for refund in items
         ]
 
     async def make(self):
-        """A new file."""
+        """Create a refund file."""
         return (await self.house.organizer.post(f"{self.path}/refund-files")).json()
 
-    async def due(self, made):
-        """What somebody owes."""
-        found = (await self.house.organizer.get(f"/v1/registrations/{made['id']}")).json()
-        return found["registration"]["payment"]["due_minor"]
+    async def due(self, registration):
+        """Return the amount due."""
+        body = (await self.house.organizer.get(f"/v1/registrations/{registration['id']}")).json()
+        return body["registration"]["payment"]["due_minor"]

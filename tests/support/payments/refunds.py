@@ -1,4 +1,4 @@
-"""Online payments and their refunds."""
+"""Helpers that make online payments and wait for their refunds."""
 
 from tests.support.house import strong_key
 from tests.support.payments.shop import (
@@ -12,9 +12,9 @@ from tests.support.payments.shop import (
 STEPS = {"refund_steps": [{"hours": 24, "percent": 50}]}
 
 
-async def paid(house, provider, event, *who):
-    """Somebody's registration after they paid: its id and link, and the payment."""
-    registration, link = await bought(house, event, *who)
+async def paid(house, provider, event, *order_args):
+    """Order and pay. Return the registration id, its link and the payment id."""
+    registration, link = await bought(house, event, *order_args)
     payment = await begun(house, link)
     provider.pay(payment["id"])
     await noticed(house, payment["id"])
@@ -25,17 +25,17 @@ async def paid(house, provider, event, *who):
 async def gone_back(provider, payment, minor):
     """Wait until the provider has refunded this amount."""
 
-    async def has():
+    async def is_refunded():
         return (
-            sum(each.refunded_minor for each in provider.pages.values() if each.opening.id == payment)
+            sum(page.refunded_minor for page in provider.pages.values() if page.opening.id == payment)
             == minor
         )
 
-    await eventually(has)
+    await eventually(is_refunded)
 
 
 async def refund_recorded(house, provider, payment, minor):
-    """Like `gone_back`, but also wait until the account has the refund as sent."""
+    """Wait until the provider has refunded the amount and the platform has recorded it."""
     await gone_back(provider, payment, minor)
 
     async def is_recorded():
@@ -46,7 +46,6 @@ async def refund_recorded(house, provider, payment, minor):
 
 
 async def give_back(house, link, seat=None):
-    """An attendee's request."""
     return await house.public.post(
         f"/v1/registrations/{link}/cancel",
         json={} if seat is None else {"seat": seat},
@@ -55,7 +54,7 @@ async def give_back(house, link, seat=None):
 
 
 async def failed(house, provider, event, payment):
-    """The first refund of a payment fails. Returns the payment as the list of problems has it."""
+    """Fail a payment's first refund, and return its entry in the list of payment problems."""
     provider.fail_refund(next(iter(provider.page_of(payment).refunds)))
     await noticed(house, payment)
 

@@ -1,4 +1,4 @@
-"""A shop in simulated time that is backed up and restored, while its provider remembers everything."""
+"""Backs up and restores a platform in simulated time, while the fake payment provider keeps its state."""
 
 from __future__ import annotations
 
@@ -33,7 +33,7 @@ from veltrix.web.meters import NoMeters
 
 EVERYTHING = ("log", "ledger", "vault", "documents", "journal_store")
 RECORDS = ("documents", "journal_store")
-"""What stays older if a cluster's PostgreSQL is restored: the ledger is decided again from the log."""
+"""The stores that lose data when a cluster's PostgreSQL is restored. The ledger is rebuilt from the log."""
 SETTLED_S = 45
 EVENT = TERMS | {"pools": [{"key": "main", "capacity": 20}], "refund_steps": [{"hours": 24, "percent": 80}]}
 _PROVIDERS = {
@@ -43,7 +43,7 @@ _PROVIDERS = {
 
 
 def balance(books, currency="EUR"):
-    """The lines of the provider's balance that have an amount, by their first word."""
+    """Return the lines of the provider's balance that have an amount, by their first word."""
     rows = books.sheet("Provider balance")
     return {name.split()[0].strip(",:"): amount for name, code, amount in rows if amount and code == currency}
 
@@ -55,7 +55,10 @@ class Buyer:
 
 
 class RestoredShop:
-    """Tickets cost 2500, of which 2000 are refunded on cancellation. `reachable`: the provider answers."""
+    """A restorable platform whose tickets cost 2500, of which 2000 are refunded on cancellation.
+
+    Set `reachable` to False to simulate a provider outage.
+    """
 
     def __init__(self, provider, rules_version):
         self.clock = VirtualClock(asyncio.get_running_loop())
@@ -129,7 +132,7 @@ class RestoredShop:
         await asyncio.sleep(SETTLED_S)
 
     async def back_up(self):
-        """The backup. The services go on."""
+        """Take and return a backup, restarting the services afterwards."""
         await self.stop()
         backup = self._copy(EVERYTHING)
         await self.start_again()
@@ -218,22 +221,22 @@ class RestoredShop:
         return response.json()
 
     async def console(self, path=""):
-        """The text of a page of the event, as its owner sees it."""
+        """Return the text of a page of the event, as its owner sees it."""
         owner = await signed_in(self.house, self._members)
         return await owner.open(f"/console/events/{self.event}{path}")
 
     async def balance(self, buyer):
-        """The registration's status, and what is paid."""
+        """Return the registration's status, and what is paid."""
         registration = (await self.get(f"/v1/registrations/{buyer.id}"))["registration"]
         return registration["status"], registration["payment"]["paid_minor"]
 
     def refunds(self, buyer):
-        """The amounts that the provider has refunded."""
+        """Return the amounts that the provider has refunded."""
         page = self.double.payments[buyer.page]
         return [self.double.minor(page, refund.amount) for refund in page.refunds]
 
     async def reported_refunds(self, buyer):
-        """The amounts that the API lists as refunded."""
+        """Return the amounts that the API lists as refunded."""
         payments = (await self.get(f"/v1/events/{self.event}/online-payments"))["items"]
         (refunds,) = [payment["refunds"] for payment in payments if payment["id"] == buyer.payment]
         return [refund["amount_minor"] for refund in refunds if refund["state"] != "failed"]
@@ -249,7 +252,7 @@ class RestoredShop:
         return {task["kind"] for task in (await self.get("/v1/tasks"))["tasks"]}
 
     async def movements(self):
-        """The event's list of payments, the oldest first."""
+        """Return the event's list of payments, the oldest first."""
         rows = (await self.get(f"/v1/events/{self.event}/payments"))["items"]
         return [(row["kind"], row["amount_minor"]) for row in reversed(rows)]
 

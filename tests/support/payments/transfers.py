@@ -15,10 +15,12 @@ TERMS = {
 
 
 async def paid_by_transfer(house, event, name, seats=1):
-    """A new registration that is held until it is paid."""
-    made = (await house.register(event, person(name, seats, payment="transfer"))).json()["registration"]
-    assert (made["status"], made["payment"]["due_minor"]) == ("held", 2500 * seats)
-    return made
+    """Create a registration that is held until its bank transfer arrives."""
+    registration = (await house.register(event, person(name, seats, payment="transfer"))).json()[
+        "registration"
+    ]
+    assert (registration["status"], registration["payment"]["due_minor"]) == ("held", 2500 * seats)
+    return registration
 
 
 async def begin_bank_refund(house, registration_id, amount_minor):

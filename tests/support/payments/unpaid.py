@@ -1,4 +1,4 @@
-"""A sale with a limit on unpaid seats, and orders from chosen addresses."""
+"""An event that limits unpaid tickets, and helpers that order from a given IP address."""
 
 from __future__ import annotations
 
@@ -27,8 +27,8 @@ async def post(house, path, body, address=HOME, **headers):
         return await client.post(path, json=body, headers={"idempotency-key": strong_key()})
 
 
-async def order(house, event, name, address=HOME, seats=4, **more):
-    return await post(house, f"/v1/events/{event}/registrations", person(name, seats, **more), address)
+async def order(house, event, name, address=HOME, seats=4, **fields):
+    return await post(house, f"/v1/events/{event}/registrations", person(name, seats, **fields), address)
 
 
 def result(response):

@@ -1,4 +1,4 @@
-"""A configuration without a flaw, to be given one at a time."""
+"""A configuration that passes all preflight checks, for tests to break one setting at a time."""
 
 from __future__ import annotations
 
@@ -31,17 +31,16 @@ FLAWLESS = {
 
 
 def configured(file: Path | None = None, **variables: str | None) -> Loaded:
-    """The flawless configuration with these variables (without prefix) instead; None takes one away."""
+    """Load the valid configuration with overrides, named without `VELTRIX_`. None removes a variable."""
     changed = {f"VELTRIX_{name.upper()}": value for name, value in variables.items()}
     environ = {name: value for name, value in (FLAWLESS | changed).items() if value is not None}
     return load(file, environ=environ)
 
 
 def codes(findings: Iterable[Finding]) -> set[str]:
-    """What was found, by code."""
     return {finding.code for finding in findings}
 
 
 def about(findings: Iterable[Finding], code: str) -> list[str]:
-    """What the findings of a code name, with its value."""
+    """Return "subject: value" for each finding with this code."""
     return [f"{finding.what}: {finding.value}" for finding in findings if finding.code == code]

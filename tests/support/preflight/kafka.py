@@ -12,7 +12,7 @@ from veltrix.ops.preflight.kafka import judge_kafka
 
 
 def cluster_of(config, **node):
-    """Three flawless brokers far away, with prepared topics; `node` changes the first one's settings."""
+    """Describe three valid remote brokers with topics. `node` overrides the first broker's settings."""
     settings = kafka_settings(config, "veltrix-test")
     wanted = wanted_settings(settings, 2)
     names = (settings.commands, settings.facts, settings.replies)
@@ -20,20 +20,19 @@ def cluster_of(config, **node):
     topics = [
         Topic(name, True, "id", count, 3, 3, wanted[name]) for name, count in zip(names, counts, strict=True)
     ]
-    told = {
+    broker_settings = {
         "listeners": "TLS://:9092,CONTROLLER://10.0.0.1:9093",
         "listener.security.protocol.map": "TLS:SASL_SSL,CONTROLLER:SSL",
         "authorizer.class.name": "org.apache.kafka.metadata.authorizer.StandardAuthorizer",
         "broker.session.timeout.ms": "2000",
         "min.insync.replicas": "2",
     }
-    nodes = [Node(at, f"kafka-{at}:9092", "", told) for at in (1, 2, 3)]
-    nodes[0] = replace(nodes[0], settings=told | node)
-    brokers = tuple(Broker(at, f"kafka-{at}", 9092) for at in (1, 2, 3))
+    nodes = [Node(number, f"kafka-{number}:9092", "", broker_settings) for number in (1, 2, 3)]
+    nodes[0] = replace(nodes[0], settings=broker_settings | node)
+    brokers = tuple(Broker(number, f"kafka-{number}", 9092) for number in (1, 2, 3))
     return Cluster("", Inspection("id", brokers, *topics), tuple(nodes))
 
 
 def judged(cluster):
-    """What is found of a cluster that is as told."""
     config = configured().config
     return list(judge_kafka(config, kafka_settings(config, "veltrix-test"), cluster))

@@ -1,4 +1,4 @@
-"""What Patroni stores in etcd."""
+"""Builds sample Patroni entries in etcd for the preflight checks."""
 
 from __future__ import annotations
 
@@ -9,10 +9,10 @@ from veltrix.ops.cluster_files import postgres
 
 
 def patroni_of(version="4.1.5", members=3, **settings):
-    """What Patroni keeps in etcd, as the cluster on this machine tells it, with some settings changed."""
-    told = postgres.shared_settings() | settings
-    kept = {"/service/veltrix/config": json.dumps(told).encode(), "/service/veltrix/leader": b"pg-1"}
+    """Return Patroni's etcd entries, based on the local cluster's settings with overrides."""
+    config = postgres.shared_settings() | settings
+    entries = {"/service/veltrix/config": json.dumps(config).encode(), "/service/veltrix/leader": b"pg-1"}
     for number in range(1, members + 1):
         value = {"conn_url": f"postgres://pg-{number}:5432/postgres", "version": version}
-        kept[f"/service/veltrix/members/pg-{number}"] = json.dumps(value).encode()
-    return Inspection((), "", (), 1, kept)
+        entries[f"/service/veltrix/members/pg-{number}"] = json.dumps(value).encode()
+    return Inspection((), "", (), 1, entries)

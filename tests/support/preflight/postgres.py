@@ -32,6 +32,6 @@ STANDBY = replace(FLAWLESS, address="pg-2:5432", primary=False, standbys=())
 
 
 def judged(primary=FLAWLESS, **settings):
-    """What is found of a primary with two hosts, of which settings are changed."""
+    """Run the preflight checks on a standby and a primary with overridden settings."""
     changed = replace(primary, settings=primary.settings | settings)
     return list(judge_postgres([changed, STANDBY], "ledger"))

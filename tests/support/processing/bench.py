@@ -1,4 +1,4 @@
-"""Processing on memory adapters, with errors on demand and signals to wait for."""
+"""A test harness for the processing service, with in-memory adapters and fault injection."""
 
 from __future__ import annotations
 
@@ -34,11 +34,11 @@ from veltrix.processing.service import ProcessingService
 from veltrix.processing.ticker import Ticker
 
 PATIENCE_S = 20.0
-"""How long a test waits for a signal before it fails: never for as long as things work."""
+"""How long a test waits for a condition before it fails."""
 
 
 class Signals(NullMetrics):
-    """Metrics that tests wait on: `seen` is what was told, in order."""
+    """Records metric calls in `seen`, so that tests can wait for them."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -46,63 +46,54 @@ class Signals(NullMetrics):
         self.told = asyncio.Event()
 
     async def until(self, condition: Callable[[], bool]) -> None:
-        """Return once the condition holds; it is asked again whenever processing tells something."""
+        """Wait until the condition holds, checking it after each metric call."""
         async with asyncio.timeout(PATIENCE_S):
             while not condition():
                 self.told.clear()
                 await self.told.wait()
 
     def of(self, name: str) -> list[tuple[Any, ...]]:
-        """What was told under this name."""
-        return [each[1:] for each in self.seen if each[0] == name]
+        """Return the arguments of each recorded call with this name."""
+        return [call[1:] for call in self.seen if call[0] == name]
 
-    def tell(self, *said: Any) -> None:
-        """Take note, and wake whoever waits."""
-        self.seen.append(said)
+    def tell(self, *call: Any) -> None:
+        """Record a call, and wake the waiting tasks."""
+        self.seen.append(call)
         self.told.set()
 
     def batch(self, partition: int, size: int, load_s: float, decide_s: float, commit_s: float) -> None:
-        """A batch was committed."""
         self.tell("batch", size)
 
     def decided(self, kind: str, outcome: str, refusal: str, event: str = "") -> None:
-        """A decision was committed."""
         del event
         self.tell("decided", kind, outcome, refusal)
 
     def owned(self, partition: int, owned: bool) -> None:
-        """A partition was taken or given up."""
         self.tell("owned", partition, owned)
 
     def fenced(self, partition: int) -> None:
-        """A newer term was met."""
         self.tell("fenced", partition)
 
     def partitions_failed(self, count: int) -> None:
-        """How many partitions need an operator."""
         self.tell("partitions_failed", count)
 
     def ticked(self, appended: int, seconds: float) -> None:
-        """A round ended."""
         self.tell("tick_seconds", seconds)
         self.tell("ticked", appended)
 
     def tick_failed(self, why: str) -> None:
-        """An error ended a round."""
         self.tell("tick_failed", why)
 
     def published(self, facts: int, seconds: float) -> None:
-        """Facts went out."""
         del seconds
         self.tell("published", facts)
 
     def erased(self) -> None:
-        """Keys were destroyed."""
         self.tell("erased")
 
 
 class ShakyLedger(MemoryLedger):
-    """A ledger whose next commits end as `script` says: an error before or after the rows are written."""
+    """A ledger whose commits raise the errors in `script`, before or after writing."""
 
     def __init__(self, clock: ManualClock) -> None:
         super().__init__(clock=clock)
@@ -112,12 +103,11 @@ class ShakyLedger(MemoryLedger):
         self.mark_errors: deque[Exception] = deque()
 
     def stands_at(self, partition: int) -> int:
-        """The offset that is decided next."""
+        """Return the offset that is decided next."""
         known = self._tables.partitions.get(partition)
         return 0 if known is None else known.head.next_offset
 
     async def commit(self, changes: Changes) -> None:
-        """Commit, unless the script has something else in store."""
         self.tries.append((changes.old_offset, changes.new_offset))
         refused = self.refuse(changes)
         if refused is not None:
@@ -132,14 +122,13 @@ class ShakyLedger(MemoryLedger):
     async def relayed(
         self, partition: int, term: Term, seq: int, times: Sequence[tuple[int, int]] = ()
     ) -> None:
-        """Record the relay's position, unless an error is in store."""
         if self.mark_errors:
             raise self.mark_errors.popleft()
         await super().relayed(partition, term, seq, times)
 
 
 class ShakyFeed(MemoryFeed):
-    """A feed that fails when told to, and remembers what went out."""
+    """A feed that raises the errors in `script`, and records the published facts."""
 
     def __init__(self) -> None:
         super().__init__()
@@ -164,7 +153,7 @@ class ShakyFeed(MemoryFeed):
 
 @dataclass
 class Bench:
-    """All that processing needs, and a partition for which commands are made up."""
+    """The dependencies of the processing service, and a partition for building test commands."""
 
     partitions: int = 1
     clock: ManualClock = field(default_factory=ManualClock)
@@ -183,7 +172,7 @@ class Bench:
         self.replies.listen(self.answers.extend)
 
     def service(self, coordinator: MemoryCoordinator | None = None, **changes: Any) -> ProcessingService:
-        """A processing service on this bench. It leaves partitions under the rules that they have."""
+        """Build a processing service that does not upgrade the partitions' rules version."""
         parts: dict[str, Any] = {
             "log": self.log,
             "ledger": self.ledger,
@@ -199,17 +188,17 @@ class Bench:
         return ProcessingService(**parts)
 
     async def processor(self, resource: str = "partition/0") -> Processor:
-        """A processor with a grant, not yet running; its relay does not run by itself."""
+        """Build a processor with a grant, not yet running; its relay does not run by itself."""
         grant = await self.coordinator.acquire(resource)
         relay = self.relay(grant)
         return Processor(0, grant, self.log, self.ledger, self.replies, relay, self.clock, self.signals)
 
     def relay(self, grant: Any) -> Relay:
-        """A relay under a grant, not yet running."""
+        """Build a relay under a grant, not yet running."""
         return Relay(0, grant, self.ledger, self.feed, self.vault, self.clock, self.signals)
 
     def ticker(self, rules_version: int = 1) -> Ticker:
-        """A ticker, not yet running, that brings partitions under these rules at most."""
+        """Build an unstarted ticker that upgrades partitions to at most `rules_version`."""
         return Ticker(
             self.log,
             self.ledger,
@@ -221,7 +210,7 @@ class Bench:
         )
 
     async def append(self, *values: Envelope | bytes, partition: int = 0) -> int:
-        """Append records; the offset of the last."""
+        """Append records, and return the last offset."""
         offset = -1
         for value in values:
             raw = value if isinstance(value, bytes) else encode_command(value)
@@ -230,7 +219,7 @@ class Bench:
         return offset
 
     async def append_asked(self, start: int = 0) -> int:
-        """Append what was asked of the partition from there on; the offset of the last."""
+        """Append the test partition's commands from index `start`, and return the last offset."""
         return await self.append(*(envelope for envelope, _ in self.partition.log[start:]))
 
     async def decided(self, upto: int, partition: int = 0) -> None:
@@ -238,7 +227,7 @@ class Bench:
         await self.signals.until(lambda: self.ledger.stands_at(partition) > upto)
 
     async def decided_at_all(self, upto: int, partition: int = 0) -> None:
-        """The same where the owner that decides may not live to tell: asks the ledger itself."""
+        """Poll the ledger until the offset is decided, for owners that may die before reporting it."""
         async with asyncio.timeout(PATIENCE_S):
             while await self.next_offset(partition) <= upto:
                 self.signals.told.clear()
@@ -247,7 +236,7 @@ class Bench:
                         await self.signals.told.wait()
 
     async def run_until_decided(self, processor: Processor, upto: int) -> None:
-        """Let a processor run until it has decided so far, and stop it."""
+        """Run a processor until offset `upto` is decided."""
         running = asyncio.create_task(processor.run())
         waiting = asyncio.create_task(self.decided(upto))
         await asyncio.wait({running, waiting}, return_when=asyncio.FIRST_COMPLETED)
@@ -257,6 +246,5 @@ class Bench:
         await asyncio.gather(waiting, return_exceptions=True)
 
     async def next_offset(self, partition: int = 0) -> int:
-        """How far the ledger has decided."""
         head = await self.ledger.head(partition)
         return 0 if head is None else head.next_offset

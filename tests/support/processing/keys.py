@@ -1,4 +1,4 @@
-"""Helpers for tests about which keys are destroyed."""
+"""Helpers for testing the destruction of encryption keys."""
 
 from tests.support.house import House, strong_key, until
 from veltrix.ops.vault_audit import VaultAudit
@@ -9,7 +9,7 @@ from veltrix.processing.key_ownership import abandoned_keys
 async def swept_keys(
     ledger: Ledger, partition: int = 0, after_offset: int = -1, before_ms: int = 2**52, limit: int = 1_000
 ) -> list[tuple[int, str]]:
-    """The abandoned keys of one page of decisions, each with its offset."""
+    """Return the abandoned keys of one page of decisions, each with its offset."""
     return [
         (decision.offset, key_id)
         for decision in await ledger.unaccepted_with_keys(partition, after_offset, before_ms, limit)

@@ -1,4 +1,4 @@
-"""Decides logs, given as lists of records, in batches."""
+"""Generates command logs, and replays them in batches into an in-memory ledger."""
 
 from __future__ import annotations
 
@@ -31,18 +31,17 @@ Rows = list[tuple[str, tuple[object, ...]]]
 
 
 def record(offset: int, value: bytes | Envelope, append_ms: int = NOW_MS, reply_to: str = "") -> LogRecord:
-    """A record as the log gives it back."""
     raw = value if isinstance(value, bytes) else encode_command(value)
     return LogRecord(offset, append_ms, raw, reply_to=reply_to)
 
 
 def records_of(values: Iterable[tuple[bytes | Envelope, int]]) -> list[LogRecord]:
-    """Values with their append times, one after the other."""
+    """Build consecutive log records from pairs of value and append time."""
     return [record(offset, value, append_ms) for offset, (value, append_ms) in enumerate(values)]
 
 
 def any_log(random: Random, length: int) -> list[LogRecord]:
-    """What is asked in one random evening, with garbage, and with records that come twice."""
+    """Generate random commands, mixed with invalid and duplicate records."""
     partition = Partition()
     values: list[tuple[bytes | Envelope, int]] = []
     asker = Asker(partition, [])
@@ -64,7 +63,7 @@ def any_log(random: Random, length: int) -> list[LogRecord]:
             values.append(partition.log[-1])
         if random.random() < 0.05:
             values.append((any_garbage(random, values), partition.now_ms))
-            partition.state.next_offset += 1  # what is no command moves nothing but the offset
+            partition.state.next_offset += 1  # an invalid record only advances the offset
         if random.random() < 0.05:
             envelope = random.choice(partition.log)[0]
             partition.judge(envelope)
@@ -73,7 +72,6 @@ def any_log(random: Random, length: int) -> list[LogRecord]:
 
 
 def any_garbage(random: Random, values: Sequence[tuple[bytes | Envelope, int]]) -> bytes:
-    """A record that is no command, of any kind."""
     value = random.choice(values)[0]
     whole = value if isinstance(value, bytes) else encode_command(value)
     return random.choice(
@@ -89,13 +87,13 @@ def any_garbage(random: Random, values: Sequence[tuple[bytes | Envelope, int]]) 
 
 
 def cut(records: Sequence[LogRecord], sizes: Iterable[int]) -> Iterator[Sequence[LogRecord]]:
-    """The records in runs of these sizes, the rest one by one."""
-    at = 0
+    """Yield batches of the given sizes, and then the remaining records one by one."""
+    start = 0
     for size in chain(sizes, repeat(1)):
-        if at >= len(records):
+        if start >= len(records):
             return
-        yield records[at : at + size]
-        at += size
+        yield records[start : start + size]
+        start += size
 
 
 class Replay:
@@ -111,7 +109,7 @@ class Replay:
         self._owned = False
 
     async def decide(self, records: Sequence[LogRecord]) -> list[Outcome]:
-        """Decide these records in as few batches as may be."""
+        """Decide the records in as few batches as possible."""
         if not self._owned:
             await self.ledger.take_over(self.state.partition, TERM, "me", self.log)
             self._owned = True
@@ -129,7 +127,7 @@ class Replay:
         return outcomes
 
     async def rows(self) -> Rows:
-        """All that the ledger holds, facts as bytes."""
+        """Return all ledger rows, with facts as bytes."""
         return [row async for row in self.ledger.rows()]
 
 
@@ -139,7 +137,7 @@ async def replayed(
     quarantined: Mapping[int, str] | None = None,
     events_cached: int = limits.EVENTS_CACHED,
 ) -> Rows:
-    """The ledger after these records, decided in batches of these sizes."""
+    """Return the ledger after these records, decided in batches of these sizes."""
     replay = Replay(quarantined)
     replay.events_cached = events_cached
     for batch in cut(records, sizes):

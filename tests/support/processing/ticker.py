@@ -1,4 +1,4 @@
-"""Steps for tests of the ticker."""
+"""Helpers for testing the ticker, the service that appends commands when deadlines pass."""
 
 from __future__ import annotations
 
@@ -13,7 +13,6 @@ async def decide(bench: Bench, upto: int) -> None:
 
 
 async def status(bench: Bench, registration: str) -> RegistrationStatus:
-    """How a registration stands in the ledger."""
-    found = await bench.ledger.registration(registration)
-    assert found is not None
-    return found.status
+    stored = await bench.ledger.registration(registration)
+    assert stored is not None
+    return stored.status

@@ -1,7 +1,7 @@
-"""The project rules as functions from source text to findings, with tests that show that they can fail.
+"""Static checks of the project's coding rules.
 
-A finding is one line of text, ``line: what is wrong``. The tables at the top are the rules; the code below
-only applies them.
+Each check takes source text and yields findings of the form ``line: what is wrong``. The constants at the top
+configure the checks.
 """
 
 import ast
@@ -253,12 +253,12 @@ def exemption_findings(source: str) -> Iterator[str]:
         return  # finding comments takes longer than parsing
     explained: dict[int, str] = {}  # line -> which exemption
     for token in tokenize.generate_tokens(io.StringIO(source).readline):
-        found = EXEMPTION.search(token.string) if token.type == tokenize.COMMENT else None
-        if found is None:
+        match = EXEMPTION.search(token.string) if token.type == tokenize.COMMENT else None
+        if match is None:
             continue
         line = token.start[0]
-        if re.search(r"[A-Za-z]{3}", EXEMPTION.sub("", token.string)) or explained.get(line - 1) == found[0]:
-            explained[line] = found[0]
+        if re.search(r"[A-Za-z]{3}", EXEMPTION.sub("", token.string)) or explained.get(line - 1) == match[0]:
+            explained[line] = match[0]
         else:
             yield f"{line}: the exemption does not say why"
 

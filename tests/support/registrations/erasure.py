@@ -1,4 +1,4 @@
-"""Erases a person, and checks what can still be read."""
+"""Helpers that erase a person and check which personal data can still be decrypted."""
 
 from __future__ import annotations
 
@@ -10,21 +10,21 @@ from veltrix.schemas.personal_data import decrypt_payloads
 
 
 async def readable(house: House, event: str) -> str:
-    """All personal data in the log that any key still opens, as text."""
+    """Return all personal data in the log that can still be decrypted, as text."""
     commands = [decode_command(record.value) for record in await house.log.read(0, 0, 10_000, 0)]
-    boxes = [each.box for each in commands]
-    for each in commands:
-        boxes += [guest.box for guest in getattr(each.body, "guests", None) or () if guest is not None]
+    payloads = [item.box for item in commands]
+    for item in commands:
+        payloads += [guest.box for guest in getattr(item.body, "guests", None) or () if guest is not None]
     return "\n".join(
-        str(each) for each in await decrypt_payloads(house.vault, event, boxes) if each is not None
+        str(item) for item in await decrypt_payloads(house.vault, event, payloads) if item is not None
     )
 
 
 async def erase(house: House, event: str, email: str) -> None:
-    """Have somebody erased, and wait until the keys are destroyed."""
-    answer = await house.organizer.post(f"/v1/events/{event}/erasures", json={"email": email})
-    assert answer.status_code == 200, answer.text
-    offset = answer.json()["decision"]["offset"]
+    """Erase a person, and wait until their keys are destroyed."""
+    response = await house.organizer.post(f"/v1/events/{event}/erasures", json={"email": email})
+    assert response.status_code == 200, response.text
+    offset = response.json()["decision"]["offset"]
     head = None
     async with asyncio.timeout(30):
         while head is None or not await relayed(house, offset):
@@ -33,7 +33,7 @@ async def erase(house: House, event: str, email: str) -> None:
 
 
 async def relayed(house: House, offset: int) -> bool:
-    """Whether the keys that an erasure asks for are gone."""
-    for erased, event, who in await house.ledger.erasures(0, offset - 1, 1):
-        return not await house.vault.keys(await house.ledger.keys_of(event, who, erased))
+    """Return whether the erasure at this offset has destroyed its keys."""
+    for erasure_offset, event, person in await house.ledger.erasures(0, offset - 1, 1):
+        return not await house.vault.keys(await house.ledger.keys_of(event, person, erasure_offset))
     return False

@@ -1,4 +1,4 @@
-"""An event with answers to report on."""
+"""A sample event with form questions and a dinner add-on, for testing reports."""
 
 from tests.support.house import person
 
@@ -44,7 +44,7 @@ EVENT = {
 
 
 def eater(name, diet, *, dinner=False, allergies=None, **answers):
-    """A registration for one ticket, with what this person eats."""
-    eats = {"diet": diet} | ({"allergies": allergies} if allergies else {})
-    seat = {"category": "std", "answers": eats} | ({"addons": ["dinner"]} if dinner else {})
+    """Build the request body for one ticket with dietary answers."""
+    ticket_answers = {"diet": diet} | ({"allergies": allergies} if allergies else {})
+    seat = {"category": "std", "answers": ticket_answers} | ({"addons": ["dinner"]} if dinner else {})
     return person(name) | {"seats": [seat], "answers": answers}

@@ -1,4 +1,4 @@
-"""Lets the retention period of an event's answers pass."""
+"""Helpers that advance the clock past the retention period of an event's form answers."""
 
 import asyncio
 from datetime import timedelta
@@ -9,7 +9,7 @@ from tests.support.processing.keys import wait_for_relay
 
 
 async def after(house, days):
-    """Let it be so many days after the end of the house's event."""
+    """Set the clock to `days` after the end of the default test event."""
     event_ends_ms = 1_935_417_600_000  # 1 May 2031, 18:00 in Berlin
     wall_clock.advance(
         event_ends_ms + timedelta(days=days) // timedelta(milliseconds=1) - house.clock.now_ms()
@@ -17,17 +17,17 @@ async def after(house, days):
 
 
 async def finished(house, event):
-    """Wait until the job has ended."""
+    """Wait until the event has jobs and all have ended, and return them."""
     jobs = []
     async with asyncio.timeout(30):
-        while not jobs or not all(each["ended_at"] for each in jobs):
+        while not jobs or not all(job["ended_at"] for job in jobs):
             await asyncio.sleep(POLL_S)
             jobs = (await house.organizer.get("/v1/jobs", params={"event": event})).json()["items"]
     return jobs
 
 
 async def delete_answers(house, event):
-    """For an event that keeps answers for a day. Waits until the old keys are destroyed."""
+    """Trigger deletion for an event with one day of retention, and wait until the old keys are destroyed."""
     await after(house, 2)
     await house.service.features.answer_deletion.start_due_jobs()
     assert {job["status"] for job in await finished(house, event)} == {"done"}

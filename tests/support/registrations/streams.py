@@ -1,4 +1,4 @@
-"""A client of server-sent events."""
+"""A test client for server-sent events."""
 
 from __future__ import annotations
 
@@ -10,7 +10,10 @@ from tests.support.house import House
 
 
 class Listener:
-    """A client of a stream, spoken to without a server in between."""
+    """Reads an event stream directly from the ASGI application.
+
+    Clear `reading` to simulate a stalled client.
+    """
 
     def __init__(self, house: House, path: str, last_id: str = "", method: str = "GET") -> None:
         headers = [(b"last-event-id", last_id.encode())] if last_id else []
@@ -41,23 +44,22 @@ class Listener:
         self.news.set()
 
     def leave(self):
-        """Go away without a word, as clients do."""
         self._left.set()
 
     @property
     def events(self):
-        """The events so far: (name, id, data)."""
-        found = []
+        """The received events as (name, id, data)."""
+        parsed = []
         for block in self.text.split("\n\n"):
             fields = dict(
                 line.split(": ", 1) for line in block.split("\n") if not line.startswith(":") and line
             )
             if "data" in fields:
-                found.append((fields.get("event"), fields.get("id"), json.loads(fields["data"])))
-        return found
+                parsed.append((fields.get("event"), fields.get("id"), json.loads(fields["data"])))
+        return parsed
 
     async def until(self, condition):
-        """Wait for news until the condition holds."""
+        """Wait until the condition holds, checking it whenever data arrives."""
         async with asyncio.timeout(30):
             while not condition():
                 self.news.clear()

@@ -1,4 +1,4 @@
-"""What a file says, as JSON that does not depend on compression, layout or the time of writing."""
+"""Extracts a file's content as JSON, independent of compression, layout and creation time."""
 
 from __future__ import annotations
 
@@ -17,7 +17,7 @@ from python_calamine import CalamineWorkbook
 
 
 def content_of(file: bytes) -> Any:
-    """The text of a PDF or QR code, cells of a table, values of XML, files of an archive, or a hash."""
+    """Extract the content of a PDF, archive, workbook, QR code, XML or CSV file. An SVG is hashed."""
     if file.startswith(b"%PDF"):
         return _pdf(file)
     if file.startswith(b"PK"):
@@ -33,7 +33,7 @@ def content_of(file: bytes) -> Any:
 
 
 def _rows(text: str) -> list[dict[str, Any]]:
-    """The rows of CSV with commas or semicolons, by heading."""
+    """Parse comma- or semicolon-separated text into dicts."""
     text = text.lstrip("\ufeff")
     delimiter = max(",;", key=text.partition("\n")[0].count)
     return list(csv.DictReader(io.StringIO(text, newline=""), delimiter=delimiter, restkey="more"))
@@ -55,7 +55,7 @@ def _archive(file: bytes) -> dict[str, Any]:
 
 
 def _sheet(rows: list[list[Any]]) -> list[dict[str, str]]:
-    """Cells by the text at the top of their column, so that a new column does not move the others."""
+    """Key each row's cells by column heading, so that a new column does not shift the others."""
     if not rows:
         return []
     top = [str(cell) for cell in rows[0]]
@@ -64,7 +64,7 @@ def _sheet(rows: list[list[Any]]) -> list[dict[str, str]]:
 
 
 def _element(element: ET.Element) -> Any:
-    """Text, or attributes and children by name."""
+    """Convert an XML element to its text, or to a dict of attributes and children."""
     if not len(element) and not element.attrib:
         return element.text or ""
     content: dict[str, Any] = {f"@{name}": value for name, value in element.attrib.items()}

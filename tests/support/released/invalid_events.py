@@ -1,4 +1,7 @@
-"""Events that break one rule of validation each, because a decision names only the first fault."""
+"""Invalid events for the recordings of released rules.
+
+Each breaks one validation rule, because a decision reports only the first error.
+"""
 
 from __future__ import annotations
 
@@ -57,7 +60,7 @@ def refuse_creations(partition: Partition, specs: list[EventSpec]) -> None:
 
 
 def invalid_changes(partition: Partition) -> None:
-    """Of a published event. A draft may even lose a pool."""
+    """Submit invalid changes to a published event, then remove a pool from a draft, which is allowed."""
     spec = event_spec(pools=POOLS, form=Form(2), **_second_category())
     event = partition.create(spec)
     for changes in (

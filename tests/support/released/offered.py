@@ -1,7 +1,6 @@
-"""What Veltrix offers to those who use it, as lines of text: one for each thing that somebody may rely on.
+"""Lists Veltrix's public interface, one line per item, so that tests can detect removals between releases.
 
-A line begins with what it is: an operation of the API, a parameter, a field, a command … `python -m
-tests.support.released.offered` prints them all.
+Each line starts with the item's kind, such as operation or command. Run this module to print the list.
 """
 
 from __future__ import annotations
@@ -34,22 +33,22 @@ NEWEST_BY_DEFAULT = "processing.rules_version"
 
 
 def offered() -> list[str]:
-    """Everything, in order and once."""
-    description, shown = asyncio.run(_served())
-    found = {
+    """Return all lines, sorted and without duplicates."""
+    description, page_lines = asyncio.run(_served())
+    lines = {
         *_api(description),
-        *shown,
+        *page_lines,
         *_webhooks(yaml.safe_load((pages.DOCS / "api/asyncapi.yaml").read_text(encoding="utf-8"))),
         *_commands("veltrix", get_command(app)),
         *_settings(),
         *_metrics(),
         *_mails(),
     }
-    return sorted(found)
+    return sorted(lines)
 
 
 async def _served() -> tuple[Any, list[str]]:
-    """The API's description, and the pages that people may have links to."""
+    """Return the OpenAPI description, and a line for each page that users may link to."""
     provider = OpenIdProvider("http://127.0.0.1:9", "veltrix", "secret", "Example", SystemClock())
     async with a_console(provider=provider) as (house, _, _browser):
         description = (await house.public.get("/openapi.json")).json()
@@ -61,7 +60,7 @@ async def _served() -> tuple[Any, list[str]]:
 
 
 def fields(schema: Schema, schemas: Schema, at: str = "", within: tuple[str, ...] = ()) -> Iterator[str]:
-    """The fields of a value, as `rows[].name`, and the values of enumerations, as `rows[].kind = "x"`."""
+    """Yield a schema's field paths (`rows[].name`) and enum values (`rows[].kind = "x"`)."""
     if "$ref" in schema:
         name = schema["$ref"].rpartition("/")[2]
         if name not in within:
@@ -69,12 +68,12 @@ def fields(schema: Schema, schemas: Schema, at: str = "", within: tuple[str, ...
         return
     values = [*schema.get("enum", ()), *([schema["const"]] if "const" in schema else ())]
     yield from (f"{at} = {json.dumps(value)}" for value in values)
-    for choice in (each for kind in ("anyOf", "oneOf", "allOf") for each in schema.get(kind, ())):
+    for choice in (option for kind in ("anyOf", "oneOf", "allOf") for option in schema.get(kind, ())):
         yield from fields(choice, schemas, at, within)
     for name, inner in schema.get("properties", {}).items():
-        below = f"{at}.{name}".lstrip(".")
-        yield below
-        yield from fields(inner, schemas, below, within)
+        path = f"{at}.{name}".lstrip(".")
+        yield path
+        yield from fields(inner, schemas, path, within)
     if "items" in schema:
         yield from fields(schema["items"], schemas, f"{at}[]", within)
     if isinstance(schema.get("additionalProperties"), dict):
@@ -94,7 +93,7 @@ def _api(description: Schema) -> Iterator[str]:
                     yield f"parameter {name} {parameter['in']} {value}"
             for media_type, content in operation.get("requestBody", {}).get("content", {}).items():
                 yield f"request {name} {media_type}"
-                yield from (f"request {name} {each}" for each in fields(content.get("schema", {}), schemas))
+                yield from (f"request {name} {field}" for field in fields(content.get("schema", {}), schemas))
             for status, response in operation["responses"].items():
                 yield from _response(f"{name} {status}", response, schemas)
 
@@ -102,11 +101,13 @@ def _api(description: Schema) -> Iterator[str]:
 def _response(name: str, response: Schema, schemas: Schema) -> Iterator[str]:
     for media_type, content in response.get("content", {}).items():
         if media_type == "application/problem+json":
-            yield from (f"problem {each['value']['type']}" for each in content.get("examples", {}).values())
-            yield from (f"problem field {each}" for each in fields(content.get("schema", {}), schemas))
+            yield from (
+                f"problem {example['value']['type']}" for example in content.get("examples", {}).values()
+            )
+            yield from (f"problem field {field}" for field in fields(content.get("schema", {}), schemas))
         else:
             yield f"response {name} {media_type}"
-            yield from (f"response {name} {each}" for each in fields(content.get("schema", {}), schemas))
+            yield from (f"response {name} {field}" for field in fields(content.get("schema", {}), schemas))
 
 
 def _webhooks(description: Schema) -> Iterator[str]:
@@ -115,21 +116,21 @@ def _webhooks(description: Schema) -> Iterator[str]:
         yield f"webhook {name}"
         for part in ("payload", "headers"):
             shape = message[part]
-            yield from (f"webhook {part} {each}" for each in fields(shape, parts["schemas"]))
+            yield from (f"webhook {part} {field}" for field in fields(shape, parts["schemas"]))
 
 
 def _commands(name: str, command: Any) -> Iterator[str]:
     yield f"command {name}"
     for parameter in command.params:
         names = [*parameter.opts, *parameter.secondary_opts]
-        yield from (f"command {name} {each}" for each in names)
+        yield from (f"command {name} {option}" for option in names)
         annotation = parameter.type_descriptor.annotation
         if isinstance(annotation, type) and issubclass(annotation, Enum):
-            yield from (f"command {name} {names[0]} = {each.value}" for each in annotation)
+            yield from (f"command {name} {names[0]} = {choice.value}" for choice in annotation)
         if parameter.envvar:
             yield f"variable {parameter.envvar}"
-    for below, inner in getattr(command, "commands", {}).items():
-        yield from _commands(f"{name} {below}", inner)
+    for subname, subcommand in getattr(command, "commands", {}).items():
+        yield from _commands(f"{name} {subname}", subcommand)
 
 
 def _settings() -> Iterator[str]:

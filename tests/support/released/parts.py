@@ -1,4 +1,4 @@
-"""Recordings that exceed the size of a committed file continue in `NAME.part2` and so on."""
+"""Splits recordings that exceed the repository's file size limit into `NAME`, `NAME.part2` and so on."""
 
 from __future__ import annotations
 

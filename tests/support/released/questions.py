@@ -1,4 +1,6 @@
-"""The requests that a recording makes: every GET operation of the OpenAPI description, for all it fits."""
+"""Generates the GET requests whose responses are recorded for a release: every OpenAPI operation with
+every matching set of example parameters.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +14,7 @@ from tests.support.filling.platform import Example, Platform, Question
 
 Json = dict[str, Any]
 REPRESENTATIONS = ("format", "by")
-"""Optional parameters that choose the form of an answer. Every value is requested."""
+"""Optional parameters that select the response format. Every value is requested."""
 TEXT_FORMATS = ("json", "ndjson", "csv")
 TEXT_TYPES = {"application/json", "application/x-ndjson", "text/csv", "text/plain", "text/event-stream"}
 EVENTS_WITH_DOCUMENTS = ("devdays", "concert")
@@ -27,28 +29,32 @@ LISTS = {
 }
 """Path parameters, and the lists of an organizer that have their values."""
 EVENT_LISTS = {"message": "messages", "file": "refund-files"}
-"""The same below an event."""
+"""Path parameters, and the lists of an event that provide their values."""
 
 
 def get_operations(description: Json) -> dict[str, Json]:
-    """The GET operations of an OpenAPI description, by path."""
+    """Return the GET operations of an OpenAPI description, by path."""
     return {path: methods["get"] for path, methods in description["paths"].items() if "get" in methods}
 
 
-def unanswered(paths: Iterable[str], answers: Mapping[tuple[str, str], Any]) -> list[str]:
-    """The paths of operations, such as `/v1/events/{event}`, that have no successful answer."""
-    answered = {path.partition("?")[0] for (_, path), answer in answers.items() if not is_refusal(answer)}
+def unanswered(paths: Iterable[str], responses: Mapping[tuple[str, str], Any]) -> list[str]:
+    """Return the operation paths, such as `/v1/events/{event}`, that have no successful response."""
+    answered = {
+        path.partition("?")[0] for (_, path), response in responses.items() if not is_refusal(response)
+    }
     patterns = {path: re.compile(re.sub(r"\{\w+\}", "[^/]+", path)) for path in paths}
     return [path for path, pattern in patterns.items() if not any(map(pattern.fullmatch, answered))]
 
 
-def is_refusal(answer: Any) -> bool:
-    """Whether a recorded answer is only the status code of an unsuccessful response."""
-    return isinstance(answer, dict) and answer.keys() == {"status"} and isinstance(answer["status"], int)
+def is_refusal(response: Any) -> bool:
+    """Return whether a recorded response consists of only an error status."""
+    return (
+        isinstance(response, dict) and response.keys() == {"status"} and isinstance(response["status"], int)
+    )
 
 
 def questions_for(operations: Mapping[str, Json], examples: Iterable[Example]) -> Iterator[Question]:
-    """Each operation with each example that has exactly its required parameters."""
+    """Yield requests for each operation and each example that has exactly its required parameters."""
     for example, (path, operation) in product(examples, operations.items()):
         parameters = [item for item in operation.get("parameters", []) if item["in"] in ("path", "query")]
         required = {item["name"] for item in parameters if item.get("required")}
@@ -89,7 +95,7 @@ def _first_parts(event: Json) -> Iterator[dict[str, str]]:
 
 
 async def listed_examples(platform: Platform, organizer: str) -> AsyncIterator[Example]:
-    """Everything of an organizer that the API lists."""
+    """Yield example parameters for every object that the API lists for an organizer."""
 
     async def items(path: str) -> list[Json]:
         return (await platform.api(organizer, "GET", path))["items"]

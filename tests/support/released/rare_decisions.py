@@ -1,4 +1,7 @@
-"""Logs for the branches of the rules that neither tests of the domain nor random commands reach."""
+"""Command sequences for branches of the domain rules that neither tests nor random commands reach.
+
+Their decisions are recorded at a release and replayed by later versions, so they need no assertions.
+"""
 
 from __future__ import annotations
 
@@ -292,7 +295,7 @@ def rare_draws(partition: Partition) -> None:
 
 
 def full_accounts(partition: Partition) -> None:
-    """Exceeds the numbers of transfers, refunds, and payments that are forwarded to a new holder."""
+    """Exceed the limits on transfers, refunds, and payments forwarded to a new holder."""
     sale = Sale(partition)
     order = sale.paid_order()
     for _ in range(limits.FORMER_HOLDERS_MAX + 1):

@@ -1,4 +1,7 @@
-"""Rare decisions of rules 12 about forms, discounts, chargebacks and other money."""
+"""Command sequences for rare cases of forms, discounts and chargebacks under rules version 12.
+
+Their decisions are recorded at a release and replayed by later versions.
+"""
 
 from __future__ import annotations
 
@@ -33,13 +36,15 @@ def invalid_options(partition: Partition) -> None:
         (QuantityDiscount(2, 0),),
         (QuantityDiscount(2, 10, categories=("unknown",)),),
     )
-    specs = [event_spec(form=Form(questions=(parent, Question("more", TITLE, **more)))) for more in options]
+    specs = [
+        event_spec(form=Form(questions=(parent, Question("more", TITLE, **fields)))) for fields in options
+    ]
     specs += [event_spec(quantity_discounts=steps) for steps in discounts]
     refuse_creations(partition, [*specs, event_spec(transfer_grace_days=-1)])
 
 
 def reversed_chargebacks(partition: Partition) -> None:
-    """Of a cancellation fee, a downgrade fee, and the price of a course that was cancelled midway."""
+    """Reverse chargebacks of a cancellation fee, a downgrade fee, and a course that was cancelled midway."""
     sale = Sale(partition, days=DAYS, ends_local=DAYS[-1].ends_local, refund_steps=(RefundStep(24, 50),))
     cancelled, downgraded, _ = orders = [sale.order("vip") for _ in range(3)]
     for order in orders:
@@ -60,7 +65,7 @@ def reversed_chargebacks(partition: Partition) -> None:
 
 
 def lost_discounts(partition: Partition) -> None:
-    """A free second ticket remains, of a buyer and of a later holder. Then the event is partly refunded."""
+    """Return the paid ticket of a two-for-one order, as buyer and as later holder. Then refund in part."""
     sale = Sale(partition, quantity_discounts=(QuantityDiscount(2, 100),))
     orders = sale.paid_order("vip", "std"), sale.transfer(sale.paid_order("vip", "std"))
     for order in orders:
@@ -70,7 +75,7 @@ def lost_discounts(partition: Partition) -> None:
 
 
 def late_orders(partition: Partition) -> None:
-    """A transfer for a pass after its sale began, and a prorated ticket whose days are over."""
+    """Order a pass by bank transfer after its event began, and a prorated ticket whose days are over."""
     course = {"days": DAYS, "ends_local": DAYS[-1].ends_local, "prorated": True}
     past = Sale(partition, categories=(replace(STD, valid_days=("day-1",)),), **course)
     fields = {"ends_local": "2027-12-01T18:00", "transfers_in_time": True}

@@ -1,4 +1,7 @@
-"""Rare decisions of rules 12 about seating plans, time slots and day tickets."""
+"""Command sequences for rare cases of seating plans, time slots and day tickets under rules version 12.
+
+Their decisions are recorded at a release and replayed by later versions.
+"""
 
 from __future__ import annotations
 
@@ -28,7 +31,7 @@ C: 1c 2w 3W 4c 5, 6a 7x 8w
 = Balcony
 2-1, 4: 7-1/2 [box] 2-4/2
 """
-"""Uses the whole grammar."""
+"""A seating plan that uses every feature of the plan syntax."""
 
 
 def _item(key: str = "entry", time: str = "10:00", **fields: Any) -> ProgrammeItem:
@@ -59,7 +62,7 @@ def invalid_plans(partition: Partition) -> None:
 
 
 def full_house(partition: Partition) -> None:
-    """The costs of seats are numbers, which no branch shows. So parties fill the hall in several ways."""
+    """Fill the hall in several ways, because branch coverage does not capture how seats are scored."""
     spots = [*parse_hall(HALL).spots, "unknown"]
     for seed in range(4):
         random, sale = Random(seed), _theatre(partition)

@@ -33,7 +33,10 @@ ABSENT: Final = "(absent)"
 
 
 class Result(msgspec.Struct):
-    """What the decider made of one record. `facts` are wire bytes; `continues`: more promotions are due."""
+    """The outcome of one record.
+
+    `facts` are wire bytes, and `continues` is true if more promotions are due.
+    """
 
     decision: dict[str, Any]
     facts: list[msgspec.Raw]

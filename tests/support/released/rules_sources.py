@@ -1,4 +1,6 @@
-"""Generators of the logs from which the recordings of rules versions are chosen."""
+"""Generates candidate command logs, from which `write_rules.py` selects the regression recording of each
+rules version.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a release stored, and how what it answered differs from the answers of today."""
+"""Loads the data and responses recorded for a release, and compares them with the current responses."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ DATABASES = {"platform": "database", "vault": "vault_database"}
 
 
 class Asked(NamedTuple):
-    """What somebody may read, by path. `who` is the name of a user, or empty for the public."""
+    """Identifies a GET request. `who` is a user's name, or empty for an anonymous request."""
 
     who: str
     path: str
@@ -42,7 +42,7 @@ Answers = dict[Asked, Any]
 
 @dataclass(frozen=True)
 class Release:
-    """The folder of a release."""
+    """The recording of one release. A `deployment` argument is "embedded" or "cluster"."""
 
     folder: Path
 
@@ -55,33 +55,35 @@ class Release:
                     file.write_bytes(archive.extractfile(member).read())
                     file.chmod(0o600)
 
-    def answers(self, of: str) -> Answers:
-        """What the release answered on "embedded" or "cluster"."""
-        return {Asked(line["who"], line["path"]): line["answer"] for line in self._lines(f"{of}-answers")}
+    def answers(self, deployment: str) -> Answers:
+        """Return the recorded responses."""
+        return {
+            Asked(line["who"], line["path"]): line["answer"] for line in self._lines(f"{deployment}-answers")
+        }
 
-    def users(self, of: str) -> dict[str, dict[str, str]]:
-        """The headers with which users of "embedded" or "cluster" are known, by their names."""
-        users: dict[str, dict[str, str]] = self._about(of)["users"]
+    def users(self, deployment: str) -> dict[str, dict[str, str]]:
+        """Return each user's authentication headers by name."""
+        users: dict[str, dict[str, str]] = self._about(deployment)["users"]
         return users
 
-    def time_ms(self, of: str) -> int:
-        """When the release gave its answers."""
-        return int(self._about(of)["time_ms"])
+    def time_ms(self, deployment: str) -> int:
+        """Return the time at which the responses were recorded."""
+        return int(self._about(deployment)["time_ms"])
 
-    def beacon_key(self, of: str) -> str | None:
-        """The key of the local beacon; None for releases that were recorded without one."""
-        return self._about(of).get("beacon_key")
+    def beacon_key(self, deployment: str) -> str | None:
+        """Return the key of the local beacon; None for releases that were recorded without one."""
+        return self._about(deployment).get("beacon_key")
 
-    def provider_state(self, of: str) -> dict[str, Any] | None:
-        """What the payment provider knew; None for releases that were recorded without one."""
-        file = self.folder / f"{of}-provider.json.xz"
+    def provider_state(self, deployment: str) -> dict[str, Any] | None:
+        """Return the payment provider's state, or None if the recording has none."""
+        file = self.folder / f"{deployment}-provider.json.xz"
         return json.loads(lzma.decompress(file.read_bytes())) if file.exists() else None
 
-    def _about(self, of: str) -> Any:
-        return json.loads((self.folder / f"{of}.json").read_text("utf-8"))
+    def _about(self, deployment: str) -> Any:
+        return json.loads((self.folder / f"{deployment}.json").read_text("utf-8"))
 
     def commands(self) -> dict[int, list[LogRecord]]:
-        """The log of the cluster, by partition."""
+        """Return the log of the cluster, by partition."""
         log: dict[int, list[LogRecord]] = {}
         for line in self._lines("cluster-commands"):
             record = LogRecord(
@@ -91,7 +93,7 @@ class Release:
         return log
 
     def sql(self, database: str) -> str:
-        """The statements that restore a database of the cluster: "platform" or "vault"."""
+        """Return the statements that restore a database of the cluster: "platform" or "vault"."""
         return lzma.decompress(self._read(f"{database}.sql.xz")).decode()
 
     def _read(self, name: str) -> bytes:
@@ -106,40 +108,43 @@ RELEASES = sorted(
     (Release(path.parent) for path in RELEASED.glob("*/embedded.tar.xz")),
     key=lambda release: release.time_ms("embedded"),
 )
-"""The oldest first."""
+"""All recorded releases, oldest first."""
 INCIDENTS = [Release(folder) for folder in sorted(RELEASED.glob("*/incident"))]
 """What releases stored after a restore, and during outages of the payment provider and the mail server."""
 PREVIOUS_RELEASE = next(release for release in reversed(RELEASES) if release.folder.name != __version__)
-"""The one from which operators update to this version."""
+"""The release from which operators upgrade to this version."""
 
 
 async def answers_to(
     connect: Connect, users: Mapping[str, Mapping[str, str]], questions: Iterable[Question]
 ) -> Answers:
-    """What these questions get for an answer now."""
+    """Send the requests, and return the current responses."""
     clients = {"": connect()} | {name: connect(**headers) for name, headers in users.items()}
-    return {Asked(each.who, each.path): await _answer(clients[each.who], each) for each in questions}
+    return {
+        Asked(request.who, request.path): await _answer(clients[request.who], request)
+        for request in questions
+    }
 
 
 async def _answer(client: httpx.AsyncClient, question: Question) -> Any:
-    """JSON, the first event of a stream, the content of a file, or those of the texts that are on a page."""
-    async with asyncio.timeout(ANSWER_TIMEOUT_S), client.stream("GET", question.path) as answer:
-        if not answer.is_success:
-            return {"status": answer.status_code}
-        media_type = answer.headers.get("content-type", "").partition(";")[0]
+    """Return a response as JSON, a stream's first event, a file's content, or a page's expected texts."""
+    async with asyncio.timeout(ANSWER_TIMEOUT_S), client.stream("GET", question.path) as response:
+        if not response.is_success:
+            return {"status": response.status_code}
+        media_type = response.headers.get("content-type", "").partition(";")[0]
         if media_type == "text/event-stream":
-            return await _first_event(answer)
-        await answer.aread()
+            return await _first_event(response)
+        await response.aread()
     match media_type:
-        case "application/json" if question.path == "/v1/tasks" and not answer.json()["complete"]:
+        case "application/json" if question.path == "/v1/tasks" and not response.json()["complete"]:
             return await _answer(client, question)  # a release with other kinds of tasks counts them anew
         case "application/json":
-            return answer.json()
+            return response.json()
         case "application/x-ndjson":
-            return [json.loads(line) for line in answer.text.splitlines()]
+            return [json.loads(line) for line in response.text.splitlines()]
         case "text/html":
-            return [text for text in question.has if text in answer.text]
-    return content_of(answer.content)
+            return [text for text in question.has if text in response.text]
+    return content_of(response.content)
 
 
 async def _first_event(stream: httpx.Response) -> dict[str, Any]:
@@ -155,13 +160,13 @@ async def _first_event(stream: httpx.Response) -> dict[str, Any]:
 
 @dataclass(frozen=True)
 class Difference:
-    """A value that is another today. Fields that are new are no difference."""
+    """A value that has changed since the release. New fields do not count."""
 
     path: str
     field: str
-    """As `items[].seats[].status`; empty for the whole answer."""
+    """A path such as `items[].seats[].status`, or empty for the whole response."""
     about: str
-    """The ids of the things that contain it."""
+    """The ids of the list items that contain the value."""
     before: Any
     today: Any
 
@@ -171,36 +176,38 @@ class Difference:
 
 
 OPAQUE = ("after", "as_of", "exported_at", "next_cursor", "seen_at")
-"""Fields that only say how far something was read, or when."""
+"""Cursors and read timestamps, which are not compared."""
 OF_THE_PROCESS = ("/readyz", "problems")
 """A path and its field that depend on the engines' clocks, and on which checks have run so far."""
 
 
 def differences(before: Answers, today: Answers) -> Iterator[Difference]:
-    """Every value that is not the same now."""
-    for asked, was in before.items():
-        yield from _changes(asked.path, "", (), was, today.get(asked))
+    """Yield every recorded value that has changed."""
+    for request, recorded in before.items():
+        yield from _changes(request.path, "", (), recorded, today.get(request))
 
 
-def _changes(path: str, field: str, about: tuple[str, ...], was: Any, now: Any) -> Iterator[Difference]:
-    if isinstance(was, dict) and isinstance(now, dict):
-        for name, value in was.items():
+def _changes(
+    path: str, field: str, about: tuple[str, ...], recorded: Any, current: Any
+) -> Iterator[Difference]:
+    if isinstance(recorded, dict) and isinstance(current, dict):
+        for name, value in recorded.items():
             if name in OPAQUE or (path, name) == OF_THE_PROCESS:
                 continue
-            yield from _changes(path, f"{field}.{name}".lstrip("."), about, value, now.get(name))
-    elif isinstance(was, list) and isinstance(now, list):
-        fields = {name for item in was if isinstance(item, dict) for name in item}
-        old, new = _named(was, fields), _named(now, fields)
+            yield from _changes(path, f"{field}.{name}".lstrip("."), about, value, current.get(name))
+    elif isinstance(recorded, list) and isinstance(current, list):
+        fields = {name for item in recorded if isinstance(item, dict) for name in item}
+        old, new = _named(recorded, fields), _named(current, fields)
         for name in old | new:
             yield from _changes(path, f"{field}[]", (*about, name), old.get(name), new.get(name))
-    elif was != now:
-        yield Difference(path, field, " ".join(about), was, now)
+    elif recorded != current:
+        yield Difference(path, field, " ".join(about), recorded, current)
 
 
 def _named(items: Sequence[Any], fields: set[str]) -> dict[str, Any]:
-    """The items by what they are known by, or else by their place. Only the release's `fields` count."""
+    """Key items by identifying fields, or else by index. Only the release's `fields` are used."""
     named, repeats = dict[str, Any](), Counter[str]()
-    for place, item in enumerate(items):
+    for index, item in enumerate(items):
         known = {name: item[name] for name in fields & item.keys()} if isinstance(item, dict) else {}
         parts = [known[name] for name in ("id", "registration", "number") if known.get(name)]
         if "id" not in known and known.keys() >= {"registration", "source", "time"}:  # a payment
@@ -209,7 +216,7 @@ def _named(items: Sequence[Any], fields: set[str]) -> dict[str, Any]:
             known[name] for name in ("time", "kind", "notice", "seat", "name") if known.get(name)
         ]
         parts = parts or ([item] if isinstance(item, str) else [])
-        name = "/".join(map(str, parts)) or str(place)
+        name = "/".join(map(str, parts)) or str(index)
         repeats[name] += 1
         named[name if name not in named else f"{name} {repeats[name]}"] = item
     return named
@@ -217,10 +224,10 @@ def _named(items: Sequence[Any], fields: set[str]) -> dict[str, Any]:
 
 @dataclass(frozen=True)
 class Corrected:
-    """A wrong result that was corrected since a release, and which differences that explains.
+    """A fix since a release, with the differences that it is expected to cause.
 
-    `path` and `field` are regular expressions of the whole path and field of a `Difference`. `before` and
-    `today` are values, or functions that know them; left out, they match everything.
+    `path` and `field` are regular expressions that must match in full. `before` and `today` are values or
+    predicates. Omitted attributes match everything.
     """
 
     why: str
@@ -229,13 +236,12 @@ class Corrected:
     before: Any = ...
     today: Any = ...
 
-    def explains(self, found: Difference) -> bool:
-        """Whether this difference is one of them."""
+    def explains(self, difference: Difference) -> bool:
         return (
-            re.fullmatch(self.path, found.path) is not None
-            and re.fullmatch(self.field, found.field) is not None
-            and _fits(self.before, found.before)
-            and _fits(self.today, found.today)
+            re.fullmatch(self.path, difference.path) is not None
+            and re.fullmatch(self.field, difference.field) is not None
+            and _fits(self.before, difference.before)
+            and _fits(self.today, difference.today)
         )
 
 
@@ -366,10 +372,10 @@ CORRECTED = [
 
 
 def unexplained(before: Answers, today: Answers, expected: Sequence[Corrected] = ()) -> str:
-    """The differences that neither a correction nor `expected` explains, one a line."""
-    found = [
-        str(each)
-        for each in differences(before, today)
-        if not any(correction.explains(each) for correction in (*CORRECTED, *expected))
+    """Return the differences that neither `CORRECTED` nor `expected` explains, one per line."""
+    lines = [
+        str(difference)
+        for difference in differences(before, today)
+        if not any(correction.explains(difference) for correction in (*CORRECTED, *expected))
     ]
-    return "\n".join(found)
+    return "\n".join(lines)

@@ -1,8 +1,7 @@
-"""Writes the folder of a release: what it offers first, and data that it stored, for later versions to open.
+"""Records a release for compatibility tests: its new public interface, stored data and API responses.
 
-`make released NAME=0.7.0` runs this on the commit of the release; commit the folder that it makes below
-tests/released. The data are made by using the platform (`filling`): an embedded one, and a cluster on
-engines of its own.
+Run `make released NAME=0.7.0` on the release commit, and commit the new folder in tests/released. The data
+comes from running `tests.support.filling` on an embedded platform and on a cluster.
 """
 
 from __future__ import annotations
@@ -72,22 +71,22 @@ SERVICES = (Kind.PROCESSING, Kind.TICKER, Kind.NOTIFICATION, Kind.REGISTRATION)
 
 
 def write_lines(path: Path, lines: Iterable[Any]) -> None:
-    """Compressed JSON, a value a line."""
+    """Write xz-compressed JSON Lines."""
     text = "".join(json.dumps(line, ensure_ascii=False) + "\n" for line in lines)
     path.write_bytes(lzma.compress(text.encode(), preset=9))
 
 
-async def use(platform: Platform, others: Outside, provider: Provider, clock: MovedClock) -> list[str]:
-    """Fill a platform whose clock is `ADVANCE_SALE_MS` behind, and choose the questions.
+async def use(platform: Platform, services: Outside, provider: Provider, clock: MovedClock) -> list[str]:
+    """Populate a platform whose clock is `ADVANCE_SALE_MS` behind, and choose the requests to record.
 
-    Leaves the clock stopped. Returns the paths of all GET operations.
+    Leave the clock stopped, and return the paths of all GET operations.
     """
     merchant = Merchant(platform, provider, clock)
     await merchant.sell_in_advance()
     await clock.later(ADVANCE_SALE_MS / 1000)
     # `fill` moves the clock ahead of PostgreSQL's, which delays mails. So all that waits for one precedes it.
     await announce(platform)
-    async with own_mail_accounts(platform, others.microsoft):
+    async with own_mail_accounts(platform, services.microsoft):
         draw = await open_beacon_draw(platform)
         await change_guest_lists(platform)  # its erasure would delete the bank statement that `fill` uploads
         await fill(platform)
@@ -105,36 +104,38 @@ async def use(platform: Platform, others: Outside, provider: Provider, clock: Mo
     return list(operations)
 
 
-def write_context(folder: Path, of: str, platform: Platform, provider: Provider, time_ms: int) -> None:
-    """What is needed to ask again: the time, the users, the beacon's key, and the provider's state."""
-    about = {"time_ms": time_ms, "users": platform.users, "beacon_key": PUBLIC_KEY}
-    (folder / f"{of}.json").write_text(json.dumps(about, indent=1) + "\n", encoding="utf-8")
-    write_lines(folder / f"{of}-provider.json.xz", [provider.state()])
+def write_context(
+    folder: Path, deployment: str, platform: Platform, provider: Provider, time_ms: int
+) -> None:
+    """Write what a replay needs: the time, the users, the beacon's key and the provider's state."""
+    metadata = {"time_ms": time_ms, "users": platform.users, "beacon_key": PUBLIC_KEY}
+    (folder / f"{deployment}.json").write_text(json.dumps(metadata, indent=1) + "\n", encoding="utf-8")
+    write_lines(folder / f"{deployment}-provider.json.xz", [provider.state()])
 
 
 async def write_answers(
-    folder: Path, of: str, platform: Platform, connect: Connect, operations: list[str]
+    folder: Path, deployment: str, platform: Platform, connect: Connect, operations: list[str]
 ) -> None:
-    """What can be read, and by whom. Fails unless every operation has a successful answer."""
-    answers = await answers_to(connect, platform.users, platform.questions)
-    missing = unanswered(operations, answers)
+    """Record all responses. Fail unless every operation has a successful one."""
+    responses = await answers_to(connect, platform.users, platform.questions)
+    missing = unanswered(operations, responses)
     assert not missing, f"no successful answer; add data or an example in tests/support/filling: {missing}"
-    for asked, answer in answers.items():
-        assert not is_refusal(answer) or answer["status"] < 429, f"{asked} failed: {answer}"
-    lines = [{"who": who, "path": path, "answer": answer} for (who, path), answer in answers.items()]
-    write_lines(folder / f"{of}-answers.jsonl.xz", lines)
+    for request, response in responses.items():
+        assert not is_refusal(response) or response["status"] < 429, f"{request} failed: {response}"
+    lines = [{"who": who, "path": path, "answer": response} for (who, path), response in responses.items()]
+    write_lines(folder / f"{deployment}-answers.jsonl.xz", lines)
 
 
 async def write_embedded(folder: Path, directory: Path) -> None:
-    """The data directory of `veltrix serve`, and what it answers."""
-    async with outside() as others, moved_clock() as clock:
+    """Record the data directory and responses of `veltrix serve`."""
+    async with outside() as services, moved_clock() as clock:
         with closing(Provider()) as provider:
             clock.set(clock.now_ms() - ADVANCE_SALE_MS)
-            config = config_of(directory, others.settings + provider.settings)
+            config = config_of(directory, services.settings + provider.settings)
             keys = {name: await new_key(config, name, EVERYTHING) for name in ORGANIZERS}
             async with served(config) as connect:
-                platform = Platform(connect, URL, others.url, clock.later, partial(spooled, config), keys)
-                operations = await use(platform, others, provider, clock)
+                platform = Platform(connect, URL, services.url, clock.later, partial(spooled, config), keys)
+                operations = await use(platform, services, provider, clock)
             write_context(folder, "embedded", platform, provider, clock.now_ms())
             write_data_directory(folder, config.data.directory)
             async with served(config, decides=False) as connect:
@@ -142,7 +143,7 @@ async def write_embedded(folder: Path, directory: Path) -> None:
 
 
 def write_data_directory(folder: Path, data: Path) -> None:
-    """An archive of the data directory, without the keys that no record uses."""
+    """Archive the data directory, without the keys that no record uses."""
     with (
         closing(sqlite3.connect(data / "log.db")) as log,
         closing(sqlite3.connect(data / "vault.db")) as vault,
@@ -163,11 +164,11 @@ def write_data_directory(folder: Path, data: Path) -> None:
 
 
 async def write_cluster(folder: Path, directory: Path, engines: Engines) -> None:
-    """The databases and the log of a cluster, its master key, and what it answers."""
-    async with outside() as others, moved_clock() as clock, AsyncExitStack() as stack:
+    """Record the databases, log, master key and responses of a cluster."""
+    async with outside() as services, moved_clock() as clock, AsyncExitStack() as stack:
         provider = stack.enter_context(closing(Provider()))
         engine = engines.kafka(), engines.postgres(), engines.etcd()
-        settings = others.settings + provider.settings
+        settings = services.settings + provider.settings
         cluster = await Cluster.make(directory / "cluster", *engine, PARTITIONS, settings)
         stack.push_async_callback(cluster.drop)
         config = cluster.config
@@ -175,8 +176,8 @@ async def write_cluster(folder: Path, directory: Path, engines: Engines) -> None
         clock.set(clock.now_ms() - ADVANCE_SALE_MS)
         async with run_in_cluster(config, *SERVICES) as connect:
             url = str(config.http.public_url)
-            platform = Platform(connect, url, others.url, clock.later, partial(spooled, config), keys)
-            operations = await use(platform, others, provider, clock)
+            platform = Platform(connect, url, services.url, clock.later, partial(spooled, config), keys)
+            operations = await use(platform, services, provider, clock)
         write_context(folder, "cluster", platform, provider, clock.now_ms())
         await write_stores(folder, cluster)
         async with run_in_cluster(config, Kind.REGISTRATION) as connect:
@@ -184,7 +185,7 @@ async def write_cluster(folder: Path, directory: Path, engines: Engines) -> None
 
 
 async def write_stores(folder: Path, cluster: Cluster) -> None:
-    """The log and both databases."""
+    """Dump the log and both databases."""
     await write_log(folder, cluster)
     for kind, setting in DATABASES.items():
         dump = dumped(cluster, getattr(cluster.config.postgres, setting))
@@ -192,7 +193,7 @@ async def write_stores(folder: Path, cluster: Cluster) -> None:
 
 
 async def write_log(folder: Path, cluster: Cluster) -> None:
-    """The log, and the master key. Forgets the keys that no record uses, because most are only a reserve."""
+    """Write the log and the master key, and delete the unused reserve keys from the vault."""
     log = await KafkaLog.open(kafka_settings(cluster.config, "tests"), write=False)
     commands = []
     for partition in range(PARTITIONS):
@@ -200,9 +201,9 @@ async def write_log(folder: Path, cluster: Cluster) -> None:
         while offset < end:
             for record in await log.read(partition, offset, 1_000, 5.0):
                 fields = {"offset": record.offset, "append_ms": record.append_ms}
-                more = {"trace": record.trace, "reply_to": record.reply_to}
+                headers = {"trace": record.trace, "reply_to": record.reply_to}
                 value = {"value": record.value.decode()}
-                commands.append({"partition": partition} | fields | value | more)
+                commands.append({"partition": partition} | fields | value | headers)
                 offset = record.offset + 1
     await log.close()
     write_lines(folder / "cluster-commands.jsonl.xz", commands)
@@ -212,7 +213,6 @@ async def write_log(folder: Path, cluster: Cluster) -> None:
 
 
 def dumped(cluster: Cluster, database: str) -> bytes:
-    """The statements that restore a database."""
     server = cluster.server
     command = [
         *(str(Tools.here().postgres("pg_dump")), "--inserts", "--rows-per-insert=1000", "--no-comments"),
@@ -224,7 +224,6 @@ def dumped(cluster: Cluster, database: str) -> bytes:
 
 
 def main(name: str) -> None:
-    """Write all of it."""
     folder = RELEASED / name
     if folder.exists():
         raise SystemExit(f"{name} is released, and its recording never changes.")

@@ -94,7 +94,7 @@ async def _served_until_alert(directory: Path, settings: str) -> AsyncIterator[C
 async def _play(
     directory: Path, settings: str, provider: Provider, mail_server: MailServer, clock: MovedClock
 ) -> Platform:
-    """Leave the incident's data in `directory`, and return its users and questions."""
+    """Run the incident in `directory`, and return the platform client with its users and requests."""
     config = config_of(directory, settings.replace('channel = "smtp"', 'channel = "spool"'))
     keys = {MERCHANT: await new_key(config, MERCHANT, EVERYTHING)}
     clock.set(clock.now_ms() - HISTORY_MS - 600_000)  # the commands below have the real time, and come later
@@ -132,8 +132,8 @@ async def write_incident(folder: Path, directory: Path, engines: Engines) -> Non
             settings = incident_settings(directory, provider, mail_server)
             platform = await _play(directory, settings, provider, mail_server, clock)
             config = config_of(directory, settings)
-            for of in ("embedded", "cluster"):
-                write.write_context(folder, of, platform, provider, clock.now_ms())
+            for deployment in ("embedded", "cluster"):
+                write.write_context(folder, deployment, platform, provider, clock.now_ms())
             write.write_data_directory(folder, config.data.directory)
             shutil.copytree(config.data.directory, directory / "moved")
             async with served(config, decides=False) as connect:

@@ -1,4 +1,4 @@
-"""Does what a refused start says, word for word."""
+"""Runs the command that `veltrix serve` suggests when it refuses to start."""
 
 import re
 import shlex
@@ -6,11 +6,11 @@ import shlex
 from tests.support.e2e.running import Platform
 
 
-async def follow_advice(platform: Platform, *more: str) -> tuple[str, str]:
-    """Returns the refusal, and the output of the one command that it names. `more` replaces a prompt."""
+async def follow_advice(platform: Platform, *extra_args: str) -> tuple[str, str]:
+    """Return the refusal message and the suggested command's output. `extra_args` can suppress a prompt."""
     code, refusal = await platform.run("serve", "--port", "0")
     assert (code, "run: veltrix" in refusal.lower()) == (3, True), refusal
     (command,) = re.findall(r"run: veltrix (.+)", refusal, re.IGNORECASE)
-    code, out = await platform.run(*shlex.split(command), *more)
+    code, out = await platform.run(*shlex.split(command), *extra_args)
     assert code == 0, out
     return refusal, out

@@ -1,4 +1,4 @@
-"""Damages a database where a start does not read."""
+"""Corrupts a SQLite page that is not read at startup."""
 
 import sqlite3
 from contextlib import closing
@@ -6,7 +6,7 @@ from pathlib import Path
 
 
 def add_spare_page(path: Path) -> None:
-    """Stands for an old page of a large table."""
+    """Create an unused table, whose page simulates an old page of a large table."""
     with closing(sqlite3.connect(path, timeout=60)) as database:
         database.execute("CREATE TABLE spare (content)")
 

@@ -1,4 +1,6 @@
-"""People order and pay until the machine is lost. Then it is restored, and compared with their orders."""
+"""Destroys a server during a sale, restores it from its replica, and measures the lost orders and
+payments.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +22,7 @@ from veltrix.lab.load.client import ClientError, HttpClient, Target
 
 @dataclass(frozen=True)
 class Outcome:
-    """`lost_s` is the age of the oldest lost order at the kill. `down_s` lasts until the next sold ticket."""
+    """Losses and downtime. `lost_s` is the oldest lost order's age. `down_s` lasts until the next sale."""
 
     orders: int
     lost_orders: int
@@ -31,7 +33,7 @@ class Outcome:
 
 
 class Sale:
-    """`acknowledged` has the time of each order, and `paid` its checkout at the provider."""
+    """A running sale. `acknowledged` maps orders to their time, and `paid` to their provider checkout."""
 
     def __init__(self, machine: Machine, provider: Provider, key: str, event: str) -> None:
         self.machine, self.provider, self.key, self.event = machine, provider, key, event
@@ -53,7 +55,7 @@ class Sale:
             await asyncio.sleep(0.1)
 
     async def buyer(self, orders: int, *, pays: bool, every_s: float = 0, after_s: float = 0) -> None:
-        """Orders on a schedule, or as fast as possible, until the machine is gone."""
+        """Place orders on a schedule, or as fast as possible, until the server is down."""
         client, first_s = HttpClient(Target.of(self.machine.url), None, 120), time.monotonic() + after_s
         try:
             with suppress(ClientError):
@@ -64,14 +66,19 @@ class Sale:
             await client.close()
 
     def crowd(self, per_s: int, rushing: int = 0) -> asyncio.Future[Any]:
-        """One in five scheduled orders is paid online. `rushing` buyers order without a pause."""
+        """Start `per_s` scheduled buyers, of whom a fifth pay online, and `rushing` buyers who never
+        pause.
+        """
         return asyncio.gather(
             *(self.buyer(10**9, pays=n % 5 == 0, every_s=1, after_s=n / per_s) for n in range(per_s)),
             *(self.buyer(10**9, pays=False) for _ in range(rushing)),
         )
 
     async def survive(self, crowd: asyncio.Future[Any]) -> Outcome:
-        """Lose the machine now. Every payment must be recorded or named, and the audit must pass."""
+        """Destroy and restore the server.
+
+        Every payment must be recorded or reported, and the audit must pass.
+        """
         machine = self.machine
         killed_s = await machine.lose()
         await crowd
@@ -85,9 +92,11 @@ class Sale:
         assert len(self.acknowledged) == orders + 1
         down_s = time.time() - killed_s
 
-        kept = {row["id"]: row["status"] for row in await machine.export(self.key, self.event)}
-        lost = [at_s for order, at_s in self.acknowledged.items() if order not in kept]
-        lost_payments = {f"pi_{page}" for order, page in self.paid.items() if kept.get(order) != "confirmed"}
+        restored = {row["id"]: row["status"] for row in await machine.export(self.key, self.event)}
+        lost = [at_s for order, at_s in self.acknowledged.items() if order not in restored]
+        lost_payments = {
+            f"pi_{page}" for order, page in self.paid.items() if restored.get(order) != "confirmed"
+        }
         items = [item for item in report["open_items"] if item["kind"] == "unknown_payment"]
         assert {item["details"]["provider_id"] for item in items} == lost_payments, report
         assert status == ("closed" if lost_payments else "open"), report

@@ -1,4 +1,4 @@
-"""A machine with a replica, which can be lost."""
+"""A replicated `veltrix serve` instance that tests can crash, wipe and restore."""
 
 from __future__ import annotations
 
@@ -39,13 +39,13 @@ class Machine(Platform):
             await asyncio.sleep(0.1)
 
     async def lose(self) -> float:
-        """Crash, and delete the data. Returns the time of the crash."""
+        """Kill the server and delete its data. Return the time of the crash."""
         killed_s = await self.crash()
         shutil.rmtree(self.directory)
         return killed_s
 
     def another(self, name: str) -> Machine:
-        """An empty machine with the same settings."""
+        """Return a machine with the same settings and no data."""
         machine = Machine(self.directory.with_name(name))
         machine.settings = dict(self.settings)
         return machine

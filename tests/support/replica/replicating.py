@@ -23,5 +23,5 @@ async def caught_up(replicator):
 
 
 def newest(replica):
-    """Litestream for the session that a restore would read."""
+    """Return the Litestream wrapper for the session that a restore would read."""
     return replica.litestream(replica.sessions()[-1])

@@ -1,4 +1,4 @@
-"""Real destinations for a replica, on the loopback interface."""
+"""Runs real S3 and SFTP servers (SeaweedFS) on loopback as replication targets."""
 
 from __future__ import annotations
 
@@ -32,9 +32,11 @@ def path_with_old_litestream() -> str:
     return f"{folder}{os.pathsep}{PATH}"
 
 
-def replica_settings(url: object, **more: object) -> dict[str, str]:
+def replica_settings(url: object, **overrides: object) -> dict[str, str]:
     program("litestream")
-    settings = {f"VELTRIX_REPLICA_{name.upper()}": str(value) for name, value in {"url": url, **more}.items()}
+    settings = {
+        f"VELTRIX_REPLICA_{name.upper()}": str(value) for name, value in {"url": url, **overrides}.items()
+    }
     return settings | {"PATH": PATH, "AWS_EC2_METADATA_DISABLED": "true", "NO_PROXY": "127.0.0.1"}
 
 

@@ -1,4 +1,4 @@
-"""Bookings of several dates."""
+"""Helpers for bookings, which order tickets for several dates at once."""
 
 from tests.support.house import EVENT, strong_key
 from tests.support.payments.shop import TERMS
@@ -16,18 +16,18 @@ async def open_dates(house, capacities, slug="date", **changes):
     ]
 
 
-def booking(events, name="Ada", **more):
-    """The body of a booking."""
+def booking(events, name="Ada", **fields):
+    """Build the request body for one ticket on each date."""
     contact = {"name": name, "email": f"{name.lower()}@example.org"}
     return {
         "contact": contact,
         "dates": [{"event": event, "seats": [{"category": "std"}]} for event in events],
-        **more,
+        **fields,
     }
 
 
 async def book(house, body, key=""):
-    """The answer to a booking."""
+    """Post a booking, and return the response."""
     headers = {"idempotency-key": key or strong_key()}
     return await house.public.post("/v1/bookings", json=body, headers=headers)
 

@@ -1,4 +1,4 @@
-"""Courses that are sold only as a whole."""
+"""Helpers for courses: series whose dates are sold only together."""
 
 import re
 from html import unescape
@@ -11,13 +11,13 @@ ADA = {"name": "Ada", "email": "ada@example.org", "payment": "at_door"}
 
 
 async def a_course(house, **changes):
-    """An open course: its series, and the events of its dates."""
+    """Create an open course, and return its series id and event ids."""
     event = await house.open_event(**TIMES, **(PRICED | changes))
     series = await a_series(house, event=event, only_together=True)
-    return series, [each["event"] for each in await dates_of(house, series)]
+    return series, [date["event"] for date in await dates_of(house, series)]
 
 
 def hidden(page):
-    """What a form sends that nobody typed."""
-    found = re.findall(r'<input type="hidden" name="([^"]+)" value="([^"]*)"', page)
-    return {name: unescape(value) for name, value in found}
+    """Return the names and values of a page's hidden form fields."""
+    pairs = re.findall(r'<input type="hidden" name="([^"]+)" value="([^"]*)"', page)
+    return {name: unescape(value) for name, value in pairs}

@@ -1,4 +1,4 @@
-"""Registrations that move to another date."""
+"""Helpers for moving a registration to another date of its series."""
 
 from __future__ import annotations
 
@@ -10,35 +10,35 @@ FREE = {"categories": [{"key": "std", "title": "One evening"}]}
 
 
 async def a_course(house, **changes):
-    """A series of free evenings, or others; its id and events."""
+    """Create a series that allows date changes, free by default. Return its id and event ids."""
     event = await house.open_event(
         starts_at="2031-03-18T19:00", ends_at="2031-03-18T21:00", **(FREE | changes)
     )
     series = await a_series(house, event=event, changeable_until=24)
-    return series, [each["event"] for each in await dates(house, series)]
+    return series, [date["event"] for date in await dates(house, series)]
 
 
 async def take(house, link, event):
-    """Send the form on a registration's page."""
+    """Submit the form that moves a registration to `event`."""
     key = "k" * 40
     return await house.public.post(f"/r/{link}/date", content=f"key={key}&date={event}", headers=FORM)
 
 
 async def registration(house, link):
-    """A registration as its contact sees it."""
+    """Fetch a registration through its holder's link."""
     return (await house.public.get(f"/v1/registrations/{link}")).json()["registration"]
 
 
 async def link_of(house, registration_id):
-    """The present holder's link."""
+    """Return the current holder's link."""
     stored = await house.ledger.registration(registration_id)
     return house.signer.link(stored.id, stored.holder)
 
 
 async def told(house, partitions=1):
-    """What the contacts of registrations are told, by event."""
-    found = []
+    """Return (event id, notice kind) for each notice that the ledger's facts call for."""
+    kinds = []
     for partition in range(partitions):
-        for each in await house.ledger.facts(partition, -1, 1_000):
-            found += [(each.fact.event, notice.kind.value) for notice in addressees(each.fact)]
-    return found
+        for numbered in await house.ledger.facts(partition, -1, 1_000):
+            kinds += [(numbered.fact.event, notice.kind.value) for notice in addressees(numbered.fact)]
+    return kinds

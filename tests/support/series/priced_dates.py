@@ -1,4 +1,4 @@
-"""A series of paid dates, and its balances."""
+"""Helpers that book several priced dates and read the amounts paid."""
 
 from tests.support.house import EVENT
 from tests.support.payments.transfers import TERMS
@@ -9,15 +9,17 @@ PRICED = TERMS | {"categories": EVENT["categories"]}
 
 
 async def a_course(house, name="Ada", number=3):
-    """A course that is paid at the door: the answer to the booking, and the ids of its registrations."""
+    """Open and book dates that are paid at the door. Return the booking and its registration ids."""
     events = await open_dates(house, [3] * number, slug=f"course-{name.lower()}", **PRICED)
-    made = (await book(house, booking(events, name, payment="at_door"))).json()
-    assert made["state"] == "confirmed"
-    dates = (await house.public.get(f"/v1/registrations/{made['dates'][0]['link']}/dates")).json()["dates"]
-    return made, [each["registration"] for each in dates]
+    result = (await book(house, booking(events, name, payment="at_door"))).json()
+    assert result["state"] == "confirmed"
+    dates = (await house.public.get(f"/v1/registrations/{result['dates'][0]['link']}/dates")).json()["dates"]
+    return result, [date["registration"] for date in dates]
 
 
 async def balances(house, ids):
-    """What was paid for each registration."""
-    found = [(await house.organizer.get(f"/v1/registrations/{each}")).json() for each in ids]
-    return [each["registration"]["payment"]["paid_minor"] for each in found]
+    """Return the amount paid for each registration."""
+    bodies = [
+        (await house.organizer.get(f"/v1/registrations/{registration_id}")).json() for registration_id in ids
+    ]
+    return [body["registration"]["payment"]["paid_minor"] for body in bodies]

@@ -1,4 +1,4 @@
-"""A series with prices and refund terms, and requests that must succeed."""
+"""Helpers for a series with prices and refund terms."""
 
 from tests.support.house import person
 from tests.support.payments.transfers import TERMS
@@ -27,7 +27,7 @@ def accepted(response):
 
 
 async def priced_series(house, **changes):
-    """The id and the events of six Tuesdays, from 18 March 2031."""
+    """Create a series of six Tuesdays from 18 March 2031, and return its id and event ids."""
     return await a_course(house, **PRICED | changes)
 
 
@@ -36,7 +36,7 @@ async def change_event(house, event, **changes):
 
 
 async def paid_order(house, event, *ticket, **fields):
-    """The link of a new order for `person(*ticket, **fields)`."""
+    """Create and pay an order for `person(*ticket, **fields)`, and return its link."""
     created = accepted(await house.register(event, person(*ticket, **fields)))
     if total_minor := sum(seat["price"]["amount_minor"] for seat in created["registration"]["seats"]):
         accepted(await as_staff(house, created["link"], "payments", amount_minor=total_minor))

@@ -1,5 +1,7 @@
-"""Several registration processes around one house, on virtual time. Their calls to the log, the ledger and
-the documents take a random time, and a process can be killed after any write."""
+"""Simulates several registration processes on shared stores, in virtual time.
+
+Calls to the log, ledger and document store have random delays, and a process can be killed after any write.
+"""
 
 import asyncio
 import inspect
@@ -27,9 +29,9 @@ IN_REQUEST = ContextVar("IN_REQUEST", default=False)
 class Process:
     """A registration process. It is killed after `writes_left` more writes of requests, if that is set."""
 
-    def __init__(self, platform):
-        self._platform, house = platform, platform.house
-        self._process = platform.loop.begin("registration")
+    def __init__(self, simulation):
+        self._platform, house = simulation, simulation.house
+        self._process = simulation.loop.begin("registration")
         self.writes_left = None
         ports = house.externals.ports
         ports = replace(
@@ -37,25 +39,25 @@ class Process:
             log=RemotePort(ports.log, self._call),
             queries=RemotePort(ports.queries, self._call),
             documents=RemotePort(ports.documents, self._call),
-            replies=MemoryReplies(repr(self._process), platform.switchboard),
+            replies=MemoryReplies(repr(self._process), simulation.switchboard),
         )
         self.service = RegistrationService(replace(house.externals, ports=ports), QUICK)
         self._client = httpx.AsyncClient(
             transport=httpx.ASGITransport(self.service.app), base_url="http://house"
         )
         self.public = self
-        self.killed = platform.loop.create_future()
+        self.killed = simulation.loop.create_future()
 
     async def _call(self, method, *arguments, **options):
-        platform = self._platform
-        await asyncio.sleep(platform.random.choice(DELAYS_S))
+        simulation = self._platform
+        await asyncio.sleep(simulation.random.choice(DELAYS_S))
         result = await method(*arguments, **options)
         if method.__name__ in WRITES and IN_REQUEST.get() and self.writes_left is not None:
             self.writes_left -= 1
             if self.writes_left == 0:
                 self.kill()
                 await asyncio.Future()
-        await asyncio.sleep(platform.random.choice(DELAYS_S))
+        await asyncio.sleep(simulation.random.choice(DELAYS_S))
         return result
 
     def kill(self):
@@ -63,7 +65,7 @@ class Process:
         self._platform.loop.post(self._platform.loop.outside, 0, self._platform.loop.crash, self._process)
 
     async def run(self, coroutine):
-        """The coroutine's result; None if the process is killed first."""
+        """Run the coroutine in this process. Return its result, or None if the process is killed first."""
         task = self._platform.loop.spawn(self._process, coroutine)
         await asyncio.wait([task, self.killed], return_when=asyncio.FIRST_COMPLETED)
         return task.result() if task.done() else None
@@ -88,7 +90,7 @@ class RemotePort:
 
 
 class Platform:
-    """The process of `house` has no delays, and works on whatever the others leave."""
+    """The shared stores, with a main process that has no delays and finishes the others' abandoned work."""
 
     def __init__(self, loop, seed, rules_version):
         self.loop, self.random, self.switchboard = loop, Random(seed), {}
@@ -108,7 +110,7 @@ class Platform:
         return process
 
     async def wait_hours(self, hours):
-        """Workers run for two minutes of that time."""
+        """Advance the clock by `hours`, and let the workers run for two minutes."""
         await asyncio.sleep(90)
         now_s = self.house.clock.now_s
         self.house.clock.now_s = lambda: now_s() + hours * 3600
@@ -123,18 +125,18 @@ class Platform:
 
 
 def simulate(scenario, seed=1, rules_version=NEWEST_RULES):
-    """Run `scenario` with a new `Platform`, and return its result."""
+    """Run `scenario` with a new `Simulation`, and return its result."""
     loop = SimulatedLoop(Random(seed))
 
     async def main():
-        platform = Platform(loop, seed, rules_version)
-        house = platform.house
+        simulation = Platform(loop, seed, rules_version)
+        house = simulation.house
         await house.decide()
         await house.service.start()
         await asyncio.sleep(2)  # until the rules are adopted
         house.organizer = house.client(await house.new_key("read", "write", "admin"))
         try:
-            return await scenario(platform)
+            return await scenario(simulation)
         finally:
             await house.pause()
 

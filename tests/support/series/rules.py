@@ -10,39 +10,39 @@ ZONE = "Europe/Berlin"
 NOW = datetime.fromisoformat("2030-12-31T12:00")
 
 
-def random_start(chance):
-    """A local time in 2031 or in the leap year after it."""
-    return f"{NOW + timedelta(days=chance.randint(1, 730), hours=chance.randint(-4, 10)):%Y-%m-%dT%H:%M}"
+def random_start(rng):
+    """Return a random local time in 2031 or the leap year 2032."""
+    return f"{NOW + timedelta(days=rng.randint(1, 730), hours=rng.randint(-4, 10)):%Y-%m-%dT%H:%M}"
 
 
-def random_rule(chance, first):
-    """A valid rule without an end."""
+def random_rule(rng, first):
+    """Return a random valid recurrence rule without an end."""
 
     def some(values):
-        return ",".join(map(str, chance.sample(list(values), chance.choice([1, 1, 2, 3]))))
+        return ",".join(map(str, rng.sample(list(values), rng.choice([1, 1, 2, 3]))))
 
-    weekdays = chance.choice([some(DAYS), some(DAYS), "MO,TU,WE,TH,FR", "SU,SA", ",".join(DAYS)])
+    weekdays = rng.choice([some(DAYS), some(DAYS), "MO,TU,WE,TH,FR", "SU,SA", ",".join(DAYS)])
     positions, numbers = (1, 2, 3, 4, 5, -1, -2, -3), (1, 2, 15, 18, 29, 30, 31, -1)
-    in_month = chance.choice(
+    in_month = rng.choice(
         [
             "",
             f";BYDAY={weekdays}",
             f";BYDAY={some(f'{position}{day}' for position in positions for day in DAYS[:2])}",
-            f";BYDAY={weekdays};BYSETPOS={chance.choice(positions)}",
+            f";BYDAY={weekdays};BYSETPOS={rng.choice(positions)}",
             f";BYMONTHDAY={some(numbers)}",
             f";BYMONTHDAY={some(numbers)};BYDAY={weekdays}",
-            f";BYMONTHDAY={chance.choice(['28,29', '28,29,30'])};BYSETPOS=-1",
+            f";BYMONTHDAY={rng.choice(['28,29', '28,29,30'])};BYSETPOS=-1",
         ]
     )
-    weekly = f"WEEKLY;BYDAY={weekdays};WKST={chance.choice(DAYS)}"
-    daily = chance.choice(["DAILY", f"DAILY;BYDAY={weekdays}", "WEEKLY", "YEARLY"])
+    weekly = f"WEEKLY;BYDAY={weekdays};WKST={rng.choice(DAYS)}"
+    daily = rng.choice(["DAILY", f"DAILY;BYDAY={weekdays}", "WEEKLY", "YEARLY"])
     yearly = f"YEARLY;BYMONTH={some((1, 3, 7, 12))}{in_month}"
-    kind = chance.choice([daily, weekly, f"MONTHLY{in_month}", f"MONTHLY{in_month}", yearly])
-    rule = f"FREQ={kind}{chance.choice(['', '', ';INTERVAL=1', ';INTERVAL=2', ';INTERVAL=5'])}"
-    return rule if parse_rule(rule, datetime.fromisoformat(first), ZONE) else random_rule(chance, first)
+    kind = rng.choice([daily, weekly, f"MONTHLY{in_month}", f"MONTHLY{in_month}", yearly])
+    rule = f"FREQ={kind}{rng.choice(['', '', ';INTERVAL=1', ';INTERVAL=2', ';INTERVAL=5'])}"
+    return rule if parse_rule(rule, datetime.fromisoformat(first), ZONE) else random_rule(rng, first)
 
 
 def starts_of(calendar):
-    """The local times of a stored recurrence, which must be valid."""
+    """Validate a stored recurrence, and return its local start times."""
     assert list(validate_recurrence(calendar, ZONE)) == [], calendar
     return [f"{start:%Y-%m-%dT%H:%M}" for start in expand_recurrence(calendar, ZONE, NOW, 122)]

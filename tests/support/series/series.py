@@ -12,35 +12,34 @@ TUESDAYS = "FREQ=WEEKLY;BYDAY=TU;COUNT=6"
 
 
 async def a_series(house, **changes):
-    """A new series of six Tuesdays in 2031, with its events; its id."""
+    """Create a series of six Tuesdays in 2031, wait for its events, and return its id."""
     event = changes.pop("event", None) or await house.open_event(
         slug="pottery", starts_at="2031-03-18T19:00", ends_at="2031-03-18T21:00",
         windows=[{"opens_at": None, "closes_at": "2031-03-18T17:00:00+01:00"}],
     )  # fmt: skip
-    made = await house.organizer.post("/v1/series", json={"event": event, "rule": TUESDAYS} | changes)
-    assert made.status_code == 201, made.text
-    await settled(house, made.json()["id"])
-    return made.json()["id"]
+    response = await house.organizer.post("/v1/series", json={"event": event, "rule": TUESDAYS} | changes)
+    assert response.status_code == 201, response.text
+    await settled(house, response.json()["id"])
+    return response.json()["id"]
 
 
 async def settled(house, series):
     """Wait until all dates of a series have an event and its jobs have ended."""
     async with asyncio.timeout(30):
         while True:
-            found = (await house.organizer.get(f"/v1/series/{series}")).json()
+            state = (await house.organizer.get(f"/v1/series/{series}")).json()
             jobs = (await house.organizer.get("/v1/jobs")).json()["items"]
-            if not found["unmade"] and all(each["ended_at"] for each in jobs):
-                return found
+            if not state["unmade"] and all(job["ended_at"] for job in jobs):
+                return state
             await asyncio.sleep(POLL_S)
 
 
 async def dates(house, series, **query):
-    """The dates of a series."""
-    answer = await house.organizer.get(f"/v1/series/{series}/dates", params=query)
-    assert answer.status_code == 200, answer.text
-    return answer.json()["items"]
+    response = await house.organizer.get(f"/v1/series/{series}/dates", params=query)
+    assert response.status_code == 200, response.text
+    return response.json()["items"]
 
 
 def jump(house, local):
-    """Let it be that time."""
+    """Advance the clock to a local time in Berlin."""
     wall_clock.advance(instant_ms(local, "Europe/Berlin") - house.clock.now_ms())

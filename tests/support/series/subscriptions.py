@@ -1,4 +1,4 @@
-"""A series with everything that a checkout can offer, and a buyer of several of its dates."""
+"""Helpers for the web checkout of several dates of a series, with add-ons, codes and time slots."""
 
 from tests.support.series.courses import ADA
 from tests.support.series.priced_dates import PRICED, TIMES
@@ -22,13 +22,13 @@ YOGA = {
 
 
 def slot_row(key, category, capacity=9):
-    """A programme item with slots at 19:00, 19:20 and 19:40."""
+    """Build a programme item with slots at 19:00, 19:20 and 19:40."""
     slots = {"key": key, "minutes": 20, "count": 3, "capacity": capacity, "categories": [category]}
     return {"time": "19:00", "title": key.title(), "slots": slots}
 
 
 async def three_dates(house, **changes):
-    """The path of a new series' checkout, and its events."""
+    """Create a series of three dates, and return its checkout path and event ids."""
     await house.adopted()
     event = await house.open_event(**TIMES | PRICED | changes)
     series = await a_series(house, event=event, rule="FREQ=WEEKLY;COUNT=3")
@@ -36,16 +36,16 @@ async def three_dates(house, **changes):
 
 
 async def details_page(house, path, selection):
-    """The page after choosing this, for all dates of a series or for one event."""
+    """Return the checkout's details page for a selection, for all dates of a series or for one event."""
     return (await house.public.get(path, params={"all": "1", "step": "details"} | selection)).text
 
 
 async def submit(house, path, page, fields=None):
-    """The response to Ada's form on this page."""
+    """Submit the page's form as Ada, and return the response."""
     return await house.public.post(path, data=Outline(page).values | ADA | (fields or {}))
 
 
 async def last_orders(house, events):
-    """The latest registration of each event."""
+    """Return the latest registration of each event."""
     paths = (f"/v1/events/{event}/registrations" for event in events)
     return [(await house.organizer.get(path)).json()["items"][-1] for path in paths]

@@ -1,5 +1,7 @@
-"""Which of the API's changing operations the simulator plays, beside those of its errands, and why not the
-others."""
+"""Lists which mutating API operations the simulator's clients call, and why others are not simulated.
+
+Operations covered by the scripted calls in `errands.toml` are omitted.
+"""
 
 from tests.support.house import House
 from veltrix.adapters.memory.members import MemoryMembers
@@ -16,7 +18,7 @@ PLAYED_BY_CLIENTS = {
     "spots": "changeSpots",
     "restore": "settleUnaccountedPayment confirmTransferRefunds",
 }
-"""By a feature whose runs play them."""
+"""Operation ids, keyed by a simulator feature that exercises them."""
 
 NOT_PLAYED = {
     "change how pages and documents look": (
@@ -47,7 +49,7 @@ NOT_PLAYED = {
     ),
     "end the pauses after a restore, like `openEvent`": "resolveRestore",
 }
-"""By what they do instead of giving out tickets, moving money or mailing guests."""
+"""Operation ids, keyed by the reason for skipping them. None issues tickets, moves money or mails guests."""
 
 
 def names_in(table):

@@ -1,4 +1,4 @@
-"""Engines on a simulated loop without any service, for tests that are unkind to them."""
+"""Simulated storage engines without any services, for fault injection tests."""
 
 from __future__ import annotations
 
@@ -13,20 +13,20 @@ from veltrix.lab.simulator.loop import SimulatedLoop
 
 
 def a_cluster(seed: int = 1, partitions: int = 2) -> Cluster:
-    """A cluster without hosts."""
+    """Create a simulated cluster without hosts."""
     cluster = Cluster(SimulatedLoop(Random(seed)), Chance(seed), partitions)
     cluster.channel = UnreliableMailbox(cluster, Random(seed))
     return cluster
 
 
 def on(cluster: Cluster, main: Callable[[], Awaitable[Any]]) -> Any:
-    """Run something as a host of its own, and bury the loop."""
+    """Run `main` as a simulated process, and then dispose of the loop."""
 
-    async def whole() -> Any:
+    async def run_in_process() -> Any:
         process = cluster.loop.begin("tester")
         return await cluster.loop.spawn(process, main())  # type: ignore[arg-type]  # an async function's coroutine
 
     try:
-        return cluster.loop.run(whole())
+        return cluster.loop.run(run_in_process())
     finally:
         cluster.loop.dispose()

@@ -1,4 +1,4 @@
-"""A summer camp, whose form uses every option of a question."""
+"""A sample summer camp whose registration form uses every question option."""
 
 from __future__ import annotations
 
@@ -35,8 +35,8 @@ def child(name: str = "Mia", email: str | None = None, **answers: Any) -> dict[s
     return {"category": "child", "attendee": {"name": name, "email": email}, "answers": answers}
 
 
-def family(*seats: dict[str, Any], parent: str = "Ada", **more: Any) -> dict[str, Any]:
-    return person(parent, **more) | {"seats": list(seats)}
+def family(*seats: dict[str, Any], parent: str = "Ada", **fields: Any) -> dict[str, Any]:
+    return person(parent, **fields) | {"seats": list(seats)}
 
 
 async def upload(house: House, event: str, content: bytes = PDF, name: str = "form.pdf") -> str:

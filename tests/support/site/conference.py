@@ -1,4 +1,4 @@
-"""A registration for a conference, and its page."""
+"""Creates a sample conference registration for tests of the order page."""
 
 from __future__ import annotations
 
@@ -11,12 +11,12 @@ ACCOUNT = {"account_holder": "Acme", "iban": "DE89370400440532013000", "bic": "C
 BOB = {"category": "conf", "attendee": {"name": "Bob", "email": "bob@example.org"}}
 
 
-async def conference(house: House, *seats: dict[str, Any], **more: Any) -> tuple[dict[str, Any], str]:
-    """A conference whose Rust workshop is full, and Ada's registration for it with its path."""
-    event = await house.open_event(**CONFERENCE | more)
+async def conference(house: House, *seats: dict[str, Any], **overrides: Any) -> tuple[dict[str, Any], str]:
+    """Open a conference, fill its Rust workshop, and register Ada. Return her order and its page's path."""
+    event = await house.open_event(**CONFERENCE | overrides)
     first = person("Eve") | {"seats": [{"category": "conf", "addons": ["rust"]}]}
     assert (await house.register(event, first)).status_code == 201
     body = person("Ada") | {"seats": list(seats) or [{"category": "conf", "addons": ["rust", "eat"]}]}
-    made = await house.register(event, body)
-    assert made.status_code == 201, made.text
-    return made.json(), f"/r/{made.json()['link']}"
+    response = await house.register(event, body)
+    assert response.status_code == 201, response.text
+    return response.json(), f"/r/{response.json()['link']}"

@@ -1,4 +1,4 @@
-"""Enters people in a draw, and lets its time pass."""
+"""Helpers that enter people in a draw (ticket lottery) and advance the clock until it closes."""
 
 from __future__ import annotations
 
@@ -13,7 +13,7 @@ HOUR_MS = 3_600_000
 
 
 async def open_draw(house: House, seats: int = 1, *, beacon: bool = False, **changes: Any) -> str:
-    """An event whose draw closes within an hour."""
+    """Open an event whose draw closes in an hour, and return its id."""
     closes_at = f"{datetime.fromtimestamp((house.clock.now_ms() + HOUR_MS) // 1000, UTC):%FT%TZ}"
     pools = [{"key": "main", "capacity": seats}]
     return await house.open_event(pools=pools, draw={"closes_at": closes_at, "beacon": beacon}, **changes)
@@ -25,13 +25,13 @@ async def mail_code(house: House, registration_id: str) -> str:
 
 
 async def unverified(house: House, event: str, name: str) -> tuple[str, str]:
-    """The path of a new entry's page, and the code in its mail."""
-    made = (await house.register(event, person(name))).json()
-    return f"/r/{made['link']}", await mail_code(house, made["registration"]["id"])
+    """Enter a person, and return the entry page's path and the mailed confirmation code."""
+    entry = (await house.register(event, person(name))).json()
+    return f"/r/{entry['link']}", await mail_code(house, entry["registration"]["id"])
 
 
 async def entered(house: House, event: str, name: str) -> str:
-    """The path of a confirmed entry's page."""
+    """Enter and confirm a person, and return the entry page's path."""
     path, code = await unverified(house, event, name)
     confirmed = await house.public.post(f"{path}/confirm", data={"key": strong_key(), "code": code})
     assert confirmed.status_code == 303, confirmed.text
@@ -39,10 +39,10 @@ async def entered(house: House, event: str, name: str) -> str:
 
 
 async def pass_time(house: House, event: str, until: str) -> None:
-    """Skip an hour, and wait until the draw's progress has the field `until` in the cache of pages."""
+    """Skip an hour, and wait until the field named by `until` is set on the cached event's draw."""
     wall_clock.advance(HOUR_MS)
-    woken = await house.organizer.patch(f"/v1/events/{event}", json={"description": strong_key()})
-    assert woken.is_success, woken.text
+    response = await house.organizer.patch(f"/v1/events/{event}", json={"description": strong_key()})
+    assert response.is_success, response.text
     cache = house.service.base.event_cache
     async with asyncio.timeout(60):
         while not getattr((await cache.find(event)).event.draw, until, None):  # noqa: ASYNC110 - polls

@@ -6,8 +6,12 @@ from datetime import UTC, datetime, timedelta
 
 
 def times(begins_h: float, lasts_h: float = 8.0):
-    """The times of an event that begins in so many hours."""
+    """Return the time fields of an event that starts in `begins_h` hours."""
     starts = datetime.now(UTC) + timedelta(hours=begins_h)
     ends = starts + timedelta(hours=lasts_h)
-    form = "%Y-%m-%dT%H:%M"
-    return {"time_zone": "UTC", "starts_at": starts.strftime(form), "ends_at": ends.strftime(form)}
+    time_format = "%Y-%m-%dT%H:%M"
+    return {
+        "time_zone": "UTC",
+        "starts_at": starts.strftime(time_format),
+        "ends_at": ends.strftime(time_format),
+    }

@@ -9,7 +9,7 @@ from email.policy import default
 
 
 def mailed_code(mails: Iterable[str], link: str) -> str | None:
-    """The code for the registration with this link; None if no mail has it yet."""
+    """Return the code for the registration with this link; None if no mail has it yet."""
     for mail in mails:
         text = message_from_string(mail, policy=default).get_body(("plain",)).get_content()
         if match := re.search(rf"/r/{link}\?code=([\w-]+)", text):

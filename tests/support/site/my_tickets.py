@@ -1,4 +1,4 @@
-"""The mail with the links to all registrations of a person."""
+"""Helpers for the "my tickets" mail, which links to all of a person's registrations."""
 
 import inspect
 import re
@@ -7,15 +7,15 @@ from tests.support.console.browsing import mails
 
 
 async def tickets_mailed(house):
-    """Until all mails that people asked for are written."""
-    for handler in house.service.app.paths.endpoints:
-        for operation in handler.operations.values():
+    """Wait for the background tasks that send the requested mails."""
+    for endpoint in house.service.app.paths.endpoints:
+        for operation in endpoint.operations.values():
             if operation.name == "sendMyTickets":
                 for task in [*inspect.unwrap(operation.handler).__self__._tasks]:
                     await task
 
 
 def combined_proofs(house):
-    """The last part of the link in each combined mail."""
+    """Return the token from each mail's link to all tickets."""
     texts = [mail.get_body(("plain",)).get_content() for _, mail in mails(house)]
-    return [found[1] for text in texts if (found := re.search(r"/a/([\w-]+)/tickets", text))]
+    return [match[1] for text in texts if (match := re.search(r"/a/([\w-]+)/tickets", text))]

@@ -1,4 +1,4 @@
-"""Reads the page of an order and its dialogs as people do."""
+"""Extracts visible text and amounts from an order's page and its dialogs."""
 
 import html
 import re
@@ -16,20 +16,20 @@ _PHRASES = {
 
 
 def words_on(page):
-    """The text of a page's main part."""
+    """Return the text of a page's main part."""
     main = re.search(r"<main.*</main>", page, re.DOTALL)
     return " ".join(html.unescape(re.sub(r"<[^>]*>", " ", main[0] if main else page)).split())
 
 
 async def read(house, path):
-    """The text of the page or dialog at this address."""
+    """Return the text of the page or dialog at this address."""
     response = await house.public.get(path, follow_redirects=True)
     assert response.status_code == 200, response.text
     return words_on(response.text)
 
 
 def sums(page):
-    """The amounts on a page by their kind, with cents. Several of one kind are added."""
+    """Return the page's amounts, summed by kind and formatted with cents."""
     text, amounts = words_on(page), {}
     for kind, phrase in _PHRASES.items():
         matches = ["".join(match).replace(",", "") for match in re.findall(phrase, text)]
@@ -39,7 +39,7 @@ def sums(page):
 
 
 async def give_back_offer(house, path):
-    """The sums that the dialog names for its first option, such as the whole order."""
+    """Return the amounts shown for the first option of the cancellation dialog."""
     page = (await house.public.get(f"{path}/cancel")).text
     text = words_on(page.split('<div class="option">')[1])
     fee = re.search(rf"The cancellation fee is {_AMOUNT}", text)

@@ -6,7 +6,7 @@ from html.parser import HTMLParser
 
 
 class Outline(HTMLParser):
-    """What a page refers to, whether each field has a label, and the `values` that its forms would send."""
+    """Collects a page's URLs, ids, labels, inline code, and the `values` that its forms would submit."""
 
     def __init__(self, text: str) -> None:
         super().__init__()
@@ -21,32 +21,37 @@ class Outline(HTMLParser):
         self.feed(text)
 
     def handle_starttag(self, tag, attrs):
-        given = dict(attrs)
-        if given.get("rel") in ("canonical", "alternate") or given.get("type") == "application/ld+json":
+        attributes = dict(attrs)
+        if (
+            attributes.get("rel") in ("canonical", "alternate")
+            or attributes.get("type") == "application/ld+json"
+        ):
             return  # for search engines: browsers neither load nor run it
-        if given.get("rel") == "icon" and given["href"].startswith("data:"):
+        if attributes.get("rel") == "icon" and attributes["href"].startswith("data:"):
             return  # it refers to nothing
-        self.addresses += [given[name] for name in ("href", "src", "action") if given.get(name)]
-        if given.get("id"):
-            self.ids.append(given["id"])
+        self.addresses += [attributes[name] for name in ("href", "src", "action") if attributes.get(name)]
+        if attributes.get("id"):
+            self.ids.append(attributes["id"])
         if tag == "label":
             self._in_label = True
-            self.labels.add(given.get("for", ""))
+            self.labels.add(attributes.get("for", ""))
         if tag in ("input", "select", "textarea"):
-            self._add_field(given)
-        if tag == "style" or "style" in given or (tag == "script" and "src" not in given):
+            self._add_field(attributes)
+        if tag == "style" or "style" in attributes or (tag == "script" and "src" not in attributes):
             self.inline.append(tag)
-        self.inline += [name for name in given if name.startswith("on")]
+        self.inline += [name for name in attributes if name.startswith("on")]
 
     def handle_endtag(self, tag):
         self._in_label = self._in_label and tag != "label"
 
-    def _add_field(self, given):
-        if "name" in given and (given.get("type") not in ("checkbox", "radio") or "checked" in given):
-            self.values[given["name"]] = given.get("value") or ""
-        if given.get("type") == "hidden":
-            self.hidden[given["name"]] = given["value"]
+    def _add_field(self, attributes):
+        if "name" in attributes and (
+            attributes.get("type") not in ("checkbox", "radio") or "checked" in attributes
+        ):
+            self.values[attributes["name"]] = attributes.get("value") or ""
+        if attributes.get("type") == "hidden":
+            self.hidden[attributes["name"]] = attributes["value"]
             return
-        self.fields.append(given.get("id") or given["name"])
-        if self._in_label or given.get("aria-label"):
+        self.fields.append(attributes.get("id") or attributes["name"])
+        if self._in_label or attributes.get("aria-label"):
             self.labels.add(self.fields[-1])

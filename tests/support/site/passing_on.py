@@ -1,4 +1,4 @@
-"""A house that also sends its mails, in which Ada passes tickets on to Bo."""
+"""A harness for ticket transfers from Ada to Bo, which records the pages and mails that each of them sees."""
 
 import html
 import re
@@ -29,14 +29,14 @@ EVENT = {
 
 
 class InvoiceLinks:
-    """The port `Attachments`, without drawing: mails get only the links."""
+    """A fake `Attachments` port that renders no PDFs, so mails contain only invoice links."""
 
     def find(self, notice, event, registration, invoices, language):
         return [Attachment(invoice.name, f"{invoice.name}.pdf", invoice.number) for invoice in invoices]
 
 
 class Scene:
-    """`seen` has all pages, responses and mails that each person got, by the local part of their address."""
+    """An event with a mailbox. `seen` holds each person's pages and mails, keyed by "ada" or "bo"."""
 
     def __init__(self, house, event, service, mailbox):
         self.house, self.event, self.mailbox = house, event, mailbox
@@ -44,9 +44,9 @@ class Scene:
         self.has_sent_all, self._read = service.settled, set()
 
     async def mails(self):
-        """The text of the mails since the last call, by recipient. Nobody may have got two.
+        """Return the text of each new mail by recipient, asserting at most one per person.
 
-        Those with only documents are just `seen`: a background job issues them if an order has several
+        Invoice mails are only added to `seen`, because a background job sends them for orders with several
         registrations.
         """
         await eventually(self.has_sent_all)
@@ -62,7 +62,7 @@ class Scene:
         return texts
 
     async def document_mailed(self, link, number):
-        """Wait until Ada was mailed the event's document with this number, behind this link."""
+        """Wait until Ada receives a mail that links to the invoice document with this number."""
 
         async def is_mailed():
             await self.mails()
@@ -76,7 +76,7 @@ class Scene:
         await eventually(is_mailed)
 
     async def post(self, ref, action, body=None):
-        """An API request by a link, or by the organizer with an id."""
+        """Post an action as the holder if `ref` is a link, or as the organizer if it is an id."""
         client = self.house.organizer if ref.startswith("reg_") else self.house.public
         path, headers = f"/v1/registrations/{ref}/{action}", {"idempotency-key": strong_key()}
         response = await client.post(path, json=body or {}, headers=headers)
@@ -84,7 +84,7 @@ class Scene:
         return response.json()
 
     async def page(self, name, link, language="en", dialog=""):
-        """The words on the page of a link, or in one of its dialogs. Its reader has `seen` all of them."""
+        """Return the text of an order page or dialog. Add the page and its dialogs to `seen[name]`."""
         for other in ("cancel", "details", "invoice"):
             self.seen[name].append(html.unescape((await self.house.public.get(f"/r/{link}/{other}")).text))
         response = await self.house.public.get(f"/r/{link}/{dialog}".rstrip("/"), params={"lang": language})
@@ -92,21 +92,21 @@ class Scene:
         self.seen[name].append(html.unescape(response.text))
         return " ".join(html.unescape(re.sub(r"<[^>]*>", " ", response.text)).split())
 
-    async def register(self, *categories, invoice=True, **more):
-        """Ada's registration id and link."""
-        body = {"contact": ADA, "seats": [{"category": category} for category in categories]} | more
+    async def register(self, *categories, invoice=True, **fields):
+        """Register Ada, and return her registration id and link."""
+        body = {"contact": ADA, "seats": [{"category": category} for category in categories]} | fields
         response = await self.house.register(self.event, body | ({"invoice": ADDRESS} if invoice else {}))
         assert response.is_success, response.text
         await self.mails()
         return response.json()["registration"]["id"], response.json()["link"]
 
     async def pay(self, registration, amount_minor):
-        """The organizer records a payment or a refund; the mails about it."""
+        """Record a payment or refund, and return the resulting mails."""
         await self.post(registration, "payments", {"amount_minor": amount_minor})
         return await self.mails()
 
     async def pass_on(self, way, ref):
-        """Bo gets seat 1. Returns Bo's registration id, and the links in Ada's and Bo's mails."""
+        """Transfer ticket 1, or all tickets, to Bo. Return Bo's registration id, Ada's link and Bo's link."""
         if way == "offer":
             path = f"/v1/offers/{(await self.post(ref, 'offers', {'seat': 1}))['offer']}/accept"
             headers = {"idempotency-key": strong_key()}
@@ -115,8 +115,8 @@ class Scene:
             await self.post(ref, "transfer", {"contact": BO} | ({"seat": 1} if way == "seat" else {}))
         mails = await self.mails()
         assert mails.keys() == {"ada", "bo"}
-        adas, bos = link_in(mails["ada"]), link_in(mails["bo"])
-        return self.house.signer.read_link(bos).registration, adas, bos
+        ada_link, bo_link = link_in(mails["ada"]), link_in(mails["bo"])
+        return self.house.signer.read_link(bo_link).registration, ada_link, bo_link
 
 
 def link_in(mail):

@@ -1,4 +1,4 @@
-"""A conference, and its registration form as a browser submits it."""
+"""A sample conference, and helpers that read and submit its registration form."""
 
 from __future__ import annotations
 
@@ -27,34 +27,34 @@ ADA = {"name": "Ada", "email": "ada@example.org", "s0.category": "conf"}
 
 
 async def shown(house: House, path: str) -> str:
-    """The text of a page, as people read it."""
+    """Fetch a page, unescaping entities and replacing non-breaking spaces."""
     return html.unescape((await house.public.get(path)).text).replace("\u00a0", " ")
 
 
 async def details(house: House, event: str, query: str = "") -> str:
-    """The second step for somebody who has opened the event's page and chosen this."""
+    """Open the event page, and return the checkout's details step for the selection in `query`."""
     await house.public.get(f"/e/{event}")
     return await shown(house, f"/e/{event}?step=details&{query}")
 
 
 async def blank_form(house: House, event: str) -> dict[str, str]:
-    """The hidden fields of a form that leaves the tickets and their total open, as that of release 0.7.0."""
+    """Return the form's hidden fields without ticket count and total, as release 0.7.0 sent them."""
     hidden = Outline(await details(house, event)).hidden
     return {name: text for name, text in hidden.items() if name not in ("total", "seats")}
 
 
-async def submitted(house: House, event: str, **more: str) -> Any:
-    """What the order form answers to Ada."""
-    return await house.public.post(f"/e/{event}", data=await blank_form(house, event) | ADA | more)
+async def submitted(house: House, event: str, **fields: str) -> Any:
+    """Submit the order form as Ada, and return the response."""
+    return await house.public.post(f"/e/{event}", data=await blank_form(house, event) | ADA | fields)
 
 
 def words(page: str) -> str:
-    """The page's body without its tags."""
+    """Return the page's body without its tags."""
     return " ".join(html.unescape(re.sub(r"<[^>]*>", " ", page.partition("<body")[2])).split())
 
 
 def notes(page: str) -> list[str]:
-    """What the event's page says about the availability of each ticket."""
+    """Return the availability note of each ticket type on an event page."""
     return re.findall(r'class="left quiet small"[^>]*>(.*?)<', page)
 
 
@@ -67,7 +67,7 @@ def order_button(page: str) -> str:
 
 
 async def registrations(house: House, event: str) -> list[dict[str, Any]]:
-    """The event's registrations, as its organizer reads them."""
+    """Return the event's registrations, as its organizer reads them."""
     rows: list[dict[str, Any]] = (await house.organizer.get(f"/v1/events/{event}/registrations")).json()[
         "items"
     ]

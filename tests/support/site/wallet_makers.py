@@ -1,4 +1,4 @@
-"""Doubles of the servers that Apple and Google have for wallets, on this machine."""
+"""Local fakes of Apple's push service and the Google Wallet API."""
 
 from __future__ import annotations
 
@@ -21,21 +21,19 @@ from tests.support.serving import served_app
 
 
 class Apple(asyncio.Protocol):
-    """Apple's push service for one connection: HTTP/2, and phones that `gone` names do not exist."""
+    """One HTTP/2 connection to the push service. Device tokens in `gone` get status 410."""
 
-    def __init__(self, told: list[tuple[str, str, bytes]], gone: set[str]) -> None:
-        self._told, self._gone = told, gone
+    def __init__(self, pushes: list[tuple[str, str, bytes]], gone: set[str]) -> None:
+        self._told, self._gone = pushes, gone
         self._connection = H2Connection(H2Configuration(client_side=False))
         self._asked: dict[int, list[Any]] = {}
 
     def connection_made(self, transport: Any) -> None:
-        """Begin to speak HTTP/2."""
         self._transport = transport
         self._connection.initiate_connection()
         transport.write(self._connection.data_to_send())
 
     def data_received(self, data: bytes) -> None:
-        """Answer requests that are complete."""
         for event in self._connection.receive_data(data):
             if isinstance(event, RequestReceived):
                 headers = {name.decode(): value.decode() for name, value in event.headers}
@@ -57,22 +55,22 @@ class Apple(asyncio.Protocol):
 
 @asynccontextmanager
 async def apple(certificates: Path, key: Path, authority: Path, gone: set[str]) -> AsyncIterator[Any]:
-    """The push service's URL, and whom it was asked to tell. It takes only clients with a certificate."""
-    told: list[tuple[str, str, bytes]] = []
+    """Run the push service with mandatory client certificates. Yield its URL and the received pushes."""
+    pushes: list[tuple[str, str, bytes]] = []
     tls = ssl.create_default_context(ssl.Purpose.CLIENT_AUTH, cafile=str(authority))
     tls.verify_mode = ssl.CERT_REQUIRED
     tls.load_cert_chain(certificates, key)
     tls.set_alpn_protocols(["h2"])
     loop = asyncio.get_running_loop()
-    server = await loop.create_server(lambda: Apple(told, gone), "127.0.0.1", 0, ssl=tls)
+    server = await loop.create_server(lambda: Apple(pushes, gone), "127.0.0.1", 0, ssl=tls)
     try:
-        yield f"https://127.0.0.1:{server.sockets[0].getsockname()[1]}", told
+        yield f"https://127.0.0.1:{server.sockets[0].getsockname()[1]}", pushes
     finally:
         server.close()
 
 
 class Google:
-    """Google's sign-in and its API for wallets, for the account with this key. `kept` are its objects."""
+    """An ASGI fake of Google's token endpoint and Wallet API for one service account."""
 
     def __init__(self, key: bytes) -> None:
         self._key = RSAKey.import_key(key)
@@ -80,16 +78,15 @@ class Google:
         self.away = False
 
     async def __call__(self, scope: Any, receive: Any, send: Any) -> None:
-        """Answer a request."""
         body = b""
         while True:
             message = await receive()
             body += message.get("body", b"")
             if not message.get("more_body"):
                 break
-        status, answer = self._answered(scope["method"], scope["path"], dict(scope["headers"]), body)
+        status, response = self._answered(scope["method"], scope["path"], dict(scope["headers"]), body)
         await send({"type": "http.response.start", "status": status, "headers": []})
-        await send({"type": "http.response.body", "body": json.dumps(answer).encode()})
+        await send({"type": "http.response.body", "body": json.dumps(response).encode()})
 
     def _answered(self, method: str, path: str, headers: Any, body: bytes) -> tuple[int, dict[str, Any]]:
         if self.away:
@@ -100,19 +97,19 @@ class Google:
             return 200, {"access_token": "let-me-in", "expires_in": 3600}
         if headers.get(b"authorization") != b"Bearer let-me-in":
             return 401, {}
-        sent = json.loads(body)
+        wallet_object = json.loads(body)
         if method == "POST":
-            if sent["id"] in self.kept:
+            if wallet_object["id"] in self.kept:
                 return 409, {}
         elif path.rpartition("/")[2] not in self.kept:
             return 404, {}
-        self.kept[sent["id"]] = sent
-        return 200, sent
+        self.kept[wallet_object["id"]] = wallet_object
+        return 200, wallet_object
 
 
 @asynccontextmanager
 async def google(key: bytes) -> AsyncIterator[tuple[str, Google]]:
-    """Its URL, and what it keeps."""
-    made = Google(key)
-    async with served_app(made) as url:
-        yield url, made
+    """Serve the fake API, and yield its URL and the fake."""
+    fake = Google(key)
+    async with served_app(fake) as url:
+        yield url, fake

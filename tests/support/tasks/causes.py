@@ -1,4 +1,7 @@
-"""The cause of each kind of task, under the kind's name. Each yields once, and then removes the cause."""
+"""Triggers each kind of task on the organizer's to-do list.
+
+Each generator is named after a task kind: it creates the cause, yields, and then resolves the cause.
+"""
 
 from __future__ import annotations
 
@@ -62,14 +65,16 @@ def _configure(shop, **changes):
 
 
 async def _mail_ends(shop, channel, status, detail=""):
-    """Somebody registers, and their confirmation has this result."""
+    """Register a person, and record this delivery status for their confirmation mail."""
     notices, event = shop.house.notices, await shop.house.open_event()
-    about = await shop.house.ledger.registration(await register(shop, event))
-    notice = Notice("ntc_1", "acme", event, 0, 1, "confirmed", about.id, about.person, channel, "", 0)
+    registration = await shop.house.ledger.registration(await register(shop, event))
+    notice = Notice(
+        "ntc_1", "acme", event, 0, 1, "confirmed", registration.id, registration.person, channel, "", 0
+    )
     await notices.record(0, 0, 1, Planned([notice]))
     (claimed,) = await notices.claim(await notices.now_ms(), 1, 1000)
     await notices.finish([Result(notice.id, claimed.fence, status, detail, 0, outcome=status.value)])
-    return about.id
+    return registration.id
 
 
 async def mail_not_set_up(shop):
@@ -141,7 +146,7 @@ async def mail_deferred(shop):
 
 
 async def exhaust_sending_limit(shop, **sending_limits):
-    """The organizer's account has just sent ten mails, and another one waits."""
+    """Record ten sent mails for the organizer's account, and defer another as over the limit."""
     account = {"host": "mail.example.org", "sender": "club@example.org", "password": "secret"}
     await _send(shop, "PUT", "/v1/mail-account", account | {"sending_limits": sending_limits})
     notices, now_ms = shop.house.notices, shop.house.clock.now_ms()
@@ -312,23 +317,23 @@ async def stop_refunds(shop):
 
 
 async def transfers_overdue(shop):
-    desk = Desk(shop.house, await shop.house.open_event(**TERMS, transfer_grace_days=7))
-    held = await desk.registered("Ada Berg")
+    payments = Desk(shop.house, await shop.house.open_event(**TERMS, transfer_grace_days=7))
+    held = await payments.registered("Ada Berg")
     await let_review(11 * 24 * 60)
     yield
     await shop.post(f"/v1/registrations/{held['id']}/release")
 
 
 async def shortfalls(shop):
-    """Releasing all overdue reservations must not end this one."""
-    desk = Desk(shop.house, await shop.house.open_event(**TERMS, transfer_grace_days=7))
-    reference = (await desk.registered("Ada Berg"))["payment"]["reference"]
-    await desk.send(f"{reference};24,00")
-    await desk.answer(*await desk.questions())
+    """Underpay a reservation. It must not be listed as overdue, or a bulk release would cancel it."""
+    payments = Desk(shop.house, await shop.house.open_event(**TERMS, transfer_grace_days=7))
+    reference = (await payments.registered("Ada Berg"))["payment"]["reference"]
+    await payments.send(f"{reference};24,00")
+    await payments.answer(*await payments.questions())
     await let_review(11 * 24 * 60)
     yield
     assert await listed(shop, "transfers_overdue") == []
-    await desk.send(f"{reference};1,00")
+    await payments.send(f"{reference};1,00")
 
 
 async def refunds_elsewhere(shop):
@@ -346,7 +351,7 @@ async def missing_slots(shop):
 
 
 async def cancelled_day_tickets(shop):
-    """Cancelling the day without its job leaves a ticket like those that rules 12 sold afterwards."""
+    """Cancel a day without its follow-up job, to mimic tickets that rules 12 sold for cancelled days."""
     event = await shop.house.open_event(**DAY_TICKETS)
     await shop.house.register(event, person("Ada") | {"seats": [{"category": "fri"}]})
     sold = await shop.house.register(event, person("Bo") | {"seats": [{"category": "sat"}]})
@@ -376,26 +381,26 @@ async def unsellable_seats(shop):
 
 
 async def transfers_due(shop):
-    desk = Desk(shop.house, await shop.house.open_event(**TERMS))
-    held = await shop.house.ledger.registration((await desk.registered("Ada Berg"))["id"])
+    payments = Desk(shop.house, await shop.house.open_event(**TERMS))
+    held = await shop.house.ledger.registration((await payments.registered("Ada Berg"))["id"])
     await let_review((held.hold_deadline_ms - shop.clock.now_ms()) / 60_000 - 23 * 60)
     yield
-    await desk.send("Rent;1,00")
+    await payments.send("Rent;1,00")
 
 
 async def no_reference(shop):
-    desk = Desk(shop.house, await shop.house.open_event(**TERMS))
-    await desk.registered("Ada Berg")
-    await desk.send("Ticket Ada Berg;25,00")
+    payments = Desk(shop.house, await shop.house.open_event(**TERMS))
+    await payments.registered("Ada Berg")
+    await payments.send("Ticket Ada Berg;25,00")
     yield
-    await desk.answer((await desk.questions())[0], "dismiss")
+    await payments.answer((await payments.questions())[0], "dismiss")
 
 
 async def unclear_payments(shop):
-    desk = Desk(shop.house, await shop.house.open_event(**TERMS))
-    await desk.send(f"{(await desk.registered('Ada Berg'))['payment']['reference']};90,00")
+    payments = Desk(shop.house, await shop.house.open_event(**TERMS))
+    await payments.send(f"{(await payments.registered('Ada Berg'))['payment']['reference']};90,00")
     yield
-    await desk.answer((await desk.questions())[0], "dismiss")
+    await payments.answer((await payments.questions())[0], "dismiss")
 
 
 async def unaccounted(shop):
@@ -494,11 +499,11 @@ async def paused_draw(shop):
 
 
 async def statements_due(shop):
-    desk = Desk(shop.house, await shop.house.open_event(**TERMS))
+    payments = Desk(shop.house, await shop.house.open_event(**TERMS))
     await shop.settle()
     await take_precautions(shop.house)
     yield
-    await desk.send("Rent;1,00")
+    await payments.send("Rent;1,00")
 
 
 async def invoices_lost(shop):
@@ -509,9 +514,9 @@ async def invoices_lost(shop):
 
 
 async def unconfirmed_refunds(shop):
-    office = Office(shop.house, await shop.house.open_event(**TERMS))
-    await office.refund(await office.paid("Ada", IBAN))
+    refund_client = Office(shop.house, await shop.house.open_event(**TERMS))
+    await refund_client.refund(await refund_client.paid("Ada", IBAN))
     await shop.settle()
     await take_precautions(shop.house)
     yield
-    await _send(shop, "POST", f"{office.path}/transfer-refunds/confirm", {"sent": True})
+    await _send(shop, "POST", f"{refund_client.path}/transfer-refunds/confirm", {"sent": True})

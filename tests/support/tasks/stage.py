@@ -1,4 +1,4 @@
-"""An organization in simulated time, and what its members and endpoints have heard."""
+"""Helpers for testing the organizer's to-do list (tasks) and its mails and webhooks, in simulated time."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ from veltrix.server.service import RegistrationService
 
 
 async def let_review(minutes: float = 6) -> None:
-    """Jump ahead, and wait for the next review."""
+    """Advance the clock, and wait for the next periodic check for tasks."""
     asyncio.get_running_loop().now_s += minutes * 60
     await asyncio.sleep(limits.TASK_POLL_S + 3)
 
@@ -31,22 +31,24 @@ async def member(shop, role=Role.OWNER, events=()):
 
 
 async def mails(shop, role=Role.OWNER):
-    """The subjects and texts of the mails to the member with this role."""
-    house, found = shop.house, []
+    """Return the subjects and texts of the mails to the member with this role."""
+    house, received = shop.house, []
     for action in await house.notification_settings.actions(0, 500):
         if action.kind is AdminActionKind.DIRECT_MAIL:
-            opened = decrypt_secret(action.payload, house.notification_ports.secret_key, "acme", action.kind)
-            recipient, content = msgspec.msgpack.decode(opened)
+            decrypted = decrypt_secret(
+                action.payload, house.notification_ports.secret_key, "acme", action.kind
+            )
+            recipient, content = msgspec.msgpack.decode(decrypted)
             if recipient == f"{role}@example.org":
                 mail = message_from_bytes(content, policy=policy.default)
-                found.append(
+                received.append(
                     (str(mail["subject"]), " ".join(mail.get_body(("plain",)).get_content().split()))
                 )
-    return found
+    return received
 
 
 async def posted(shop):
-    """The tasks of all webhooks."""
+    """Return the tasks in all queued webhooks."""
     return [
         task
         for action in await shop.house.notification_settings.actions(0, 500)
@@ -60,7 +62,10 @@ async def listed(shop, kind, query=""):
 
 
 def crash_once(target, method, *, after):
-    """End the first notifier that calls this method, before or after its effect. The list records that."""
+    """Cancel the first task notifier that calls this method, before or after the call.
+
+    Return a list that records the crash.
+    """
     original, crashes = getattr(target, method), []
 
     async def call(*arguments):
@@ -77,7 +82,7 @@ def crash_once(target, method, *, after):
 
 @asynccontextmanager
 async def an_organization(**event):
-    """A shop with two registration processes, an owner, and an endpoint for tasks."""
+    """Yield a shop with two registration processes, an owner, and an endpoint for tasks."""
     async with a_restored_shop(**event) as shop:
         shop.owner = await member(shop)
         endpoint = {"url": "https://chat.example.org/hook", "format": "slack"}

@@ -1,4 +1,4 @@
-"""The whole way of a webhook: facts, the real notification service on real stores, posts to a receiver."""
+"""An end-to-end webhook harness: the real notification service on real stores, posting over HTTP."""
 
 from __future__ import annotations
 
@@ -28,7 +28,7 @@ HOUR_MS = 3_600_000
 
 @dataclass
 class Delivering:
-    """A stage whose facts are posted. `stores` are notification's own and what organizers chose."""
+    """Runs a notification service that delivers the facts of `stage` as webhooks."""
 
     notices: Any
     notification_settings: Any
@@ -37,7 +37,7 @@ class Delivering:
     service: Any = None
 
     async def start(self) -> None:
-        """Begin, or begin again as another process would."""
+        """Start a new service instance on the same stores."""
         self.stage.notices = self.notices
         self.notices.now_ms = self.stage.now_ms
         poster = WebhookPoster(LOOPBACK, timeout_s=self.timeout_s)
@@ -56,57 +56,57 @@ class Delivering:
         await self.service.start()
 
     async def stop(self) -> None:
-        """Stop in order."""
         await self.service.stop()
         await self.poster.close()
 
-    async def endpoint(self, url: str, name: str = "ep_" + "1" * 32, **more: Any) -> Endpoint:
-        """An endpoint with the secret that the receiver knows."""
+    async def endpoint(self, url: str, name: str = "ep_" + "1" * 32, **fields: Any) -> Endpoint:
+        """Create an endpoint with the test receiver's signing secret."""
         now_ms = self.stage.clock.now_ms()
-        made = Endpoint(name, ORGANIZER, url, created_ms=now_ms, changed_ms=now_ms, **more)
-        await self.notification_settings.put_endpoint(made)
+        endpoint = Endpoint(name, ORGANIZER, url, created_ms=now_ms, changed_ms=now_ms, **fields)
+        await self.notification_settings.put_endpoint(endpoint)
         sealed = encrypt_secret(SECRET.encode(), KEY, b"n" * NONCE_BYTES, name, f"sgn_{name[3:]}")
         await self.notification_settings.add_secret(
             SigningSecret(f"sgn_{name[3:]}", name, Scheme.V1, sealed, now_ms)
         )
-        return made
+        return endpoint
 
-    async def action(self, kind: AdminActionKind, **more: Any) -> int:
-        """What an operator asks for, after the facts so far."""
+    async def action(self, kind: AdminActionKind, **fields: Any) -> int:
+        """Queue an admin action, timestamped after all existing facts."""
         number: int = await self.notification_settings.add_action(
-            AdminAction(kind, ORGANIZER, self.stage.clock.now_ms() + 1, **more)
+            AdminAction(kind, ORGANIZER, self.stage.clock.now_ms() + 1, **fields)
         )
         return number
 
     async def webhooks(self, **wanted: Any) -> list[Delivery]:
-        """The notices to endpoints, oldest first."""
-        found = await self.notices.search(Wanted(ORGANIZER, channel=WEBHOOK, **wanted), None, 1_000)
-        return list(reversed(found))
+        """Return the webhook deliveries, oldest first."""
+        deliveries = await self.notices.search(Wanted(ORGANIZER, channel=WEBHOOK, **wanted), None, 1_000)
+        return list(reversed(deliveries))
 
     async def attempts(self, delivery: Delivery) -> list[AttemptRow]:
-        """What was tried."""
         rows: list[AttemptRow] = await self.notices.attempts(delivery.notice.id)
         return rows
 
     async def unknown(self) -> int:
-        """How many attempts ended unknown."""
-        rows = [row for each in await self.webhooks() for row in await self.attempts(each)]
+        """Count the attempts whose outcome is unknown."""
+        rows = [row for delivery in await self.webhooks() for row in await self.attempts(delivery)]
         return sum(row.outcome == Sent.UNKNOWN for row in rows)
 
     async def until_over(self, count: int, *, also: Sequence[NoticeStatus] = ()) -> list[Delivery]:
-        """Let time pass until that many notices to endpoints are recorded and none is open any more."""
-        over = set(NoticeStatus) - OPEN | set(also)
+        """Advance time until at least `count` webhooks exist and all are finished."""
+        final_statuses = set(NoticeStatus) - OPEN | set(also)
 
         async def done() -> bool:
-            found = await self.webhooks()
-            return len(found) >= count and all(each.status in over for each in found)
+            deliveries = await self.webhooks()
+            return len(deliveries) >= count and all(
+                delivery.status in final_statuses for delivery in deliveries
+            )
 
         await self.until(done)
         return await self.webhooks()
 
     @property
     def idle(self) -> bool:
-        """Whether nothing is claimed or in hand: only then may time leap, for leases are short."""
+        """Whether no notice is in flight. Advancing the clock at any other time would expire a lease."""
         dispatcher = self.service._dispatcher
         return not dispatcher.busy and bool(dispatcher._wake._waiters)
 
@@ -127,11 +127,11 @@ class Delivering:
 async def delivering(
     notices: Any, notification_settings: Any, timeout_s: float = 15.0
 ) -> AsyncIterator[Delivering]:
-    """A service that delivers; closed at the end, but for the stores."""
-    made = Delivering(notices, notification_settings, timeout_s)
-    await made.stage.begin()
-    await made.start()
+    """Yield a running harness. The caller must close the stores."""
+    harness = Delivering(notices, notification_settings, timeout_s)
+    await harness.stage.begin()
+    await harness.start()
     try:
-        yield made
+        yield harness
     finally:
-        await made.stop()
+        await harness.stop()

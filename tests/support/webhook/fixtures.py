@@ -1,4 +1,4 @@
-"""What the tests of webhooks share."""
+"""Shared fixtures for webhook tests."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from tests.support.conformance.certificates import Authority
 
 @pytest.fixture(autouse=True)
 def loopback_only(monkeypatch):
-    """Refuses connections beyond this machine, so that a defect of the guard reaches nobody."""
+    """Block non-loopback connections, so that a bug in the address guard cannot reach another host."""
     connect = asyncio.selector_events.BaseSelectorEventLoop.sock_connect
 
     async def checked(loop, sock, address):
@@ -26,19 +26,19 @@ def loopback_only(monkeypatch):
 
 @pytest.fixture
 async def tls_receiver(tmp_path):
-    """(URL, authority's file, what arrived) of a receiver behind a certificate for 127.0.0.1."""
+    """Run an HTTPS receiver on 127.0.0.1. Yield its URL, the CA file and the received webhook ids."""
     authority = Authority(tmp_path)
     certificate, key = authority.issue("receiver")
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
     context.load_cert_chain(certificate, key)
     arrived: list[str] = []
 
-    async def take(request: web.Request) -> web.Response:
+    async def receive(request: web.Request) -> web.Response:
         arrived.append(request.headers["webhook-id"])
         return web.Response(status=204)
 
     app = web.Application()
-    app.router.add_post("/", take)
+    app.router.add_post("/", receive)
     runner = web.AppRunner(app, access_log=None, shutdown_timeout=0.0)
     await runner.setup()
     await web.TCPSite(runner, "127.0.0.1", 0, ssl_context=context).start()

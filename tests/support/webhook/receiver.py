@@ -1,4 +1,4 @@
-"""A receiver of webhooks that verifies what comes, and behaves as it is told to."""
+"""A test webhook receiver that verifies signatures and responds in configurable ways."""
 
 from __future__ import annotations
 
@@ -22,22 +22,21 @@ CLOSING = web.AppKey("closing", asyncio.Event)
 
 
 async def accept(_: web.Request) -> web.StreamResponse:
-    """204."""
     return web.Response(status=204)
 
 
 def answer(status: int, text: str = "", **headers: str) -> Behaviour:
-    """A status with a text; underscores in names of headers stand for hyphens."""
-    named = {name.replace("_", "-"): value for name, value in headers.items()}
+    """Return a handler with a fixed response. Underscores in header names become hyphens."""
+    header_fields = {name.replace("_", "-"): value for name, value in headers.items()}
 
     async def behave(_: web.Request) -> web.StreamResponse:
-        return web.Response(status=status, text=text, headers=named)
+        return web.Response(status=status, text=text, headers=header_fields)
 
     return behave
 
 
 async def hang(request: web.Request) -> web.StreamResponse:
-    """Read everything and say nothing, until the receiver is taken down."""
+    """Send no response until the receiver shuts down."""
     await request.app[CLOSING].wait()
     return web.Response()
 
@@ -50,14 +49,14 @@ async def reset(request: web.Request) -> web.StreamResponse:
 
 
 async def close_after_body(request: web.Request) -> web.StreamResponse:
-    """Read everything, then close the connection in order."""
+    """Read the request, then close the connection cleanly without responding."""
     assert request.transport is not None
     request.transport.close()
     return web.Response()
 
 
 async def half_an_answer(request: web.Request) -> web.StreamResponse:
-    """Answer 200, begin a body, and break off."""
+    """Send status 200 and part of the body, then close the connection."""
     response = web.StreamResponse(headers={"content-length": "100"})
     await response.prepare(request)
     await response.write(b"only this")
@@ -67,7 +66,9 @@ async def half_an_answer(request: web.Request) -> web.StreamResponse:
 
 
 def drip(status_line: bool) -> Behaviour:
-    """Answer a byte at a time, for ever: from the status line on, or the body of a 200 only."""
+    """Return a handler that sends bytes slowly forever: in a header if `status_line`, otherwise in the
+    body.
+    """
 
     async def behave(request: web.Request) -> web.StreamResponse:
         transport = request.transport
@@ -86,7 +87,7 @@ def drip(status_line: bool) -> Behaviour:
 
 @dataclass
 class Receiver:
-    """What came: ids in order, whole requests, and how many bytes were taken of a huge answer."""
+    """Records webhook requests. `forged` counts invalid signatures. Set `made_up_time` for a fake clock."""
 
     behaviour: Behaviour = accept
     url: str = ""
@@ -99,7 +100,7 @@ class Receiver:
     came: asyncio.Event = field(default_factory=asyncio.Event)
 
     async def handle(self, request: web.Request) -> web.StreamResponse:
-        """Take a request, verify it as the documents say, and behave."""
+        """Record and verify a request, then delegate to `behaviour`."""
         body = await request.read()
         assert request.transport is not None
         self.peers.add(request.transport.get_extra_info("peername"))
@@ -111,7 +112,7 @@ class Receiver:
         return await self.behaviour(request)
 
     def verified(self, headers: dict[str, str], body: bytes) -> bool:
-        """Whether the package verifies it; where the sender's time is made up, all but its tolerance."""
+        """Verify the signature with the reference library, ignoring the timestamp's age if `made_up_time`."""
         if self.made_up_time:
             at = datetime.fromtimestamp(int(headers["webhook-timestamp"]), UTC)
             signed = Webhook(SECRET).sign(headers["webhook-id"], at, body.decode())
@@ -123,7 +124,7 @@ class Receiver:
         return True
 
     async def endless(self, request: web.Request) -> web.StreamResponse:
-        """Answer 200 with a gigabyte, as much of it as is taken."""
+        """Stream a 1 GiB response until the client disconnects."""
         response = web.StreamResponse(headers={"content-length": str(GIGABYTE)})
         await response.prepare(request)
         block = b"x" * 65_536
@@ -136,13 +137,12 @@ class Receiver:
         return response
 
     def facts(self) -> list[dict[str, Any]]:
-        """The bodies that came."""
+        """Return the parsed request bodies."""
         return [json.loads(body) for _, body in self.requests]
 
 
 @asynccontextmanager
 async def a_receiver(behaviour: Behaviour = accept, *, made_up_time: bool = False) -> AsyncIterator[Receiver]:
-    """A receiver that listens on loopback."""
     receiver = Receiver(behaviour, made_up_time=made_up_time)
     app = web.Application()
     app[CLOSING] = asyncio.Event()
@@ -161,7 +161,7 @@ async def a_receiver(behaviour: Behaviour = accept, *, made_up_time: bool = Fals
 
 @asynccontextmanager
 async def a_closing_port() -> AsyncIterator[str]:
-    """A port that takes connections and closes each at once, before it has read anything."""
+    """Yield the URL of a server that aborts every connection before reading from it."""
 
     async def close(_: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         writer.transport.abort()

@@ -16,42 +16,46 @@ a_receiver = partial(receiver_in_real_time, made_up_time=True)
 
 
 class Moody:
-    """Misbehaves twice with each post, then accepts; counts what it may have taken."""
+    """Fails the first two attempts of each webhook, then accepts it.
 
-    def __init__(self, mood, takes: bool) -> None:
-        self.mood = mood
+    If `takes` is true, a failed attempt also counts as processed.
+    """
+
+    def __init__(self, failure, takes: bool) -> None:
+        self.mood = failure
         self.takes = takes
         self.seen: Counter[str] = Counter()
         self.taken: Counter[str] = Counter()
 
     async def __call__(self, request):
-        """Behave."""
-        name = request.headers["webhook-id"]
-        self.seen[name] += 1
-        if self.seen[name] > 2:
-            self.taken[name] += 1
+        webhook_id = request.headers["webhook-id"]
+        self.seen[webhook_id] += 1
+        if self.seen[webhook_id] > 2:
+            self.taken[webhook_id] += 1
             return await acts.accept(request)
-        self.taken[name] += self.takes
+        self.taken[webhook_id] += self.takes
         return await self.mood(request)
 
 
-async def three_people(show):
-    """An event and three registrations, published: five facts."""
-    event = await show.stage.event()
+async def three_people(harness):
+    """Open an event, register three people, and publish the five resulting facts."""
+    event = await harness.stage.event()
     for name in PEOPLE:
-        await show.stage.register(event, name)
-    await show.stage.publish()
+        await harness.stage.register(event, name)
+    await harness.stage.publish()
     return event
 
 
-async def checked(show, receiver, moody, facts):
-    """What must hold afterwards: one accepted notice a fact, and no more duplicates than unknowns."""
-    found = await show.until_over(facts)
-    assert [each.status for each in found] == [NoticeStatus.ACCEPTED] * facts
-    assert [(each.notice.partition, each.notice.seq) for each in found] == [(0, n + 1) for n in range(facts)]
+async def checked(harness, receiver, flaky, fact_count):
+    """Assert one accepted webhook per fact, and no more duplicates than attempts with an unknown outcome."""
+    deliveries = await harness.until_over(fact_count)
+    assert [delivery.status for delivery in deliveries] == [NoticeStatus.ACCEPTED] * fact_count
+    assert [(delivery.notice.partition, delivery.notice.seq) for delivery in deliveries] == [
+        (0, n + 1) for n in range(fact_count)
+    ]
     assert receiver.forged == 0
-    assert set(moody.taken) == {each.notice.id for each in found}
-    duplicates = sum(count - 1 for count in moody.taken.values())
-    assert duplicates <= await show.unknown()
-    told = {fact["id"]: fact["type"] for fact in receiver.facts()}
-    assert sorted(told) == [f"0-{n + 1}" for n in range(facts)]
+    assert set(flaky.taken) == {delivery.notice.id for delivery in deliveries}
+    duplicates = sum(count - 1 for count in flaky.taken.values())
+    assert duplicates <= await harness.unknown()
+    received = {fact["id"]: fact["type"] for fact in receiver.facts()}
+    assert sorted(received) == [f"0-{n + 1}" for n in range(fact_count)]

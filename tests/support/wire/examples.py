@@ -1,4 +1,4 @@
-"""One value for each kind of command and fact, with all its fields set, for the golden files."""
+"""A fully populated example of each kind of command and fact, for the golden files of the wire format."""
 
 from __future__ import annotations
 
@@ -203,7 +203,7 @@ WITHOUT_EVENT = {"create_event", "adopt_rules", "correct_time"}
 
 
 def envelope(kind: str) -> Envelope:
-    """The example of a kind of command."""
+    """Return the example of a kind of command."""
     actor = Actor.ORGANIZER
     if kind in BY_REGISTRANT:
         actor = Actor.REGISTRANT
@@ -272,7 +272,7 @@ DRAWS = {
 
 
 def registration(kind: FactKind) -> Registration:
-    """A registration as it stands after a fact of this kind."""
+    """Return a registration as it stands after a fact of this kind."""
     status = STATUSES.get(kind, RegistrationStatus.CONFIRMED)
     held = status is RegistrationStatus.HELD
     seats = () if status is RegistrationStatus.REFUSED else SEATS
@@ -307,7 +307,7 @@ def registration(kind: FactKind) -> Registration:
 
 
 def event_after(kind: FactKind) -> Event:
-    """An event as it stands after a fact of this kind."""
+    """Return an event as it stands after a fact of this kind."""
     status = EVENT_STATUSES.get(kind, EventStatus.DRAFT)
     version = 1 if kind is FactKind.EVENT_CREATED else 4
     reminded = kind is FactKind.EVENT_REMINDED
@@ -326,7 +326,7 @@ def event_after(kind: FactKind) -> Event:
 
 
 def fact(kind: FactKind) -> Fact:
-    """The example of a kind of fact."""
+    """Return the example of a kind of fact."""
     extras: dict[FactKind, dict[str, Any]] = {
         FactKind.EVENT_CHANGED: {"reason": "starts_local,venue"},
         FactKind.REGISTRATION_REFUSED: {"reason": Refusal.WAITLIST_FULL},

@@ -1,4 +1,4 @@
-"""The child process that measures for organizers, with scripts in the place of `veltrix`."""
+"""Tests `CommandCalibrator`, which measures capacity in a subprocess. Small scripts replace `veltrix`."""
 
 import asyncio
 import sys
@@ -20,8 +20,7 @@ finally:
 """
 
 
-async def test_a_failure_says_why():
-    """Also if the program is missing."""
+async def test_failing_or_missing_program_raises_an_error_with_the_cause():
     with pytest.raises(PortError, match="exit code 1: the platform is busy"):
         await CommandCalibrator((sys.executable, "-c", "exit('the platform is busy')"), {}).calibrate()
     with pytest.raises(PortError, match="did not start"):
@@ -29,7 +28,7 @@ async def test_a_failure_says_why():
 
 
 async def test_a_cancelled_measurement_can_clean_up(tmp_path):
-    """It has a platform of its own to stop."""
+    """A real calibration starts its own platform, which it must stop."""
     state = tmp_path / "state"
     task = asyncio.create_task(
         CommandCalibrator((sys.executable, "-c", WAITING), {"STATE": str(state)}).calibrate()

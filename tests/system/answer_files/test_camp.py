@@ -1,4 +1,4 @@
-"""A summer camp in a browser: from its questions to the signed forms."""
+"""Browser test of a summer camp's registration form, from defining questions to uploading signed forms."""
 
 from __future__ import annotations
 
@@ -41,7 +41,7 @@ async def choose_file(tab, seat, content, expected):
 
 
 async def test_a_parent_registers_two_children_and_sends_one_form_later(tmp_path):
-    """A reload and a wrong age lose no upload. Axe finds nothing on a small phone."""
+    """Uploads survive a reload and a validation error. Pages pass accessibility checks at phone width."""
     async with a_site() as (house, url, link):
         event = await house.open_event(**CAMP | PRICES | {"form": {}})
         with browser(tmp_path) as tab:

@@ -1,4 +1,4 @@
-"""A cluster's backup that is missing, old or failing is a problem."""
+"""Tests that a cluster reports missing, old or failing PostgreSQL backups."""
 
 import asyncio
 from dataclasses import replace
@@ -35,7 +35,7 @@ async def archive_with(cluster, command, expected):
 
 
 async def test_a_missing_or_old_backup_is_reported(cluster):
-    """Doctor and registration report it once the data is two days old, unless a provider is in charge."""
+    """A missing backup is reported once the data is two days old, unless `monitor_backup` is off."""
     await cluster.run("processing")
     await open_event(await cluster.run("registration"), await cluster.key())
     assert await problems(cluster.config) == {}

@@ -14,13 +14,12 @@ from veltrix.app.disk_check import DiskCheck
 
 @pytest.fixture
 def disk(tmp_path: Path) -> Iterator[Path]:
-    """A disk of 1 MiB."""
+    """Yield a disk of 1 MiB."""
     with small_disk(tmp_path / "small", 1) as directory:
         yield directory
 
 
-def test_a_full_disk_is_said_so_until_there_is_room(disk: Path):
-    """Full, nearly full: each is a problem with a remedy; a full one is over once something is deleted."""
+def test_full_disk_is_reported_until_space_is_freed(disk: Path):
     check = DiskCheck(disk)
     check.check()
     [low] = check.diagnose()

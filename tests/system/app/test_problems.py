@@ -1,4 +1,6 @@
-"""Each problem reaches `doctor`, `top`, the metrics and the operator's chat, and so does its end."""
+"""Tests that `doctor`, `top`, the metrics and the chat alerts report each operational problem and its
+resolution.
+"""
 
 from __future__ import annotations
 
@@ -82,7 +84,7 @@ class Machine:
         return await examine_all(self.loaded, DoctorOptions(self.url, canary=False), lambda _: None)
 
     async def reports(self, kind, words):
-        """How often `doctor`, `top` and the metrics have the problem."""
+        """Count the reports of a problem in `doctor`, `top` and the metrics."""
         rows = problems([await asyncio.to_thread(fetch, self.url)], [])
         async with httpx.AsyncClient(trust_env=False) as http:
             metrics = (await http.get(f"{self.url}/metrics")).text
@@ -99,7 +101,7 @@ class Machine:
 
 @pytest.fixture
 async def machine(tmp_path, monkeypatch):
-    """`veltrix serve` in this process, so that its intervals can be short."""
+    """Run `veltrix serve` in this process, so that its intervals can be short."""
     for name, value in QUICK.items():
         monkeypatch.setattr(limits, name, value)
     chat = Chat()
@@ -253,8 +255,7 @@ def test_every_kind_has_a_cause():
 
 
 @pytest.mark.parametrize("cause", CAUSES)
-async def test_all_four_report_a_problem_and_its_end(machine, cause):
-    """Each of them once."""
+async def test_problem_and_resolution_are_reported_once_on_every_channel(machine, cause):
     kind, words = CAUSES[cause]
     async with cause(machine):
         await until(lambda: machine.chat.about(words), "the alert")
@@ -267,7 +268,6 @@ async def test_all_four_report_a_problem_and_its_end(machine, cause):
 
 
 async def test_a_working_shop_causes_no_alert(machine):
-    """Only heartbeats are sent."""
     with await machine.shop() as shop:
         await asyncio.to_thread(shop.buy)
     await machine.back_up()
@@ -281,7 +281,9 @@ async def test_damage_is_named_by_its_live_file_and_mailed(machine):
         await until(lambda: machine.smtp.accepted, "the mail")
         with pytest.raises(Mismatch, match=f"^{machine.data}/members.db is damaged"):
             await machine.back_up()
-        assert [each.state for each in await machine.doctor() if each.name == "database"] == [State.FAILED]
+        assert [result.state for result in await machine.doctor() if result.name == "database"] == [
+            State.FAILED
+        ]
     _, recipients, content, _ = machine.smtp.accepted[0]
     mail = message_from_bytes(content, policy=default)
     assert recipients == ["operator@example.org"]
@@ -290,10 +292,11 @@ async def test_damage_is_named_by_its_live_file_and_mailed(machine):
     assert "\nManual: http" in mail.get_content()
 
 
-async def test_a_test_alert_shows_which_destination_fails(machine):
-    """Without showing its URL."""
+async def test_alert_check_names_the_failing_destination_without_its_url(machine):
     machine.chat.status = 404
-    assert [(each.name, each.state, each.said) for each in await send_test_alerts(machine.config)] == [
+    assert [
+        (result.name, result.state, result.said) for result in await send_test_alerts(machine.config)
+    ] == [
         ("alerts.chat_url", State.FAILED, "the server answered 404"),
         ("alerts.mail_to", State.OK, "a test alert was accepted"),
     ]

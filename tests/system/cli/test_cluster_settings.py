@@ -15,7 +15,7 @@ Run = Callable[..., Any]
 
 @pytest.fixture
 def cluster(here: Run, etcd_server: str, tmp_path: Path) -> Run:
-    """A command of `veltrix cluster`, configured for the run's etcd below keys of the test's own."""
+    """Return a runner for `veltrix cluster` commands that uses a private etcd prefix."""
     file = tmp_path / "veltrix.toml"
     prefix = sha256(str(tmp_path).encode()).hexdigest()[:16]
     file.write_text(
@@ -26,12 +26,10 @@ def cluster(here: Run, etcd_server: str, tmp_path: Path) -> Run:
     return lambda *arguments: here("cluster", *arguments, VELTRIX_CONFIG=str(file))
 
 
-def test_a_setting_is_set_seen_and_rolled_back(cluster: Run):
-    """Each change is a version; `get` says where a value is from, `history` who changed what, and a rollback
-    makes old values stand again, as a new version."""
+def test_each_setting_change_and_rollback_creates_a_version(cluster: Run):
     assert "Version 0" in cluster("settings", "get").stdout
-    done = cluster("settings", "set", "http.rate_burst=70000", "http.wait_default=5 s", "--note", "a sale")
-    assert done.stdout == "Current version: 1 (http.rate_burst=70000, http.wait_default=5 s).\n"
+    result = cluster("settings", "set", "http.rate_burst=70000", "http.wait_default=5 s", "--note", "a sale")
+    assert result.stdout == "Current version: 1 (http.rate_burst=70000, http.wait_default=5 s).\n"
     assert cluster("settings", "set", "http.rate_burst=").returncode == 0
     shown = json.loads(cluster("settings", "get", "--json").stdout)
     rows = {row["key"]: (row["value"], row["source"]) for row in shown["settings"]}
@@ -41,29 +39,27 @@ def test_a_setting_is_set_seen_and_rolled_back(cluster: Run):
     assert "Current version: 3 (http.rate_burst=70000, " in cluster("settings", "rollback", "1").stdout
     assert "Current version: 4 (no values)" in cluster("settings", "rollback", "0").stdout
     history = json.loads(cluster("settings", "history", "--json").stdout)
-    assert [each["version"] for each in history] == [4, 3, 2, 1]
-    assert [each["note"] for each in history[1:]] == ["rolled back to version 1", "", "a sale"]
+    assert [entry["version"] for entry in history] == [4, 3, 2, 1]
+    assert [entry["note"] for entry in history[1:]] == ["rolled back to version 1", "", "a sale"]
     assert "a sale" in cluster("settings", "history").stdout
 
 
-def test_what_is_wrong_is_told_with_key_fault_and_remedy_and_changes_nothing(cluster: Run):
-    """All that is wrong at once; what another one changed in between; a version that is not kept."""
-    done = cluster("settings", "set", "http.rate_brust=1", "http.port=8081", "processing.batch_max=100")
-    assert done.returncode == 2
-    assert "Nothing was changed" in done.stderr
-    assert "did you mean http.rate_burst?" in done.stderr
-    assert "http.port cannot change while processes run" in done.stderr
+def test_invalid_setting_changes_are_explained_and_not_applied(cluster: Run):
+    result = cluster("settings", "set", "http.rate_brust=1", "http.port=8081", "processing.batch_max=100")
+    assert result.returncode == 2
+    assert "Nothing was changed" in result.stderr
+    assert "did you mean http.rate_burst?" in result.stderr
+    assert "http.port cannot change while processes run" in result.stderr
     assert cluster("settings", "set", "http.rate_per_address=60001").returncode == 2, "beyond the burst"
     assert cluster("settings", "set", "logging.level=debug", "--version", "7").returncode == 1
-    gone = cluster("settings", "rollback", "17")
-    assert (gone.returncode, "version 17 is not in the history" in gone.stderr) == (1, True)
+    rollback = cluster("settings", "rollback", "17")
+    assert (rollback.returncode, "version 17 is not in the history" in rollback.stderr) == (1, True)
     assert json.loads(cluster("settings", "history", "--json").stdout) == []
     assert cluster("settings", "history").stdout == "No settings were changed yet.\n"
     assert cluster("settings", "get", "http.port").returncode == 2
 
 
 def test_the_epoch_only_rises(cluster: Run):
-    """It begins at 1, is raised by one or to a number, and never lowered."""
     assert json.loads(cluster("epoch", "show", "--json").stdout)["epoch"] == 1
     assert json.loads(cluster("epoch", "raise", "--json").stdout) == {"epoch": 2}
     assert "The epoch is now 7" in cluster("epoch", "raise", "--to", "7").stdout
@@ -72,17 +68,16 @@ def test_the_epoch_only_rises(cluster: Run):
     assert cluster("epoch", "show").stdout.startswith("Epoch 7; etcd is at revision ")
 
 
-def test_without_etcd_it_says_what_to_do(here: Run, tmp_path: Path):
-    """A platform that is no cluster has no cluster settings; an etcd that is away is named."""
-    done = here("cluster", "settings", "get")
-    assert done.returncode == 2
-    assert "[etcd] endpoints" in done.stderr
+def test_unconfigured_or_unreachable_etcd_error_names_the_setting(here: Run, tmp_path: Path):
+    result = here("cluster", "settings", "get")
+    assert result.returncode == 2
+    assert "[etcd] endpoints" in result.stderr
     file = tmp_path / "veltrix.toml"
     file.write_text(
         '[etcd]\nendpoints = ["127.0.0.1:1"]\n'
         '[kafka]\nbootstrap_servers = ["127.0.0.1:1"]\n[postgres]\nhosts = ["127.0.0.1:1"]\n'
     )
-    done = here("cluster", "epoch", "show", VELTRIX_CONFIG=str(file))
-    assert done.returncode == 3
-    assert "127.0.0.1:1" in done.stderr
-    assert "etcd.endpoints" in done.stderr
+    result = here("cluster", "epoch", "show", VELTRIX_CONFIG=str(file))
+    assert result.returncode == 3
+    assert "127.0.0.1:1" in result.stderr
+    assert "etcd.endpoints" in result.stderr

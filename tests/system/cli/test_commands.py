@@ -1,4 +1,4 @@
-"""The commands as processes: help, exit codes, JSON, and that no error shows a traceback."""
+"""Tests the CLI in subprocesses: terminal output, completion, crash reports and import cost."""
 
 import json
 import os
@@ -13,8 +13,7 @@ from tests.support.cli.console import environment, veltrix
 from veltrix import __version__
 
 
-def test_output_into_a_pipe_is_plain(tmp_path):
-    """No colours and no wrapping where no terminal is; no colours on one either when NO_COLOR is set."""
+def test_output_has_no_colour_in_a_pipe_or_with_no_color(tmp_path):
     assert "\x1b" not in veltrix(tmp_path, "config", "show").stdout
     assert "\x1b[1m" in on_terminal(tmp_path, "config", "show")
     assert "\x1b[3" not in on_terminal(tmp_path, "config", "check", NO_COLOR="1", VELTRIX_X="1")
@@ -22,33 +21,32 @@ def test_output_into_a_pipe_is_plain(tmp_path):
 
 
 def on_terminal(home, *arguments, **variables):
-    """What `veltrix ARGUMENTS` prints on a terminal."""
-    ours, theirs = pty.openpty()
+    """Run `veltrix ARGUMENTS` on a pseudo-terminal, and return its output."""
+    master_fd, slave_fd = pty.openpty()
     process = subprocess.Popen(
         [sys.executable, "-m", "veltrix", *arguments],
         env=environment(home, **({"TERM": "xterm-256color"} | variables)),
-        stdin=theirs,
-        stdout=theirs,
-        stderr=theirs,
+        stdin=slave_fd,
+        stdout=slave_fd,
+        stderr=slave_fd,
     )
-    os.close(theirs)
+    os.close(slave_fd)
     text = b""
     while True:
         try:
-            chunk = os.read(ours, 65_536)
+            chunk = os.read(master_fd, 65_536)
         except OSError:  # Linux' way of saying that the other side is closed
             break
         if not chunk:
             break
         text += chunk
-    os.close(ours)
+    os.close(master_fd)
     process.wait(timeout=60)
     return text.decode()
 
 
-def test_a_reader_that_leaves_is_no_error(tmp_path):
-    """`veltrix config reference | head -1` ends quietly."""
-    ended = subprocess.run(
+def test_closed_output_pipe_causes_no_error(tmp_path):
+    result = subprocess.run(
         ["/bin/sh", "-c", f'"{sys.executable}" -m veltrix config reference | head -n 1'],
         env=environment(tmp_path),
         capture_output=True,
@@ -56,23 +54,23 @@ def test_a_reader_that_leaves_is_no_error(tmp_path):
         timeout=60,
         check=False,
     )
-    assert ended.stdout == "# Configuration\n"
-    assert ended.stderr == ""
+    assert result.stdout == "# Configuration\n"
+    assert result.stderr == ""
 
 
 @pytest.mark.parametrize(
     ("shell", "mark"), [("bash", "COMPREPLY"), ("zsh", "#compdef"), ("fish", "complete ")]
 )
-def test_shell_completion_is_there(tmp_path, shell, mark):
-    """The completion script can be printed for each shell, and asking it completes commands."""
+def test_shell_completion_prints_a_script_and_completes_commands(tmp_path, shell, mark):
     script = veltrix(tmp_path, _VELTRIX_COMPLETE=f"source_{shell}")
     assert mark in script.stdout, script.stderr
-    asked = veltrix(tmp_path, _VELTRIX_COMPLETE="complete_bash", COMP_WORDS="veltrix conf", COMP_CWORD="1")
-    assert asked.stdout.split() == ["config"]
+    completion = veltrix(
+        tmp_path, _VELTRIX_COMPLETE="complete_bash", COMP_WORDS="veltrix conf", COMP_CWORD="1"
+    )
+    assert completion.stdout.split() == ["config"]
 
 
-def test_an_unexpected_error_leaves_a_report(tmp_path):
-    """A defect gives a short message and a masked report in a file that only its user can read."""
+def test_unexpected_error_writes_a_private_masked_crash_report(tmp_path):
     code = """
 import sys
 from veltrix.cli import app, audit
@@ -81,7 +79,7 @@ def broken(*arguments, **options):
 audit.configured = broken
 sys.exit(app.run())
 """
-    ended = subprocess.run(
+    result = subprocess.run(
         [sys.executable, "-c", code, "audit"],
         env=environment(tmp_path),
         capture_output=True,
@@ -89,10 +87,10 @@ sys.exit(app.run())
         timeout=60,
         check=False,
     )
-    assert ended.returncode == 4
-    assert "Traceback" not in ended.stderr
+    assert result.returncode == 4
+    assert "Traceback" not in result.stderr
     (report,) = (tmp_path / ".local/state/veltrix/crashes").iterdir()
-    assert str(report) in ended.stderr
+    assert str(report) in result.stderr
     assert report.stat().st_mode & 0o777 == 0o600
     text = report.read_text(encoding="utf-8")
     assert "ZeroDivisionError: of [masked]" in text
@@ -104,7 +102,6 @@ sys.exit(app.run())
     "module", ["rich", "structlog", "prometheus_client", "uvicorn", "importlib.metadata", "asyncio"]
 )
 def test_help_imports_nothing_heavy(tmp_path, module):
-    """The first answer comes fast because it needs next to nothing."""
     code = f"""
 import sys
 sys.argv = ["veltrix", "--help"]
@@ -112,24 +109,23 @@ from veltrix.cli.app import run
 run()
 sys.exit({module!r} in sys.modules)
 """
-    ended = subprocess.run(
+    result = subprocess.run(
         [sys.executable, "-c", code], env=environment(tmp_path), capture_output=True, timeout=60, check=False
     )
-    assert ended.returncode == 0
+    assert result.returncode == 0
 
 
 def test_the_deciding_process_loads_no_pages(tmp_path):
     """`veltrix serve` starts faster, because only processes that answer requests load what that needs."""
     code = "import sys, veltrix.app.embedded; sys.exit('veltrix.server.service' in sys.modules)"
-    ended = subprocess.run(
+    result = subprocess.run(
         [sys.executable, "-c", code], env=environment(tmp_path), capture_output=True, timeout=60, check=False
     )
-    assert ended.returncode == 0, ended.stderr
+    assert result.returncode == 0, result.stderr
 
 
-def test_the_version_is_told(here):
-    """As a command, as an option, and as JSON."""
-    said = here("version").stdout
-    assert re.fullmatch(rf"veltrix {re.escape(__version__)} \([0-9a-f]{{8}}\)\n", said)
-    assert here("--version").stdout == said
+def test_version_is_printed_by_command_option_and_json(here):
+    output = here("version").stdout
+    assert re.fullmatch(rf"veltrix {re.escape(__version__)} \([0-9a-f]{{8}}\)\n", output)
+    assert here("--version").stdout == output
     assert json.loads(here("version", "--json").stdout)["version"] == __version__

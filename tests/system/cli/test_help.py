@@ -1,4 +1,4 @@
-"""The help pages group the commands, and their examples can be typed."""
+"""Tests the top-level help page and `veltrix event list`."""
 
 import json
 import subprocess
@@ -10,13 +10,12 @@ from typer.main import get_command
 from veltrix.cli.app import app, with_commands
 
 
-def test_the_first_page_knows_every_command(here):
-    """Without importing any of them, which takes longer than all else. It says what they themselves say."""
-    known = get_command(app).commands
-    quick = get_command(with_commands(()))
-    assert sorted(quick.commands) == sorted(known)
-    for name, command in quick.commands.items():
-        assert command.get_short_help_str(200) == known[name].get_short_help_str(200)
+def test_help_lists_every_command_without_importing_it(here):
+    commands = get_command(app).commands
+    lazy_app = get_command(with_commands(()))
+    assert sorted(lazy_app.commands) == sorted(commands)
+    for name, command in lazy_app.commands.items():
+        assert command.get_short_help_str(200) == commands[name].get_short_help_str(200)
     script = (
         "import sys; from veltrix.cli.app import with_commands; with_commands({'key'}); print(*sys.modules)"
     )
@@ -29,14 +28,13 @@ def test_the_first_page_knows_every_command(here):
     )
 
 
-async def test_events_are_listed(shared_platform):
-    """With how many tickets are taken."""
+async def test_event_list_shows_tickets_taken_and_local_start_time(shared_platform):
     event = await shared_platform.open_event(await shared_platform.key())
     code, listed = await shared_platform.run("event", "list", "--json")
     assert code == 0, listed
-    (found,) = [each for each in json.loads(listed) if each["id"] == event]
-    assert found["taken"] == 0
+    (row,) = [item for item in json.loads(listed) if item["id"] == event]
+    assert row["taken"] == 0
     code, table = await shared_platform.run("event", "list")
-    begins = found["starts_at"]
-    assert datetime.fromisoformat(begins).utcoffset(), "as it is announced: in the event's time zone"
-    assert f"{begins[:10]} {begins[11:16]}" in table
+    starts_at = row["starts_at"]
+    assert datetime.fromisoformat(starts_at).utcoffset(), "the time must be in the event's time zone"
+    assert f"{starts_at[:10]} {starts_at[11:16]}" in table

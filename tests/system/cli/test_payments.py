@@ -1,4 +1,4 @@
-"""`veltrix payments check`: the provider's payments and ours, on a running platform."""
+"""Tests `veltrix payments check` and `check-account` against a running platform."""
 
 from __future__ import annotations
 
@@ -9,8 +9,9 @@ from tests.payment_doubles.stripe import StripeDouble
 from tests.support.e2e.running import Platform, key_of, person
 
 
-async def test_payments_are_compared(shared_platform: Platform) -> None:
-    """One that is paid in practice does not differ. A day that is none is explained."""
+async def test_payments_check_matches_a_test_mode_payment_and_rejects_a_bad_date(
+    shared_platform: Platform,
+) -> None:
     key = await shared_platform.key()
     event = await shared_platform.open_event(
         key,
@@ -20,20 +21,20 @@ async def test_payments_are_compared(shared_platform: Platform) -> None:
     )
     async with shared_platform.public() as http:
         account = {"authorization": f"Bearer {key}"}
-        answer = await http.put("/v1/payment-account", json={"provider": "practice"}, headers=account)
-        assert answer.is_success, answer.text
+        response = await http.put("/v1/payment-account", json={"provider": "practice"}, headers=account)
+        assert response.is_success, response.text
         path, headers = f"/v1/events/{event}/registrations", {"idempotency-key": key_of(1)}
-        made = (await http.post(path, json=person(1), headers=headers)).json()
-        path = f"/v1/registrations/{made['link']}/online-payments"
+        order = (await http.post(path, json=person(1), headers=headers)).json()
+        path = f"/v1/registrations/{order['link']}/online-payments"
         payment = (await http.post(path, json={}, headers={"idempotency-key": key_of(2)})).json()["id"]
         await http.post(f"/practice-payments/{payment}", data={"do": "pay"})
-        await http.get(f"/r/{made['link']}/paid")
-    where = ("--url", shared_platform.url, "--key", key)
-    code, out = await shared_platform.run("payments", "check", "--event", event, "--json", *where)
+        await http.get(f"/r/{order['link']}/paid")
+    connection = ("--url", shared_platform.url, "--key", key)
+    code, out = await shared_platform.run("payments", "check", "--event", event, "--json", *connection)
     assert (code, json.loads(out)) == (0, {"compared": 1, "differences": []})
-    code, out = await shared_platform.run("payments", "check", *where)
+    code, out = await shared_platform.run("payments", "check", *connection)
     assert (code, out.strip()) == (0, "Compared 1 payment: no differences.")
-    code, out = await shared_platform.run("payments", "check", "--since", "yesterday", *where)
+    code, out = await shared_platform.run("payments", "check", "--since", "yesterday", *connection)
     assert code == 1
 
 

@@ -1,4 +1,4 @@
-"""`veltrix plan` with real stores and real measuring."""
+"""Tests the capacity planner, `veltrix plan`, with real stores and measurements."""
 
 import asyncio
 import json
@@ -14,8 +14,7 @@ from veltrix.lab.load.platform import LocalPlatform
 from veltrix.planning.store import save_calibration
 
 
-async def test_an_event_gives_its_free_seats_and_its_pattern(shared_platform):
-    """It is found by its id, its slug and its URL, while the platform runs."""
+async def test_plan_reads_free_seats_of_an_event_named_by_id_slug_or_url(shared_platform):
     documents = SqlDocuments(await DocumentsFile.open(shared_platform.directory / "documents.db"))
     await save_calibration(documents, replace(CALIBRATION, machine=machine_name()))
     await documents.close()
@@ -36,8 +35,7 @@ async def test_an_event_gives_its_free_seats_and_its_pattern(shared_platform):
     assert code == 2
 
 
-async def test_every_step_is_measured(tmp_path):
-    """With a small crowd. How much each takes is no test's business."""
+async def test_calibration_measures_a_positive_cost_for_every_step(tmp_path):
     platform = await asyncio.to_thread(
         LocalPlatform.start, tmp_path, environment={"VELTRIX_HTTP_PROCESSES": "1"}
     )

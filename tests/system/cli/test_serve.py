@@ -36,7 +36,7 @@ class Serving:
         self.url = self.said("serving")["url"]
 
     def said(self, message):
-        """The line of that message, waiting for it."""
+        """Wait for the log line with this message, and return it."""
         assert self.process.stderr is not None
         for line in self.process.stderr:
             self.log.append(json.loads(line))
@@ -45,7 +45,7 @@ class Serving:
         raise AssertionError(f"ended without {message!r}: {self.log}")
 
     def stop(self, number=signal.SIGTERM):
-        """Ask it to stop; its exit code and standard output."""
+        """Send a signal, and return the exit code and standard output."""
         self.process.send_signal(number)
         out, errors = self.process.communicate(timeout=TIMEOUT_S)
         self.log += [json.loads(line) for line in errors.splitlines()]
@@ -54,7 +54,7 @@ class Serving:
 
 @pytest.fixture
 def serving(tmp_path):
-    """Starts platforms; whatever still runs at the end is killed."""
+    """Yield a function that starts servers, and kill any that remain after the test."""
     started = []
 
     def start(*arguments, **variables):
@@ -62,19 +62,18 @@ def serving(tmp_path):
         return started[-1]
 
     yield start
-    for each in started:
-        if each.process.poll() is None:
-            each.process.kill()
-        each.process.communicate()
+    for server in started:
+        if server.process.poll() is None:
+            server.process.kill()
+        server.process.communicate()
 
 
 @pytest.mark.parametrize("number", [signal.SIGTERM, signal.SIGINT])
 @pytest.mark.alike
-def test_with_json_logs_nothing_else_is_printed(serving, number):
-    """Not on a terminal: standard output stays empty, every line of standard error is a log line; exit 0."""
+def test_serve_without_a_terminal_prints_only_json_logs(serving, number):
     platform = serving()
-    with urllib.request.urlopen(f"{platform.url}/livez", timeout=TIMEOUT_S) as answer:
-        assert answer.status == 200
+    with urllib.request.urlopen(f"{platform.url}/livez", timeout=TIMEOUT_S) as response:
+        assert response.status == 200
     link = platform.said("sign_in_link")["url"]
     code, out = platform.stop(number)
     assert (code, out) == (0, "")
@@ -83,24 +82,22 @@ def test_with_json_logs_nothing_else_is_printed(serving, number):
     assert {"time", "level", "service", "message"} <= platform.log[0].keys()
 
 
-def test_metrics_are_served_in_both_formats(serving):
-    """`/metrics` gives Prometheus' text, and OpenMetrics to whoever asks."""
+def test_metrics_are_served_as_prometheus_text_and_openmetrics(serving):
     platform = serving()
-    with urllib.request.urlopen(f"{platform.url}/metrics", timeout=TIMEOUT_S) as answer:
-        assert answer.headers["content-type"].startswith("text/plain")
-        assert b"veltrix_terms_held 1.0\n" in answer.read()
-    asked = urllib.request.Request(
+    with urllib.request.urlopen(f"{platform.url}/metrics", timeout=TIMEOUT_S) as response:
+        assert response.headers["content-type"].startswith("text/plain")
+        assert b"veltrix_terms_held 1.0\n" in response.read()
+    request = urllib.request.Request(
         f"{platform.url}/metrics", headers={"accept": "application/openmetrics-text;version=1.0.0"}
     )
-    with urllib.request.urlopen(asked, timeout=TIMEOUT_S) as answer:
-        assert answer.headers["content-type"].startswith("application/openmetrics-text")
+    with urllib.request.urlopen(request, timeout=TIMEOUT_S) as response:
+        assert response.headers["content-type"].startswith("application/openmetrics-text")
 
 
-def test_everything_bounded_shows_how_full_it_is(serving):
-    """What services, the feed and the traces bound stands on `/metrics` with its bound."""
+def test_metrics_show_usage_and_limit_of_every_bounded_resource(serving):
     platform = serving(VELTRIX_TRACING_ENDPOINT="http://127.0.0.1:9")
-    with urllib.request.urlopen(f"{platform.url}/metrics", timeout=TIMEOUT_S) as answer:
-        page = answer.read().decode()
+    with urllib.request.urlopen(f"{platform.url}/metrics", timeout=TIMEOUT_S) as response:
+        page = response.read().decode()
     registration = {
         "connections",
         "held_requests",
@@ -114,8 +111,7 @@ def test_everything_bounded_shows_how_full_it_is(serving):
         assert set(re.findall(rf'{metric}{{bound="(\w+)"}}', page)) == wanted
 
 
-def test_too_few_open_files_are_told(serving):
-    """A platform that shall hold more clients than it may have open files says so, and what to do."""
+def test_low_open_file_limit_is_logged_with_a_remedy(serving):
     platform = serving(
         VELTRIX_HTTP_PROCESSES="0",
         VELTRIX_HTTP_HELD_REQUESTS_MAX="1000000",
@@ -126,29 +122,28 @@ def test_too_few_open_files_are_told(serving):
     assert "ulimit -n" in remark
 
 
-def test_on_a_terminal_there_is_a_page(tmp_path):
-    """People see URLs, the data, where mails go, what to do next and how to stop; Ctrl-C ends it."""
-    ours, theirs = pty.openpty()
+def test_serve_on_a_terminal_prints_a_banner_and_stops_on_ctrl_c(tmp_path):
+    master_fd, slave_fd = pty.openpty()
     script = str(Path(sys.executable).with_name("veltrix"))  # as in a checkout, where no shell finds it
     process = subprocess.Popen(
         [script, "serve", "--port", "0", "--data", str(tmp_path / "data")],
         env=environment(tmp_path, TERM="xterm", NO_COLOR="1", COLUMNS="300", PATH="/usr/bin:/bin"),
-        stdin=theirs,
-        stdout=theirs,
-        stderr=theirs,
+        stdin=slave_fd,
+        stdout=slave_fd,
+        stderr=slave_fd,
         start_new_session=True,
     )
-    os.close(theirs)
+    os.close(slave_fd)
     text = b""
     while b"Ctrl-C" not in text:
-        text += os.read(ours, 65_536)
+        text += os.read(master_fd, 65_536)
     process.send_signal(signal.SIGINT)
     while True:
         try:
-            text += os.read(ours, 65_536)
+            text += os.read(master_fd, 65_536)
         except OSError:  # Linux' way of saying that the other side is closed
             break
-    os.close(ours)
+    os.close(master_fd)
     assert process.wait(timeout=TIMEOUT_S) == 0
     page = re.sub(r"\x1b\[\d*m", "", text.decode())
     url = re.search(r"Pages +(http://127\.0\.0\.1:\d+)\r\n", page)
@@ -163,59 +158,53 @@ def test_on_a_terminal_there_is_a_page(tmp_path):
     assert "Traceback" not in page
 
 
-def test_a_port_in_use_is_told(tmp_path):
-    """Exit code 3, with the address and what to do."""
+def test_port_in_use_exits_with_code_3_and_a_remedy(tmp_path):
     with socket.create_server(("127.0.0.1", 0)) as listener:
         port = str(listener.getsockname()[1])
-        ended = veltrix(tmp_path, "serve", "--port", port)
-    assert ended.returncode == 3
-    assert port in ended.stderr
-    assert "0 takes a free one" in ended.stderr
-    assert "Traceback" not in ended.stderr
+        result = veltrix(tmp_path, "serve", "--port", port)
+    assert result.returncode == 3
+    assert port in result.stderr
+    assert "0 takes a free one" in result.stderr
+    assert "Traceback" not in result.stderr
 
 
-def test_data_in_use_is_told(tmp_path, serving):
-    """A second process on the same data ends at once with exit code 3 and names the directory, also where the
-    first one has its port as well."""
+def test_data_directory_in_use_exits_with_code_3_even_on_the_same_port(tmp_path, serving):
     platform = serving("--data", str(tmp_path / "data"))
     for port in ("0", platform.url.rpartition(":")[2]):
-        ended = veltrix(tmp_path, "serve", "--port", port, "--data", str(tmp_path / "data"))
-        assert ended.returncode == 3
-        assert f"data directory {tmp_path / 'data'} is in use" in ended.stderr
-        assert "Traceback" not in ended.stderr
+        result = veltrix(tmp_path, "serve", "--port", port, "--data", str(tmp_path / "data"))
+        assert result.returncode == 3
+        assert f"data directory {tmp_path / 'data'} is in use" in result.stderr
+        assert "Traceback" not in result.stderr
 
 
-def test_a_data_directory_that_is_a_file_is_told(tmp_path):
-    """Exit code 3, with the path."""
+def test_file_as_data_directory_exits_with_code_3(tmp_path):
     (tmp_path / "data").write_text("", encoding="utf-8")
     for data in ("data", "data/below"):
-        ended = veltrix(tmp_path, "serve", "--port", "0", "--data", data)
-        assert ended.returncode == 3, ended.stderr
-        assert str(tmp_path / "data") in ended.stderr
-        assert "Traceback" not in ended.stderr
+        result = veltrix(tmp_path, "serve", "--port", "0", "--data", data)
+        assert result.returncode == 3, result.stderr
+        assert str(tmp_path / "data") in result.stderr
+        assert "Traceback" not in result.stderr
 
 
-def test_a_key_works_at_once_while_the_platform_serves(here, serving):
-    """A key made beside a running platform opens it; audit runs beside it too, and finds it sound."""
+def test_key_create_and_audit_work_while_the_platform_runs(here, serving):
     platform = serving()
-    made = json.loads(here("key", "create", "--organizer", "acme", "--json").stdout)
-    asked = urllib.request.Request(
-        f"{platform.url}/v1/events", headers={"authorization": f"Bearer {made['key']}"}
+    created = json.loads(here("key", "create", "--organizer", "acme", "--json").stdout)
+    request = urllib.request.Request(
+        f"{platform.url}/v1/events", headers={"authorization": f"Bearer {created['key']}"}
     )
-    with urllib.request.urlopen(asked, timeout=TIMEOUT_S) as answer:
-        assert json.load(answer)["items"] == []
+    with urllib.request.urlopen(request, timeout=TIMEOUT_S) as response:
+        assert json.load(response)["items"] == []
     audited = here("audit", "--json")
     assert audited.returncode == 0, audited.stderr
     assert json.loads(audited.stdout)["verdict"] == "PASS"
-    said = here("audit")
-    assert said.stdout.rstrip().endswith(
+    text_audit = here("audit")
+    assert text_audit.stdout.rstrip().endswith(
         "VERDICT PASS: the ledger matches the log; the journal balances; "
         "personal data and invoices can be decrypted"
     )
 
 
-def test_a_second_interrupt_ends_it_at_once(tmp_path):
-    """When stopping in order takes too long, a second Ctrl-C ends the process with exit code 130."""
+def test_second_interrupt_exits_immediately_with_code_130(tmp_path):
     code = """
 import asyncio
 from veltrix.cli.serve import run_until_signal

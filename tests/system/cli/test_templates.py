@@ -1,4 +1,4 @@
-"""`veltrix template`: an organizer's own texts on a running platform."""
+"""Tests managing custom mail templates with `veltrix template` on a running platform."""
 
 from __future__ import annotations
 
@@ -8,41 +8,43 @@ from pathlib import Path
 from tests.support.e2e.running import Platform, until
 
 
-async def test_a_text_is_saved_looked_at_tried_and_removed(shared_platform: Platform, tmp_path: Path) -> None:
-    """Each command says what it did, and with --json what the platform answered."""
-    where = ("--url", shared_platform.url, "--key", await shared_platform.key())
+async def test_template_can_be_saved_previewed_sent_and_removed(
+    shared_platform: Platform, tmp_path: Path
+) -> None:
+    connection = ("--url", shared_platform.url, "--key", await shared_platform.key())
     text = tmp_path / "reminder.txt"
     text.write_text("Dear {{ name }}, see you on {{ date }}.\n{{ seats }}\n{{ link }}\n", encoding="utf-8")
-    said = ("reminder", "en", "--subject", "Soon: {{ title }}", "--text", str(text))
-    code, out = await shared_platform.run("template", "save", *said, *where, "--json")
+    arguments = ("reminder", "en", "--subject", "Soon: {{ title }}", "--text", str(text))
+    code, out = await shared_platform.run("template", "save", *arguments, *connection, "--json")
     assert (code, json.loads(out)["version"]) == (0, 1)
-    code, out = await shared_platform.run("template", "list", *where)
+    code, out = await shared_platform.run("template", "list", *connection)
     assert code == 0
     assert "Soon: {{ title }}" in out
-    code, out = await shared_platform.run("template", "preview", "reminder", "en", *where)
+    code, out = await shared_platform.run("template", "preview", "reminder", "en", *connection)
     assert (code, out.splitlines()[0]) == (0, "Subject: Soon: Sample event")
     code, out = await shared_platform.run(
-        "template", "test", "reminder", "en", "--to", "tried@example.org", *where
+        "template", "test", "reminder", "en", "--to", "tried@example.org", *connection
     )
     assert code == 0, out
     await until(lambda: shared_platform.mails("tried@example.org"), "the test mail")
-    code, out = await shared_platform.run("template", "remove", "reminder", "en", *where, "--json")
+    code, out = await shared_platform.run("template", "remove", "reminder", "en", *connection, "--json")
     assert (code, json.loads(out)["removed"]) == (0, True)
 
 
-async def test_what_is_wrong_is_said_with_the_remedy(shared_platform: Platform, tmp_path: Path) -> None:
-    """A loop of 10⁹, a template that there is not, no key, nobody there: an exit code and no traceback."""
+async def test_template_command_errors_are_explained_without_a_traceback(
+    shared_platform: Platform, tmp_path: Path
+) -> None:
     key = await shared_platform.key()
-    where = ("--url", shared_platform.url, "--key", key)
+    connection = ("--url", shared_platform.url, "--key", key)
     text = tmp_path / "bad.txt"
     text.write_text("{% for i in range(1000000000) %}x{% endfor %}", encoding="utf-8")
     code, out = await shared_platform.run(
-        "template", "save", "reminder", "en", "--subject", "x", "--text", str(text), *where
+        "template", "save", "reminder", "en", "--subject", "x", "--text", str(text), *connection
     )
     assert code == 1
     assert "Error: text: line 1: repeats something 1000000000 times\n" in out
     assert "repeat at most 1000 times" in out
-    code, out = await shared_platform.run("template", "show", "reminder", "en", *where)
+    code, out = await shared_platform.run("template", "show", "reminder", "en", *connection)
     assert (code, "No such template" in out) == (1, True)
     code, out = await shared_platform.run("template", "list", "--url", shared_platform.url)
     assert (code, "VELTRIX_KEY" in out) == (3, True)

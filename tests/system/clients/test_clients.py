@@ -1,7 +1,7 @@
-"""Clients that others generate from the API's description work as they are made, without options or patches.
+"""Tests that clients generated from the OpenAPI description work unmodified.
 
-`make clients` gets the generators. Where they cannot be had these tests are skipped, and one loud line says
-so; with VELTRIX_REQUIRE_ENGINES=1 they fail instead.
+`make clients` installs the generators. Without them these tests are skipped with a warning, or fail if
+VELTRIX_REQUIRE_ENGINES=1.
 """
 
 from __future__ import annotations
@@ -53,54 +53,54 @@ class Workshop:
         (directory / "package.json").write_text('{"type": "module"}')
 
     def run(self, *command: str) -> str:
-        """What a program said; fails with it if the program does."""
-        kept = {name: value for name, value in os.environ.items() if not name.startswith("PYTHON")}
+        """Run a command and return its output. Fail the test if the command fails."""
+        environment = {name: value for name, value in os.environ.items() if not name.startswith("PYTHON")}
         path = f"{self.tools / 'bin'}{os.pathsep}{os.environ['PATH']}"
-        done = subprocess.run(
+        result = subprocess.run(
             command,
             cwd=self.directory,
-            env=kept | {"PATH": path},
+            env=environment | {"PATH": path},
             check=False,
             capture_output=True,
             text=True,
         )
-        if done.returncode:
-            pytest.fail(f"{command} ended with {done.returncode}:\n{done.stdout}{done.stderr}", pytrace=False)
-        return done.stdout
+        if result.returncode:
+            pytest.fail(
+                f"{command} ended with {result.returncode}:\n{result.stdout}{result.stderr}", pytrace=False
+            )
+        return result.stdout
 
     def run_node(self, script: str, *arguments: str) -> str:
-        """What a script of an npm package said."""
+        """Run a script from an npm package, and return its output."""
         return self.run(self.node, f"node_modules/{script}", *arguments)
 
     def take(self, name: str) -> str:
-        """One of the flows, copied here beside the client that it uses."""
+        """Copy a test script next to the generated client, and return its path."""
         return str(shutil.copy(FLOWS / name, self.directory / name))
 
 
 @pytest.fixture(scope="module")
 def server():
-    """The house, for the tests of this file. Its thread would take time from all later ones."""
+    """Run a server for this module only, because its thread would slow down later tests."""
     with serving() as running:
         yield running
 
 
 @pytest.fixture
 def workshop(tmp_path: Path, server: Server) -> Workshop:
-    """A place to make a client of the server in."""
     script = ["sh", str(CHECKOUT / "scripts/clients.sh"), "--where"]
     tools = Path(subprocess.run(script, check=True, capture_output=True, text=True).stdout.strip())
     if not (tools / "complete").exists():
         unavailable("generators of API clients are missing (make clients gets them)")
-    made = Workshop(tmp_path, tools)
+    prepared = Workshop(tmp_path, tools)
     (tmp_path / "openapi.json").write_bytes(httpx.get(f"{server.url}/openapi.json").content)
-    return made
+    return prepared
 
 
-def test_openapi_python_client(workshop, server):
-    """The generated client makes, changes and opens an event, registers, lists, imports and cancels."""
+def test_openapi_python_client_completes_the_registration_flow(workshop, server):
     command = ("-m", "openapi_python_client", "generate", "--path", "openapi.json", "--meta", "none")
-    said = workshop.run(workshop.python, *command, "--output-path", "generated")
-    assert "will not be generated" not in said
+    output = workshop.run(workshop.python, *command, "--output-path", "generated")
+    assert "will not be generated" not in output
     workshop.run(workshop.python, workshop.take("openapi_python_client.py"), server.url, server.key)
 
 
@@ -124,7 +124,7 @@ async def sell_until_killed(platform, key, event, numbers):
                 await platform.kill()
 
 
-async def test_the_manuals_copy_of_all_orders_equals_the_export_after_kills(workshop, platform):
+async def test_documented_order_sync_matches_the_export_after_crashes(workshop, platform):
     """The client is generated from the core. Both the server and the example are killed during the sale."""
     (example,) = [
         block
@@ -174,14 +174,13 @@ async def test_the_manuals_copy_of_all_orders_equals_the_export_after_kills(work
 
 
 def by_id(rows):
-    """The generated client writes the same instants in another form."""
+    """Index JSON rows by id, normalizing timestamps, which the generated client formats differently."""
     instant = re.compile(r'\d{4}-\d\d-\d\dT[^"]+')
     texts = (instant.sub(lambda match: datetime.fromisoformat(match[0]).isoformat(), row) for row in rows)
     return {row["id"]: row for row in map(json.loads, texts)}
 
 
-def test_openapi_generator(workshop, server, engine_tools: Tools):
-    """The Python client that openapi-generator makes does the same."""
+def test_openapi_generator_client_completes_the_registration_flow(workshop, server, engine_tools: Tools):
     try:
         java = engine_tools.kafka()[0]
     except EngineMissing as missing:
@@ -195,8 +194,7 @@ def test_openapi_generator(workshop, server, engine_tools: Tools):
     workshop.run(workshop.python, workshop.take("openapi_generator.py"), server.url, server.key)
 
 
-def test_openapi_typescript(workshop, server):
-    """With the generated types the same flow compiles strictly, and works through openapi-fetch."""
+def test_typescript_client_compiles_strictly_and_completes_the_flow(workshop, server):
     workshop.run_node("openapi-typescript/bin/cli.js", "openapi.json", "-o", "generated.d.ts")
     workshop.take("openapi_fetch.ts")
     options = ("--strict", "--noEmitOnError", "--skipLibCheck", "--target", "es2022", "--module", "nodenext")
@@ -213,14 +211,12 @@ def test_the_first_event_of_a_stream_has_data(workshop, server, name):
     assert (first["event"], first["data"]["event"]) == ("seats", server.event)
 
 
-def test_redocly_finds_nothing(workshop):
-    """Under its recommended rules the description has no error and no warning."""
-    found = json.loads(workshop.run_node("@redocly/cli/bin/cli.js", "lint", "openapi.json", "--format=json"))
-    assert found["problems"] == []
+def test_redocly_reports_no_errors_or_warnings(workshop):
+    report = json.loads(workshop.run_node("@redocly/cli/bin/cli.js", "lint", "openapi.json", "--format=json"))
+    assert report["problems"] == []
 
 
-def test_spectral_finds_nothing(workshop):
-    """Under the rules for OpenAPI the description has not even a hint."""
+def test_spectral_reports_no_problems_or_hints(workshop):
     (workshop.directory / ".spectral.yaml").write_text(SPECTRAL)
     command = ("lint", "openapi.json", "--fail-severity=hint", "--format=json")
     assert workshop.run_node("@stoplight/spectral-cli/dist/index.js", *command).startswith("[]")

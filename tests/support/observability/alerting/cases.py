@@ -1,7 +1,7 @@
-"""How a case is written down: what was scraped, when we look, and which alerts fire then.
+"""Defines test cases for Prometheus alerts: input series, evaluation time and expected alerts.
 
-Values are written as promtool reads them: `1x20` twenty-one times 1, `0+15x20` rising by 15 each time, `_x4`
-no sample four times. A step is 15 s unless a case says otherwise.
+Values use promtool's notation: `1x20` is 21 samples of 1, `0+15x20` rises by 15 per step, and `_x4` is four
+missing samples. A step is 15 s by default.
 """
 
 from __future__ import annotations
@@ -19,20 +19,18 @@ STEPS = 480  # two hours
 
 
 def metrics_of(expr: str) -> set[str]:
-    """The names of the metrics that an expression reads, without those that rules record."""
+    """Return the names of the metrics that an expression reads, without those that rules record."""
     return set(re.findall(r"\b(?:veltrix_[a-z0-9_]+|process_[a-z0-9_]+|up)\b(?!:)", expr))
 
 
 class Fires(NamedTuple):
-    """An alert that fires: its labels beside the name, and what its description says."""
-
     labels: Mapping[str, str]
     description: str
 
 
 @dataclass(frozen=True)
 class Case:
-    """One look at one alert. `series` stands beside, or in the place of, those of a healthy platform."""
+    """One evaluation of an alert. `series` extends or overrides the series of a healthy platform."""
 
     claim: str
     alert: str
@@ -44,23 +42,25 @@ class Case:
     healthy: bool = True
 
     def document(self) -> dict[str, Any]:
-        """A test as promtool reads it."""
-        read = {name for rule in alerts() if rule.name == self.alert for name in metrics_of(rule.expr)}
-        given = {
+        """Return the case in promtool's test format."""
+        used_metrics = {
+            name for rule in alerts() if rule.name == self.alert for name in metrics_of(rule.expr)
+        }
+        inputs = {
             key: value
             for key, value in HEALTHY.items()
-            if self.healthy and key not in self.without and key.partition("{")[0] in read
+            if self.healthy and key not in self.without and key.partition("{")[0] in used_metrics
         }
-        given |= self.series
+        inputs |= self.series
         return {
             "name": f"{self.alert}: {self.claim}",
             "interval": f"{self.step_s}s",
-            "input_series": [{"series": name, "values": values} for name, values in given.items()],
+            "input_series": [{"series": name, "values": values} for name, values in inputs.items()],
             "alert_rule_test": [
                 {
                     "eval_time": self.at,
                     "alertname": self.alert,
-                    "exp_alerts": [self._expected(one) for one in self.fires],
+                    "exp_alerts": [self._expected(expected) for expected in self.fires],
                 }
             ],
         }
@@ -83,17 +83,17 @@ class Case:
 
 
 def flat(value: float, steps: int = STEPS) -> str:
-    """The same all the time."""
+    """Return a constant series."""
     return f"{value:g}x{steps}"
 
 
 def rising(per_s: float, steps: int = STEPS, step_s: int = STEP_S) -> str:
-    """A counter that rises by so much a second."""
+    """Return a counter series that rises by `per_s` each second."""
     return f"0+{per_s * step_s:g}x{steps}"
 
 
 def from_then_on(before: float, after: float, at_step: int = 240, steps: int = STEPS) -> str:
-    """One value, and from a step on another."""
+    """Return a series that changes from `before` to `after` at `at_step`."""
     return f"{before:g}x{at_step - 1} {after:g}x{steps - at_step}"
 
 
@@ -102,7 +102,6 @@ PROCESSES = [(service, f"{service}-{number}") for service in SERVICES for number
 
 
 def of(service: str, number: int = 1) -> str:
-    """The labels of a process."""
     return f'job="veltrix", service="{service}", instance="{service}-{number}"'
 
 
@@ -110,55 +109,55 @@ def _healthy() -> dict[str, str]:
     start_s = 1_000_000
     series: dict[str, str] = {}
     for service, instance in PROCESSES:
-        own = f'job="veltrix", service="{service}", instance="{instance}"'
+        labels = f'job="veltrix", service="{service}", instance="{instance}"'
         series |= {
-            f"up{{{own}}}": flat(1),
-            f"process_start_time_seconds{{{own}}}": flat(start_s),
-            f"process_open_fds{{{own}}}": flat(100),
-            f"process_max_fds{{{own}}}": flat(1000),
-            f'veltrix_ready{{{own}, check="started"}}': flat(1),
-            f'veltrix_build_info{{{own}, version="1.0.0", python="3.13"}}': flat(1),
-            f'veltrix_problems{{{own}, kind="payments"}}': flat(0),
-            f"veltrix_settings_version{{{own}}}": flat(3),
-            f'veltrix_log_lines_total{{{own}, level="error"}}': flat(0),
-            f"veltrix_clock_ahead_seconds{{{own}}}": flat(0),
-            f"veltrix_clock_jumps_total{{{own}}}": flat(0),
-            f'veltrix_event_loop_lag_seconds_bucket{{{own}, le="0.25"}}': rising(10),
-            f'veltrix_event_loop_lag_seconds_bucket{{{own}, le="+Inf"}}': rising(10),
-            f'veltrix_bound_used{{{own}, bound="something"}}': flat(10),
-            f'veltrix_bound_max{{{own}, bound="something"}}': flat(100),
-            f'veltrix_certificate_not_after_timestamp_seconds{{{own}, setting="kafka.ca_file"}}': flat(
+            f"up{{{labels}}}": flat(1),
+            f"process_start_time_seconds{{{labels}}}": flat(start_s),
+            f"process_open_fds{{{labels}}}": flat(100),
+            f"process_max_fds{{{labels}}}": flat(1000),
+            f'veltrix_ready{{{labels}, check="started"}}': flat(1),
+            f'veltrix_build_info{{{labels}, version="1.0.0", python="3.13"}}': flat(1),
+            f'veltrix_problems{{{labels}, kind="payments"}}': flat(0),
+            f"veltrix_settings_version{{{labels}}}": flat(3),
+            f'veltrix_log_lines_total{{{labels}, level="error"}}': flat(0),
+            f"veltrix_clock_ahead_seconds{{{labels}}}": flat(0),
+            f"veltrix_clock_jumps_total{{{labels}}}": flat(0),
+            f'veltrix_event_loop_lag_seconds_bucket{{{labels}, le="0.25"}}': rising(10),
+            f'veltrix_event_loop_lag_seconds_bucket{{{labels}, le="+Inf"}}': rising(10),
+            f'veltrix_bound_used{{{labels}, bound="something"}}': flat(10),
+            f'veltrix_bound_max{{{labels}, bound="something"}}': flat(100),
+            f'veltrix_certificate_not_after_timestamp_seconds{{{labels}, setting="kafka.ca_file"}}': flat(
                 90 * 86_400
             ),
-            f'veltrix_storage_free_bytes{{{own}, directory="data"}}': flat(100 * 2**30),
-            f"veltrix_lease_margin_seconds{{{own}}}": flat(1.5),
+            f'veltrix_storage_free_bytes{{{labels}, directory="data"}}': flat(100 * 2**30),
+            f"veltrix_lease_margin_seconds{{{labels}}}": flat(1.5),
         }
         for engine in ("log", "ledger", "etcd"):
-            series[f'veltrix_engine_up{{{own}, engine="{engine}"}}'] = flat(1)
+            series[f'veltrix_engine_up{{{labels}, engine="{engine}"}}'] = flat(1)
         for broker in ("kafka-1", "kafka-2", "kafka-3"):
-            series[f'veltrix_kafka_broker_up{{{own}, client="log", broker="{broker}"}}'] = flat(1)
+            series[f'veltrix_kafka_broker_up{{{labels}, client="log", broker="{broker}"}}'] = flat(1)
         series |= {
-            f'veltrix_postgres_pool_waiting{{{own}, database="ledger"}}': flat(0),
-            f'veltrix_postgres_connects_failed_total{{{own}, why="refused"}}': flat(0),
-            f'veltrix_postgres_failovers_total{{{own}, database="ledger"}}': flat(1),
+            f'veltrix_postgres_pool_waiting{{{labels}, database="ledger"}}': flat(0),
+            f'veltrix_postgres_connects_failed_total{{{labels}, why="refused"}}': flat(0),
+            f'veltrix_postgres_failovers_total{{{labels}, database="ledger"}}': flat(1),
         }
     return series | _healthy_services() | _healthy_money()
 
 
 def _healthy_money() -> dict[str, str]:
-    own = of("registration")
+    labels = of("registration")
     return {
-        f'veltrix_oldest_due_seconds{{{own}, kind="payment"}}': flat(1),
-        f'veltrix_provider_requests_total{{{own}, provider="stripe", outcome="ok"}}': rising(1),
-        f'veltrix_provider_requests_total{{{own}, provider="stripe", outcome="failed"}}': flat(0),
-        f'veltrix_provider_requests_total{{{own}, provider="mollie", outcome="failed"}}': flat(0),
-        f'veltrix_provider_webhooks_total{{{own}, outcome="refused"}}': flat(0),
-        f'veltrix_provider_webhooks_total{{{own}, outcome="junk"}}': rising(1),
-        f"veltrix_refunds_failed_total{{{own}}}": flat(0),
-        f'veltrix_refunds_unresolved{{{own}, age="hour"}}': flat(1),
-        f'veltrix_refunds_unresolved{{{own}, age="older"}}': flat(0),
-        f'veltrix_journal_checks_total{{{own}, outcome="unbalanced"}}': flat(0),
-        f"veltrix_journal_lag_seconds{{{own}}}": flat(0.5),
+        f'veltrix_oldest_due_seconds{{{labels}, kind="payment"}}': flat(1),
+        f'veltrix_provider_requests_total{{{labels}, provider="stripe", outcome="ok"}}': rising(1),
+        f'veltrix_provider_requests_total{{{labels}, provider="stripe", outcome="failed"}}': flat(0),
+        f'veltrix_provider_requests_total{{{labels}, provider="mollie", outcome="failed"}}': flat(0),
+        f'veltrix_provider_webhooks_total{{{labels}, outcome="refused"}}': flat(0),
+        f'veltrix_provider_webhooks_total{{{labels}, outcome="junk"}}': rising(1),
+        f"veltrix_refunds_failed_total{{{labels}}}": flat(0),
+        f'veltrix_refunds_unresolved{{{labels}, age="hour"}}': flat(1),
+        f'veltrix_refunds_unresolved{{{labels}, age="older"}}': flat(0),
+        f'veltrix_journal_checks_total{{{labels}, outcome="unbalanced"}}': flat(0),
+        f"veltrix_journal_lag_seconds{{{labels}}}": flat(0.5),
     }
 
 

@@ -1,4 +1,4 @@
-"""Cases of engines, disks and certificates."""
+"""Alert test cases for Kafka, PostgreSQL, etcd, disks and certificates."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ DAY_S = 86_400
 
 
 def engine(name: str, gone: set[str] | None = None) -> dict[str, str]:
-    """An engine that from the middle on answers nobody, or not those who are named."""
+    """Return series in which the processes in `gone` (default: all) lose an engine after an hour."""
     return {
         f'veltrix_engine_up{{job="veltrix", service="{service}", instance="{instance}", engine="{name}"}}': (
             from_then_on(1, 0) if gone is None or instance in gone else flat(1)
@@ -29,22 +29,22 @@ def engine(name: str, gone: set[str] | None = None) -> dict[str, str]:
     }
 
 
-def lost(alert: str, name: str, called: str) -> list[Case]:
-    """It answers nobody; it does not answer one of eight."""
+def lost(alert: str, name: str, display_name: str) -> list[Case]:
+    """Return two cases: all processes lose the engine, and only one does."""
     return [
         Case(
-            "it answers nobody",
+            "no process reaches the engine",
             alert,
             engine(name),
             "61m",
-            [Fires(CRITICAL, f"No process gets an answer from {called}.")],
+            [Fires(CRITICAL, f"No process gets an answer from {display_name}.")],
         ),
         Case("one process does not reach it", alert, engine(name, {"processing-1"}), "70m"),
     ]
 
 
 def brokers(*gone: str) -> dict[str, str]:
-    """These brokers, to which from the middle on nobody is connected."""
+    """Return series in which all processes lose these brokers after an hour."""
     return {
         f'veltrix_kafka_broker_up{{job="veltrix", service="{service}", instance="{instance}", '
         f'client="log", broker="{broker}"}}': from_then_on(1, 0)
@@ -78,7 +78,7 @@ CASES = [
         ],
     ),
     Case(
-        "when nobody reaches it, that is said by another alert",
+        "a total outage is left to another alert",
         "VeltrixEngineUnreachable",
         engine("ledger"),
         "70m",
@@ -109,7 +109,7 @@ CASES = [
         ],
     ),
     Case(
-        "one failover is what a cluster is for",
+        "a single failover is normal",
         "VeltrixFailovers",
         {f'veltrix_postgres_failovers_total{{{PROCESSING}, database="ledger"}}': "1x240 2x240"},
         "80m",
@@ -196,7 +196,7 @@ CASES = [
         ],
     ),
     Case(
-        "two weeks are left: a ticket",
+        "two weeks are left: only a warning",
         "VeltrixCertificateExpires",
         {
             f'veltrix_certificate_not_after_timestamp_seconds{{{PROCESSING}, setting="http.tls"}}': flat(

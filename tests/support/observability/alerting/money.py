@@ -1,4 +1,4 @@
-"""Cases of payments, refunds, jobs and the journal."""
+"""Alert test cases for payments, refunds, jobs and the journal."""
 
 from __future__ import annotations
 

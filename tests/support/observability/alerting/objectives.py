@@ -1,4 +1,4 @@
-"""Cases of the objectives' budgets."""
+"""Test cases for the alerts on the error budgets of the service level objectives."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ _TOLD = f"veltrix_notice_delivery_seconds_%s{{{of('notification')}%s}}"
 
 
 def burns(objective: str, failed: str, windows: dict[str, tuple[str, str, str]]) -> list[Fires]:
-    """By long window: (short window, severity, burn rate)."""
+    """Build expected alerts. `windows` maps each long window to (short window, severity, burn rate)."""
     return [
         Fires(
             {"objective": objective, "severity": severity, "window": long},
@@ -30,13 +30,13 @@ _5XX = "requests were answered with 5xx"
 
 
 def case(claim: str, alert: str, series: dict[str, str], at: str, fires: Sequence[Fires] = ()) -> Case:
-    """In steps of a minute, of which objectives need hours; 600 requests a step."""
+    """Build a case with one-minute steps, because these alerts need hours of data."""
     return Case(claim, alert, series, at, fires, healthy=False, step_s=60)
 
 
 CASES = [
     case(
-        "one error page in a thousand pages by the six hours' window",
+        "one error page in a thousand is critical in the 6 h window",
         "VeltrixPagesBudgetBurns",
         {_PAGES % "served": "0+999x100", _PAGES % "failed": "0+1x100"},
         "40m",
@@ -49,7 +49,7 @@ CASES = [
         "40m",
     ),
     case(
-        "one waiting page in a hundred pages by the six hours' window",
+        "one waiting page in a hundred is critical in the 6 h window",
         "VeltrixWaitingBudgetBurns",
         {_PAGES % "served": "0+990x100", _PAGES % "waiting": "0+10x100"},
         "40m",
@@ -62,34 +62,34 @@ CASES = [
         "40m",
     ),
     case(
-        "more than one failure in a hundred for minutes, after quiet hours, pages by the hour's window",
+        "more than one failure in a hundred for minutes, after quiet hours, is critical in the 1 h window",
         "VeltrixAcceptedBudgetBurns",
         {GOOD: "0+600x300", BAD: "0x239 0+8x60"},
         "4h13m",
         burns("accepted", _5XX, {"1h": ("5m", "critical", "24.0")}),
     ),
     case(
-        "what fails for an hour at a moderate rate pages by the six hours' window",
+        "what fails for an hour at a moderate rate is critical in the 6 h window",
         "VeltrixAcceptedBudgetBurns",
         {GOOD: "0+600x100", BAD: "0+0.6x100"},
         "40m",
         burns("accepted", _5XX, {"6h": ("30m", "critical", "10.0"), "1d": ("2h", "warning", "10.0")}),
     ),
     case(
-        "a slow burn is a ticket, not a page",
+        "a slow burn is only a warning",
         "VeltrixAcceptedBudgetBurns",
         {GOOD: "0+600x200", BAD: "0+0.12x200"},
         "3h",
         burns("accepted", _5XX, {"3d": ("6h", "warning", "2.0")}),
     ),
     case(
-        "one failure in a quiet night is nobody's business",
+        "one failure in a quiet night fires no alert",
         "VeltrixAcceptedBudgetBurns",
         {GOOD: "0x30 1x30 2x30 3x60", BAD: "0x60 1x90"},
         "1h10m",
     ),
     case(
-        "the page ends with the failures: the short window says so, and a ticket remains",
+        "the critical alert clears when failures stop, and a warning remains",
         "VeltrixAcceptedBudgetBurns",
         {GOOD: "0+600x320", BAD: "0x239 0+30x10 300x80"},
         "4h55m",

@@ -1,4 +1,4 @@
-"""Cases of processes."""
+"""Alert test cases for process health: availability, restarts, clocks, versions and settings."""
 
 from __future__ import annotations
 
@@ -43,7 +43,7 @@ CASES = [
     Case("it lasted for one check", "VeltrixProblem", problem("mail", "0x239 1x1 0x100"), "61m15s"),
     Case("it has an alert of its own", "VeltrixProblem", problem("stalled"), "65m"),
     Case(
-        "both of a service are gone",
+        "both processes of a service are down",
         "VeltrixServiceGone",
         BOTH_DOWN,
         "61m",
@@ -55,7 +55,7 @@ CASES = [
         ],
     ),
     Case(
-        "one of two is there",
+        "one of two processes is up",
         "VeltrixServiceGone",
         {f"up{{{of('processing')}}}": from_then_on(1, 0)},
         "70m",
@@ -74,7 +74,7 @@ CASES = [
         "60m30s",
     ),
     Case(
-        "a check does not hold",
+        "a readiness check fails",
         "VeltrixNotReady",
         {f'veltrix_ready{{{of("processing")}, check="ledger_answers"}}': from_then_on(1, 0)},
         "61m15s",
@@ -99,7 +99,7 @@ CASES = [
         "65m",
     ),
     Case(
-        "two of a hundred come back after a second or more",
+        "2 % of the lag samples exceed 250 ms",
         "VeltrixEventLoopLag",
         {
             f'veltrix_event_loop_lag_seconds_bucket{{{of("processing")}, le="0.25"}}': rising(9.8),

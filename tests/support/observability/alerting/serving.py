@@ -1,4 +1,4 @@
-"""Cases of taking in, deciding and telling."""
+"""Alert test cases for request intake, command processing and notifications."""
 
 from __future__ import annotations
 
@@ -20,18 +20,18 @@ ZERO = {"partition": "0"}
 
 
 def process(service: str) -> dict[str, str]:
-    """The labels of a service's first process."""
+    """Return the labels of a service's first process."""
     return {"job": "veltrix", "service": service, "instance": f"{service}-1"}
 
 
 def attempts(outcome: str) -> str:
-    """Attempts to send mail that ended so."""
+    """Return the series name for mail attempts with this outcome."""
     return f'veltrix_notice_attempts_total{{{NOTIFICATION}, channel="email", outcome="{outcome}"}}'
 
 
 INTAKE = [
     Case(
-        "the line is full",
+        "the server is overloaded",
         "VeltrixTurnedAway",
         {f'veltrix_http_turned_away_total{{{REGISTRATION}, reason="overloaded"}}': "0x240 0+30x100"},
         "64m",
@@ -43,7 +43,7 @@ INTAKE = [
         ],
     ),
     Case(
-        "requests that are too large are their senders' affair",
+        "oversized requests fire no alert",
         "VeltrixTurnedAway",
         {f'veltrix_http_turned_away_total{{{REGISTRATION}, reason="body_too_large"}}': rising(5)},
         "60m",
@@ -61,7 +61,7 @@ INTAKE = [
         ],
     ),
     Case(
-        "one address too eager for a minute",
+        "one address is rate-limited for a minute",
         "VeltrixRateLimited",
         {
             f'veltrix_http_turned_away_total{{{REGISTRATION}, reason="too_many_requests"}}': (
@@ -71,7 +71,7 @@ INTAKE = [
         "54m",
     ),
     Case(
-        "the log takes nothing",
+        "all log appends fail",
         "VeltrixAppendsFail",
         {f'veltrix_log_appends_failed_total{{{REGISTRATION}, why="unavailable"}}': "0x239 0+15x100"},
         "62m",
@@ -137,7 +137,7 @@ INTAKE = [
         ],
     ),
     Case(
-        "after a rush as many mails are under way as may be",
+        "after a rush the mails in flight are at their limit",
         "VeltrixBoundReached",
         {
             f'veltrix_{name}{{{NOTIFICATION}, bound="mails_in_flight"}}': flat(100)
@@ -162,14 +162,14 @@ INTAKE = [
 
 DECIDING = [
     Case(
-        "nobody decides",
+        "no commands are decided",
         "VeltrixDecidingStopped",
         {f'veltrix_decisions_total{{{PROCESSING}, outcome="accepted"}}': "0+150x239 35850x240"},
         "62m",
         [Fires(CRITICAL, "10.0 commands a second are accepted and wait.")],
     ),
     Case(
-        "whoever decided is gone",
+        "the processing service is down",
         "VeltrixDecidingStopped",
         {
             f'veltrix_decisions_total{{{PROCESSING}, outcome="{outcome}"}}': "0+150x239 _x240"
@@ -179,7 +179,7 @@ DECIDING = [
         [Fires(CRITICAL, "10.0 commands a second are accepted and wait.")],
     ),
     Case(
-        "nobody asks, nobody decides",
+        "the platform is idle",
         "VeltrixDecidingStopped",
         {
             f'veltrix_commands_accepted_total{{{REGISTRATION}, kind="register"}}': flat(7),
@@ -343,7 +343,7 @@ NOTICES = [
         [Fires(CRITICAL, "More than 20 notices wait, the oldest for 15m 0s.")],
     ),
     Case(
-        "three mailboxes say that one is to come again later",
+        "three mailboxes defer delivery",
         "VeltrixNoticesLate",
         {
             f"veltrix_notice_oldest_pending_seconds{{{NOTIFICATION}}}": flat(14_400),

@@ -1,4 +1,4 @@
-"""Bookings of several dates that one version begins and the next one finishes."""
+"""An upgrade scenario: bookings of several dates begin on one version and finish on the next."""
 
 import re
 from html import unescape

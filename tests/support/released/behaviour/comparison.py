@@ -1,4 +1,4 @@
-"""Plays the same stories on two versions of Veltrix, and finds what the later version does differently."""
+"""Runs the same API scenarios (stories) on two versions of Veltrix, and reports differences in behaviour."""
 
 from __future__ import annotations
 
@@ -47,13 +47,13 @@ def play(
 
 
 def changes(earlier: Observations, later: Observations) -> list[Difference]:
-    """Return all differences but new fields and new wording. Another status stands for its whole response."""
-    found = []
+    """Return all differences except new fields and rewording. If a status differs, report only the status."""
+    result = []
     for label, before in earlier.items():
         step = list(differences({Asked("", label): before}, {Asked("", label): later.get(label)}))
         statuses = [difference for difference in step if difference.field == "status"]
-        found += statuses or [difference for difference in step if not _is_reworded(difference, before)]
-    return found
+        result += statuses or [difference for difference in step if not _is_reworded(difference, before)]
+    return result
 
 
 def _is_reworded(difference: Difference, observation: dict[str, Any]) -> bool:

@@ -7,5 +7,9 @@ INTENDED = [
         "Rules 13 decide unless the operator pins 12.", field=r".*\.rules_version", before=12, today=13
     ),
 ]
-"""`path` matches the story and the request, such as `seed 1: POST /v1/events/evt_1/cancel #1`. An entry that
-explains nothing fails. What clients can notice also belongs in docs/operators/updating.md."""
+"""The accepted differences.
+
+`path` matches the scenario and request, such as `seed 1: POST /v1/events/evt_1/cancel #1`. An entry that
+matches nothing fails the test. Changes that clients can notice must also be listed in
+docs/operators/updating.md.
+"""

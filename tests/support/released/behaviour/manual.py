@@ -1,4 +1,4 @@
-"""Runs the examples of a release's API manual in a shell, and passes their requests to a site."""
+"""Runs the shell examples of a release's API manual, forwarding their requests to the version under test."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""Sends good and bad requests to every operation that a release describes."""
+"""Sends valid and invalid requests to every operation in a release's OpenAPI description."""
 
 from __future__ import annotations
 

@@ -1,4 +1,6 @@
-"""The process that plays stories on the version of Veltrix in its PYTHONPATH, and writes their transcript."""
+"""A subprocess that runs API scenarios (stories) on the Veltrix version in its PYTHONPATH, and writes a
+transcript for comparison with another version.
+"""
 
 from __future__ import annotations
 
@@ -20,7 +22,7 @@ from tests.support.released.behaviour.virtual_time import seeded_entropy, virtua
 def main(
     source: str, output: str, earlier_output: str, manual: str, only: str, seeds: int, sockets: list[int]
 ) -> None:
-    """Each part after a story's first begins with what the earlier version left, whichever version plays."""
+    """Run the selected stories. Every part but the first starts from data written by the earlier version."""
     assert Path(veltrix.__file__).is_relative_to(source), veltrix.__file__
     front, outside = (socket.socket(fileno=descriptor) for descriptor in sockets)
     transcript = {}
@@ -32,7 +34,7 @@ def main(
                 shutil.copytree(Path(earlier_output, name, str(number - 1)), directory, dirs_exist_ok=True)
                 memory = pickle.loads((directory / "memory").read_bytes())
                 memory.transcript.entries.clear()
-            # The versions get other random bytes, so that no comparison passes only by their sequence.
+            # Each version gets different random bytes, so no comparison depends on equal random values.
             with virtual_time() as loop, seeded_entropy(f"{Path(output).name} {name} {number}"):
                 site = Site(loop, directory, front, outside, memory)
                 with site.serving():

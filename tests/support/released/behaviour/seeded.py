@@ -1,4 +1,7 @@
-"""Random stories. Their choices depend only on the seed, so that every version gets the same requests."""
+"""Random API scenarios (stories) for comparing releases.
+
+Choices depend only on the seed, so every version receives the same requests.
+"""
 
 from __future__ import annotations
 
@@ -27,7 +30,7 @@ KINDS: dict[str, shop.Json] = {
 
 
 def parts_of(seed: int) -> list[Callable[[Site], None]]:
-    """Return a story. Every other one has an update in its middle."""
+    """Return the parts of a story. About half of the stories have two parts, with an upgrade in between."""
     kind = list(KINDS)[seed % len(KINDS)]
 
     def begin(site: Site) -> None:

@@ -1,4 +1,4 @@
-"""The requests that stories are made of."""
+"""Common API requests for the scenarios (stories) that compare releases."""
 
 from __future__ import annotations
 
@@ -95,7 +95,7 @@ def pay_online(site: Site, order: Order) -> str:
 
 
 def read_everything(site: Site) -> None:
-    """Read the people and the money of all events."""
+    """Fetch the registrations, invoices and payments of all events, so that the transcript records them."""
     for item in sorted(site.api("GET", "/v1/events")["items"], key=lambda item: item["slug"]):
         event = f"/v1/events/{item['id']}"
         for registration in site.api("GET", f"{event}/registrations")["items"]:

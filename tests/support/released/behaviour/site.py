@@ -1,4 +1,6 @@
-"""One version of Veltrix with its default settings, and a transcript of all that can be seen from outside."""
+"""Runs one version of Veltrix for a release comparison scenario (story), and records its responses,
+webhooks, mails and exit codes.
+"""
 
 from __future__ import annotations
 
@@ -53,7 +55,7 @@ def url_of(listener: socket.socket) -> str:
 
 @dataclass
 class Memory:
-    """What a story knows. It is saved with the data, so that another version can continue the story."""
+    """The state of a story, saved with the data so that another version can continue it."""
 
     random: Random
     key: str = ""
@@ -65,7 +67,10 @@ class Memory:
 
 @dataclass
 class Site:
-    """`front` has the site's public address. `outside` receives its webhooks and its requests to Stripe."""
+    """A running platform.
+
+    `front` is its public socket. `outside` receives its webhooks and Stripe requests.
+    """
 
     loop: StoryLoop
     directory: Path
@@ -99,7 +104,7 @@ class Site:
             self.loop.run_until_complete(stack.aclose())
 
     def fetch(self, method: str, path: str, **options: Any) -> httpx.Response:
-        """A response that is not recorded."""
+        """Send a request without recording the response."""
         return self.loop.run_until_complete(self._client.request(method, path, **options))
 
     def send(
@@ -159,7 +164,7 @@ class Site:
             environment["VELTRIX_DRAWS_BEACON_URLS"] = url_of(self.outside)
         config = load(self._config_file, environ=environment).config
         platform = await stack.enter_async_context(embedded(config, self.front.getsockname()[1]))
-        platform.background = ()  # they watch the machine
+        platform.background = ()  # these tasks monitor the host
         await platform.start()
         stack.push_async_callback(platform.stop)
         transport = httpx.ASGITransport(FirstEventOnly(platform.registration.app))

@@ -1,4 +1,7 @@
-"""All stories. Between two parts of a story, the site is updated from the earlier version."""
+"""The API scenarios (stories) that compare two releases.
+
+If a story has two parts, the platform is upgraded between them.
+"""
 
 from __future__ import annotations
 

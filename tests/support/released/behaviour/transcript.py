@@ -1,4 +1,4 @@
-"""What a story observed, without the values that differ between two correct runs."""
+"""Records the responses of a release comparison scenario, masking values that differ between correct runs."""
 
 from __future__ import annotations
 
@@ -58,6 +58,6 @@ class Transcript:
         is_masked = name in _MASKED_FIELDS or (name == "id" and _FACT_ID.fullmatch(str(value)))
         return type(value).__name__ if is_masked else self.masked(value)
 
-    def _numbered(self, found: re.Match[str]) -> str:
-        numbers = self._numbers.setdefault(found[1], {})
-        return f"{found[1]}_{numbers.setdefault(found[0], len(numbers) + 1)}"
+    def _numbered(self, match: re.Match[str]) -> str:
+        numbers = self._numbers.setdefault(match[1], {})
+        return f"{match[1]}_{numbers.setdefault(match[0], len(numbers) + 1)}"

@@ -1,4 +1,4 @@
-"""Stories about reserved seats, time slots, uploaded files and the box office."""
+"""Upgrade scenarios for reserved seats, time slots, file uploads and the box office."""
 
 from __future__ import annotations
 

@@ -32,9 +32,10 @@ class StoryLoop(VirtualLoop):
 
 @contextmanager
 def virtual_time() -> Iterator[StoryLoop]:
-    """Yield a loop whose time the whole process has. The work of threads and child processes moves into it.
+    """Yield a virtual loop, and patch the process's clocks to follow it.
 
-    The patched names must exist in every version that is compared.
+    Work that normally runs in threads or subprocesses runs on the loop. The patched names must exist in every
+    compared version.
     """
     loop = StoryLoop()
 

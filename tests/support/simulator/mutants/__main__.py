@@ -1,4 +1,6 @@
-"""`make mutants`: plants each bug, and checks that the law that is meant for it finds it."""
+"""`make mutants`: injects each deliberate bug, and checks that the simulator's intended invariant (law)
+detects it.
+"""
 
 from __future__ import annotations
 
@@ -30,7 +32,7 @@ def arguments() -> argparse.Namespace:
 
 
 def main() -> int:
-    """Returns 1 if a bug got away, or the real code fails."""
+    """Return 1 if a bug goes undetected or the unmodified code fails."""
     options, console = arguments(), Console(highlight=False, markup=False, emoji=False, soft_wrap=True)
     names, searches = options.names or list(MUTANTS), list[Search]()
     with ThreadPoolExecutor(options.jobs) as pool:

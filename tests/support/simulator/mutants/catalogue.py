@@ -1,4 +1,4 @@
-"""Every mutant, by name."""
+"""Indexes by name all mutants: deliberate bugs that the simulator must detect."""
 
 from tests.support.simulator.mutants import (
     courses,

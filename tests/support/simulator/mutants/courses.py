@@ -1,4 +1,7 @@
-"""Bugs of approval, invitations, days, guests, the link to join and the limit on unpaid seats."""
+"""Deliberate bugs in approvals, invitations, event days, guests, join links and the limit on unpaid tickets.
+
+Each has a name, the invariant it breaks, the simulator's expected error, and source patches.
+"""
 
 from tests.support.simulator.mutants.planting import CALM, Mutant, Patch
 

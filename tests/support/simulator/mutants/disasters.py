@@ -1,4 +1,8 @@
-"""Bugs that only an outage of hours or a restore brings out. Each must be found by its own law."""
+"""Deliberate bugs that only a long outage or a restore exposes.
+
+Each has a name, the invariant it breaks, the disaster to simulate, the simulator's expected error, and source
+patches.
+"""
 
 from tests.support.simulator.mutants.planting import Mutant, Patch
 

@@ -1,4 +1,7 @@
-"""Bugs of draws."""
+"""Deliberate bugs in draws (ticket lotteries).
+
+Each has a name, the invariant it breaks, the simulator's expected error, and source patches.
+"""
 
 from tests.support.simulator.mutants.planting import Mutant, Patch
 

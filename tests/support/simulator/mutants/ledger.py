@@ -1,4 +1,7 @@
-"""Bugs of the ledger and of its fence."""
+"""Deliberate bugs in the ledger and its fencing of former partition owners.
+
+Each has a name, the invariant it breaks, source patches, and the simulator's expected error (`complaint`).
+"""
 
 from tests.support.simulator.mutants.planting import Mutant, Patch
 

@@ -1,4 +1,6 @@
-"""Looks for a planted bug in a process of its own, and repeats the runs that found bugs without them."""
+"""Runs the simulator against each deliberate bug in a subprocess, and checks that the failing seeds pass
+without the bug.
+"""
 
 from __future__ import annotations
 
@@ -15,11 +17,11 @@ from veltrix.lab.simulator.explore import run
 
 
 class MatrixError(Exception):
-    """A mutant could not be looked for at all: it does not fit the code any more, or the process failed."""
+    """The search could not run, because the patch no longer applies or the subprocess failed."""
 
 
 def look_for(name: str, first: int = 0, most: int | None = None) -> Search:
-    """Search within `most` seeds, or the bug's own budget. Raises `MatrixError`."""
+    """Search for a mutant with up to `most` seeds, by default the mutant's own budget."""
     count = MUTANTS[name].seeds if most is None else most
     process = subprocess.run(
         [
@@ -43,7 +45,7 @@ def look_for(name: str, first: int = 0, most: int | None = None) -> Search:
 
 
 def failures_without_bugs(searches: Iterable[Search]) -> Iterator[str]:
-    """A seed that also fails with the real code proves nothing. The tests replay the scenarios."""
+    """Yield the seeds that also fail on unmodified code. Saved scenarios are checked by the test suite."""
     runs = {(search.seed, MUTANTS[search.mutant].faults) for search in searches if search.seed is not None}
     for seed, faults in sorted(runs):
         for complaint in run(seed, SECONDS, faults=faults).complaints[:1]:

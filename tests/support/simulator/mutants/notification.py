@@ -1,4 +1,7 @@
-"""Bugs of notification: who is told, and how often."""
+"""Deliberate bugs that lose or duplicate notifications.
+
+Each has a name, the invariant it breaks, source patches, and the simulator's expected error (`complaint`).
+"""
 
 from tests.support.simulator.mutants.planting import Mutant, Patch
 

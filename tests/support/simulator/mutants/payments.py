@@ -1,4 +1,7 @@
-"""Bugs of online payment: money without a ticket, and tickets without money."""
+"""Deliberate bugs in payments, invoices and passes.
+
+Each has a name, the invariant it breaks, source patches, and the simulator's expected error (`complaint`).
+"""
 
 from tests.support.simulator.mutants.planting import CALM, Mutant, Patch
 

@@ -1,7 +1,7 @@
-"""Planting a bug: the source of a module is changed on its way from the file to the interpreter.
+"""Injects a deliberate bug (mutant) by patching a module's source at import time.
 
-Nothing is written. Whoever plants must do so before Veltrix is imported, so each mutant has a process of
-its own (`tests.support.simulator.mutants.search`).
+No file is modified. Patches must be installed before Veltrix is imported, so each mutant runs in its own
+process (`tests.support.simulator.mutants.search`).
 """
 
 from __future__ import annotations
@@ -17,37 +17,39 @@ from importlib.machinery import ModuleSpec, PathFinder, SourceFileLoader
 from types import CodeType, ModuleType
 
 CALM = ("duplicate",)
-"""A harmless fault. Bugs of the rules need many decisions, which other faults only prevent."""
+"""A harmless set of faults. Bugs in the rules need many decisions, which other faults prevent."""
 
 
 class Misplanted(Exception):
-    """The text that a mutant changes is not there, or not once: mend the mutant with the code."""
+    """A patch no longer fits the source, so the mutant must be updated."""
 
 
 @dataclass(frozen=True, slots=True)
 class Patch:
-    """One change of one module's source: `before` stands in it exactly once."""
+    """A text replacement in a module. `before` must occur exactly once."""
 
     module: str
     before: str
     after: str
 
     def planted_in(self, source: str) -> str:
-        """The source with the change. Raises `Misplanted`."""
-        found = source.count(self.before)
-        if found != 1:
-            raise Misplanted(f"{self.module} has this text {found} times, not once:\n{self.before}")
+        """Return the patched source, or raise `StalePatchError`."""
+        count = source.count(self.before)
+        if count != 1:
+            raise Misplanted(f"{self.module} has this text {count} times, not once:\n{self.before}")
         return source.replace(self.before, self.after)
 
 
 @dataclass(frozen=True, slots=True)
 class Mutant:
-    """A bug to plant. `breaks` is the law that is meant for it, and `complaint` a regular expression for what
-    the check of that law says. No other complaint counts as finding the bug.
+    """A deliberate bug.
 
-    The search tries at most `seeds` runs, which have the `features` and only the `faults` that bring the bug
-    out. `rare`: it takes more runs than the tests have time for. `equivalent` says why no run can tell the
-    bug from the real code; then every run must pass.
+    `breaks` names the violated invariant, and `complaint` is a regular expression for that invariant's error
+    message. No other error counts as detection.
+
+    The search tries at most `seeds` runs with the given `features` and `faults`. A `rare` bug needs more runs
+    than the test suite can afford. `equivalent` explains why the mutant behaves like the real code, in which
+    case every run must pass.
     """
 
     name: str
@@ -61,7 +63,7 @@ class Mutant:
     complaint: str = ""
 
     def own_complaints(self, complaints: Sequence[str]) -> list[str]:
-        """Those of the law that is meant for this bug."""
+        """Return the error messages that match `complaint`."""
         return [complaint for complaint in complaints if re.search(self.complaint, complaint)]
 
 
@@ -73,7 +75,7 @@ class _Loader(SourceFileLoader):
         self._patches = patches
 
     def get_code(self, fullname: str) -> CodeType:
-        """The code of the changed source; the cache of compiled files is left alone."""
+        """Compile the patched source, bypassing the bytecode cache."""
         source = self.get_source(fullname)
         assert source is not None, "a module has a source"
         for patch in self._patches:
@@ -88,24 +90,24 @@ class _Finder(MetaPathFinder):
     def find_spec(
         self, name: str, path: Sequence[str] | None, target: ModuleType | None = None
     ) -> ModuleSpec | None:
-        """The module's usual place, with another loader."""
-        ours = [patch for patch in self._patches if patch.module == name]
-        spec = PathFinder.find_spec(name, path) if ours else None
+        """Return the normal spec with a patching loader, or None if the module has no patches."""
+        patches = [patch for patch in self._patches if patch.module == name]
+        spec = PathFinder.find_spec(name, path) if patches else None
         if spec is None or spec.origin is None:
             return None
-        spec.loader = _Loader(name, spec.origin, ours)
+        spec.loader = _Loader(name, spec.origin, patches)
         return spec
 
 
 def plant(mutant: Mutant) -> None:
-    """Change what is imported from now on. Raises `Misplanted` at once when a text is not there."""
+    """Apply the mutant's patches to all future imports."""
     for patch in mutant.patches:
         assert patch.module not in sys.modules, f"{patch.module} is imported already"
     sys.meta_path.insert(0, _Finder(mutant.patches))
 
 
 def check(mutant: Mutant) -> None:
-    """Raise `Misplanted` unless every patch of the mutant fits the source as it is.
+    """Raise `StalePatchError` unless every patch of the mutant fits the source as it is.
 
     A replacement must not use an undefined name: its `NameError` would count as finding the bug.
     """
@@ -123,7 +125,7 @@ def check(mutant: Mutant) -> None:
 
 
 def _undefined_globals(source: str) -> set[str]:
-    """The global names that the source reads, but neither defines nor imports."""
+    """Return the global names that the source reads, but neither defines nor imports."""
     top = symtable.symtable(source, "<mutant>", "exec")
     defined = {symbol.get_name() for symbol in top.get_symbols() if symbol.is_local()}
     used: set[str] = set()
@@ -136,7 +138,7 @@ def _undefined_globals(source: str) -> set[str]:
 
 
 def _folders(module: str) -> list[str]:
-    """The folder of a module's package, without importing anything but the package Veltrix itself."""
+    """Return the folder of a module's package, without importing anything but the package Veltrix itself."""
     import veltrix
 
     *packages, _ = module.split(".")

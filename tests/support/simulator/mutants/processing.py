@@ -1,4 +1,7 @@
-"""Bugs of processing: the way from the log to the ledger, and what leaves it."""
+"""Deliberate bugs in committing decisions and publishing their facts.
+
+Each has a name, the invariant it breaks, source patches, and the simulator's expected error (`complaint`).
+"""
 
 from tests.support.simulator.mutants.planting import CALM, Mutant, Patch
 

@@ -1,4 +1,7 @@
-"""Bugs of registration: what people are told."""
+"""Deliberate bugs in the registration service's responses and erasures.
+
+Each has a name, the invariant it breaks, source patches, and the simulator's expected error (`complaint`).
+"""
 
 from tests.support.simulator.mutants.planting import CALM, Mutant, Patch
 

@@ -1,4 +1,7 @@
-"""Bugs of the rules. Replay repeats them, so the audit alone would not see one of them."""
+"""Deliberate bugs in the domain rules, which the audit cannot detect because its replay repeats them.
+
+Each has a name, the invariant it breaks, source patches, and the simulator's expected error (`complaint`).
+"""
 
 from tests.support.simulator.mutants.planting import CALM, Mutant, Patch
 

@@ -1,8 +1,8 @@
-"""One process with one bug in it: looks for the bug, or saves a small scenario that finds it.
+"""Injects one deliberate bug into this process, and runs the simulator until the bug is detected.
 
-`python -m tests.support.simulator.mutants.search look NAME FIRST COUNT` prints what it found as JSON. It
-tries the bug's saved scenario, the seed that found it last, and then COUNT seeds from FIRST on. `… keep …`
-shrinks the run that finds the bug, and writes tests/scenarios/NAME.json.
+`python -m tests.support.simulator.mutants.search look NAME FIRST COUNT` tries the saved scenario, the last
+successful seed, and COUNT seeds from FIRST, then prints the result as JSON. `keep` instead of `look`
+minimizes the failing run, and writes tests/scenarios/NAME.json.
 """
 
 from __future__ import annotations
@@ -33,8 +33,11 @@ KNOWN_SEEDS = Path(__file__).with_name("seeds.json")
 
 @dataclass(slots=True)
 class Search:
-    """`complaint` is empty if the bug's law found nothing, and `seed` is None unless a seed found the bug.
-    `others` has one complaint of each kind that did not count."""
+    """The result of a search.
+
+    `complaint` is the detecting error, if any, and `seed` the seed that caused it. `others` holds one
+    unrelated error of each kind.
+    """
 
     mutant: str
     complaint: str = ""
@@ -54,12 +57,12 @@ def known_seeds() -> dict[str, int]:
 
 
 def scenario_of(name: str) -> Path:
-    """Where the scenario of a mutant is kept."""
+    """Return the path of a mutant's saved scenario."""
     return SCENARIOS / (re.sub(r"[^a-z0-9]+", "-", name.lower()).strip("-") + ".json")
 
 
 def _runs(mutant: Mutant, first: int, count: int) -> Iterator[tuple[int | None, Run]]:
-    """The most promising runs first, each with its seed unless it is a scenario."""
+    """Yield (seed, run), most promising first. The seed is None for the saved scenario."""
     from veltrix.lab.simulator.explore import run, run_plan, seeds_with
     from veltrix.lab.simulator.scenarios import from_text
 
@@ -72,14 +75,14 @@ def _runs(mutant: Mutant, first: int, count: int) -> Iterator[tuple[int | None, 
 
 
 def look(mutant: Mutant, first: int, count: int) -> Search:
-    """Run until the law that is meant for the bug complains."""
+    """Run simulations until the mutant's intended invariant fails."""
     from veltrix.lab.simulator.shrink import kind_of
 
     search, others = Search(mutant.name), dict[str, str]()
     for seed, run in _runs(mutant, first, count):
         search.runs += 1
-        if own := mutant.own_complaints(run.complaints):
-            search.seed, search.complaint = seed, own[0]
+        if matching := mutant.own_complaints(run.complaints):
+            search.seed, search.complaint = seed, matching[0]
             break
         others |= {kind_of(complaint): complaint for complaint in run.complaints}
     return replace(search, cpu_s=round(time.process_time(), 1), others=list(others.values()))
@@ -92,8 +95,8 @@ def keep(mutant: Mutant, first: int, count: int) -> Search:
     from veltrix.lab.simulator.shrink import shrunk
 
     for seed, run in _runs(mutant, first, count):
-        if own := mutant.own_complaints(run.complaints):
-            plan, complaint = shrunk(replace(run, complaints=own), run_plan, most=SHRINK_RUNS)
+        if matching := mutant.own_complaints(run.complaints):
+            plan, complaint = shrunk(replace(run, complaints=matching), run_plan, most=SHRINK_RUNS)
             scenario = Scenario(plan, f"{mutant.name} (breaks: {mutant.breaks})", complaint, mutant.name)
             scenario_of(mutant.name).write_text(to_text(scenario), encoding="utf-8")
             return Search(mutant.name, complaint, seed)

@@ -1,4 +1,7 @@
-"""Bugs in booking and swapping time slots."""
+"""Deliberate bugs in booking and swapping time slots.
+
+Each has a name, the invariant it breaks, the simulator's expected error, and source patches.
+"""
 
 from tests.support.simulator.mutants.planting import Mutant, Patch
 

@@ -1,4 +1,7 @@
-"""Bugs in giving out reserved seats."""
+"""Deliberate bugs in assigning reserved seats ("spots" in messages).
+
+Each has a name, the invariant it breaks, the simulator's expected error, and source patches.
+"""
 
 from tests.support.simulator.mutants.planting import Mutant, Patch
 

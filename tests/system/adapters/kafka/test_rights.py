@@ -1,4 +1,4 @@
-"""Clients that may use their topics and nothing else."""
+"""Tests that the Kafka clients need ACLs only for their topics."""
 
 from __future__ import annotations
 
@@ -25,11 +25,9 @@ from veltrix.domain.facts import FactKind
 FACT = FACTS[FactKind.PERSON_ERASED]
 
 
-async def test_rights_for_topics_are_enough(
+async def test_feed_works_without_consumer_group_permissions_and_logs_no_warning(
     kafka_broker: str, tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
-    """Without any right for consumer groups, which Veltrix does not use, every read works and nothing is
-    logged."""
     settings = await prepared(tmp_path, kafka_broker, client_id=f"topics-only-{tmp_path.name}")
     group = consumer(settings)["group.id"]
     only_others = AclBinding(
@@ -37,14 +35,14 @@ async def test_rights_for_topics_are_enough(
         AclPermissionType.ALLOW,
     )  # fmt: skip
     admin = AdminClient(client(settings))
-    [made] = admin.create_acls([only_others]).values()
-    await asyncio.wrap_future(made)
+    [creation] = admin.create_acls([only_others]).values()
+    await asyncio.wrap_future(creation)
     feed = await KafkaFeed.open(settings, listen=True)
     published = feed.subscribe()
     try:
         await feed.publish(0, [FACT], 1)
         assert [fact.seq for fact in (await anext(published)).facts] == [FACT.seq]
-        for _ in range(40):  # each asks with a new client, to which the refusal may come first or last
+        for _ in range(40):  # each call uses a new client, and races with the denial
             assert await feed.last_seq(0) == FACT.seq
     finally:
         await feed.close()

@@ -1,4 +1,6 @@
-"""In a cluster, registration reads what notification wrote, and can write none of it."""
+"""Tests that the PostgreSQL roles of the registration and notification services have read-only access to
+each other's webhook tables.
+"""
 
 from __future__ import annotations
 
@@ -13,23 +15,21 @@ from veltrix.ports.notification.notices import Planned, Wanted
 from veltrix.ports.notification.settings import Endpoint
 
 
-async def test_registration_reads_notices(tmp_path, postgres_server):
-    """Lists, attempts and targets are answered under registration's role; recording is refused."""
-    own = await postgres_notices(tmp_path, postgres_server)
-    await own.record(0, 0, 1, Planned([a_notice(1)]))
-    theirs = OwnNotices(await opened_server(tmp_path, postgres_server, REGISTRATION))
-    (found,) = await theirs.search(Wanted("acme"), None, 10)
-    assert found.notice.recipient == ENDPOINT
-    assert await theirs.attempts(found.notice.id) == []
-    assert await theirs.targets([ENDPOINT]) == []
+async def test_registration_role_can_read_but_not_write_notices(tmp_path, postgres_server):
+    writer = await postgres_notices(tmp_path, postgres_server)
+    await writer.record(0, 0, 1, Planned([a_notice(1)]))
+    reader = OwnNotices(await opened_server(tmp_path, postgres_server, REGISTRATION))
+    (delivery,) = await reader.search(Wanted("acme"), None, 10)
+    assert delivery.notice.recipient == ENDPOINT
+    assert await reader.attempts(delivery.notice.id) == []
+    assert await reader.targets([ENDPOINT]) == []
     with pytest.raises(PortError):
-        await theirs.record(0, 1, 2, Planned([a_notice(2)]))
-    await theirs.close()
-    await own.close()
+        await reader.record(0, 1, 2, Planned([a_notice(2)]))
+    await reader.close()
+    await writer.close()
 
 
-async def test_notification_reads_endpoints(tmp_path, postgres_server):
-    """Endpoints, secrets and admin actions are answered under notification's role; a change is refused."""
+async def test_notification_role_can_read_but_not_write_endpoints(tmp_path, postgres_server):
     notification_settings = SqlNotificationSettings(
         OwnTables(await opened_server(tmp_path, postgres_server, NOTIFICATION))
     )

@@ -1,4 +1,4 @@
-"""The real Litestream 0.5.10 and a real SFTP server, with uploads that end early."""
+"""Tests interrupted uploads with the real Litestream 0.5.10 and a real SFTP server."""
 
 import asyncio
 import sqlite3
@@ -75,14 +75,14 @@ class ReplicatedLog:
         return newest(self.replica)
 
     def write(self, size=10):
-        """Each write has its own pages, so no later upload makes up for a lost one."""
+        """Write a new table, whose separate pages keep later uploads from masking a lost one."""
         self._tables += 1
         with closing(sqlite3.connect(self.log, timeout=60)) as log:
             log.execute("PRAGMA journal_mode = WAL")
             log.execute(f"CREATE TABLE t{self._tables} AS SELECT randomblob({size}) AS content")
 
     def uploads(self, *levels):
-        """Includes incomplete uploads."""
+        """List the uploads at these compaction levels, including incomplete ones."""
         uploads = Litestream(self.litestream.files).uploads(LOG)
         return sorted(upload for upload in uploads if not levels or upload.level in levels)
 
@@ -110,7 +110,7 @@ class ReplicatedLog:
         await caught_up(replicator)
 
     async def run(self, *levels):
-        """One session, until there is a snapshot and a file at each of `levels`."""
+        """Replicate until there is a snapshot and a file at each of `levels`."""
         with self.replicating() as replicator:
             await self.replicate_a_write(replicator)
             await until(lambda: all(map(self.has_complete, (SNAPSHOT, *levels))), "the files")
@@ -130,7 +130,7 @@ class ReplicatedLog:
 
 
 def accepts_uploads(storage):
-    """SeaweedFS can refuse them in its first seconds."""
+    """Try an upload, because SeaweedFS can refuse uploads just after starting."""
     with suppress(Unavailable):
         storage.prepare("", is_new=True)
         storage.write("probe", bytes(LARGE))
@@ -139,7 +139,7 @@ def accepts_uploads(storage):
 
 @pytest.fixture(scope="module")
 def server(tmp_path_factory):
-    """Has its own thread, because the tests block."""
+    """Run the SFTP server and its proxy in a separate thread, because the tests block."""
     storage = an_s3_server(tmp_path_factory.mktemp("sftp"))
     with start_blocking_portal() as portal, portal.wrap_async_context_manager(storage) as running:
         network = Network(urlsplit(running.sftp_settings["VELTRIX_REPLICA_URL"]).port)
@@ -169,7 +169,7 @@ async def replica(server, tmp_path, monkeypatch):
 
 
 async def test_a_wal_restart_breaks_a_running_snapshot(replica, monkeypatch):
-    """So the snapshot counts as pending from the start. If one fails anyway, the next start repeats it."""
+    """A snapshot therefore counts as pending from the start. A failed one is retried at the next start."""
     pending = []
 
     def restart_during_the_snapshot():
@@ -232,8 +232,7 @@ async def test_a_restore_skips_incomplete_files(replica):
     replica.check_restore()
 
 
-async def test_only_a_whole_file_is_complete(replica, tmp_path):
-    """Wherever it is cut."""
+async def test_file_truncated_at_any_length_is_incomplete(replica, tmp_path):
     await replica.run()
     for upload in replica.uploads(0, SNAPSHOT):
         content = replica.read(upload)
@@ -246,7 +245,6 @@ async def test_only_a_whole_file_is_complete(replica, tmp_path):
 
 
 async def test_a_trial_restore_reports_a_gap_until_it_is_closed(replica, monkeypatch):
-    """Although all uploads succeed."""
     for name in ("FIRST_TRIAL", "TRIAL", "TRIAL_RETRY", "EXPIRY"):
         monkeypatch.setattr(limits, f"REPLICA_{name}_S", 0.2)
     with replica.replicating() as replicator:
@@ -262,8 +260,7 @@ async def test_a_trial_restore_reports_a_gap_until_it_is_closed(replica, monkeyp
         await until(lambda: not replicator.status.restore_error, "the end of the report")
 
 
-async def test_a_trial_restore_finds_a_damaged_page(replica):
-    """It leaves no copy behind."""
+async def test_trial_restore_finds_a_damaged_page_and_deletes_its_copy(replica):
     add_spare_page(replica.log)
     damage_spare_page(replica.log)
     await replica.run()
@@ -272,8 +269,7 @@ async def test_a_trial_restore_finds_a_damaged_page(replica):
     assert list(replica.log.parent.rglob(LOG)) == [replica.log]
 
 
-def test_another_host_key_is_refused(replica):
-    """Both Veltrix and Litestream refuse it, and Litestream's error is explained."""
+def test_veltrix_and_litestream_refuse_a_wrong_host_key(replica):
     other = "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAI" + "A" * 43
     storage = SftpStorage(replica.storage.url, {"password": "unused", "key-path": "", "host-key": other})
     with pytest.raises(Unavailable, match="host key"):

@@ -1,4 +1,4 @@
-"""The real Litestream replicates busy files, with days shortened to seconds."""
+"""Tests replication of busy SQLite files with the real Litestream and shortened intervals."""
 
 import shutil
 import sqlite3
@@ -54,13 +54,13 @@ def execute(replica, script, name="log.db"):
 
 
 def holders(directory, key):
-    """Compression leaves most of a random key as it is."""
-    found = []
+    """Find files that contain the middle of a random key, which survives compression."""
+    matches = []
     for file in directory.rglob("*"):
         with suppress(OSError):
             if not file.name.endswith("-shm") and key[8:24] in file.read_bytes():
-                found.append(file)
-    return found
+                matches.append(file)
+    return matches
 
 
 @both_versions
@@ -82,8 +82,7 @@ def test_no_transaction_is_lost_at_a_checkpoint(replica, tmp_path):
 
 
 @both_versions
-async def test_a_destroyed_key_leaves_the_machine_and_the_replica(replica, tmp_path, monkeypatch):
-    """After the retention period no file has it, and other keys can still be restored."""
+async def test_destroyed_key_is_in_no_local_or_replica_file_after_retention(replica, tmp_path, monkeypatch):
     monkeypatch.setattr(limits, "REPLICA_SNAPSHOT_S", 6.0)
     monkeypatch.setattr(limits, "REPLICA_COMPACTION_S", 0.1)
     for name in ("FIRST_TRIAL", "TRIAL_RETRY", "EXPIRY"):
@@ -113,7 +112,6 @@ async def test_other_data_does_not_replace_a_replica(replica, tmp_path):
 
 @pytest.mark.parametrize("is_replaced", [False, True])
 async def test_an_unmounted_disk_is_reported_and_leaves_no_gap(replica, tmp_path, is_replaced):
-    """Also if another disk has taken its place meanwhile."""
     disk = tmp_path / "replica"
 
     async def unmount(name):
@@ -142,8 +140,7 @@ async def test_an_unmounted_disk_is_reported_and_leaves_no_gap(replica, tmp_path
         assert len(restored.execute("SELECT * FROM rows").fetchall()) == 2 + is_replaced
 
 
-async def test_an_incomplete_last_upload_is_left_out(replica, tmp_path):
-    """The state before it is restored."""
+async def test_restore_ignores_an_incomplete_last_upload(replica, tmp_path):
     with replicating(replica) as replicator:
         await until(lambda: replicator.status.synced_ms > 0, "the replica")
     following = f"{newest(replica).transactions('log.db')[0] + 1:016x}"
