@@ -21,8 +21,9 @@ from veltrix.domain import limits
 from veltrix.domain.commands import Command, Envelope, Register
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.outcomes import Decision, Outcome
-from veltrix.domain.rules.bridge.commands import JOURNAL_RULES, for_old_rules
+from veltrix.domain.rules.bridge.commands import for_old_rules
 from veltrix.domain.rules.bridge.versions import oldest_rules_for, required_rules
+from veltrix.domain.rules.changes import Since
 from veltrix.encoding.wire import encode_command
 from veltrix.observability.logging import get_logger
 from veltrix.observability.tracing import Tracer
@@ -200,7 +201,7 @@ class CommandGateway:
         return progress.rules_version >= version
 
     async def has_journal(self, partition: int) -> bool:
-        return await self.has_rules(partition, JOURNAL_RULES)
+        return await self.has_rules(partition, Since.JOURNAL)
 
     async def require_rules(self, partition: int, version: int) -> None:
         """Raise `Problem` upgrade_in_progress unless the partition adopts this version within seconds."""

@@ -21,13 +21,12 @@ from veltrix.domain.commands import (
     CreateEvent,
     Envelope,
     Register,
-    Remind,
 )
 from veltrix.domain.event import EventStatus
 from veltrix.domain.facts import Fact, FactKind
 from veltrix.domain.identifiers import arrival_number
 from veltrix.domain.outcomes import KEY_SEPARATOR, Decided, Decision, Outcome, Refusal
-from veltrix.domain.rules.changes import as_read_by
+from veltrix.domain.rules.changes import Since, as_read_by
 from veltrix.domain.rules.context import Context, refused
 from veltrix.domain.rules.draws.drawing import is_drawing
 from veltrix.domain.rules.draws.guard import guard_entries
@@ -66,7 +65,7 @@ def _correct_time(context: Context, body: CorrectTime) -> Decided:
 def _with_partition_steps(rules: RuleSet, version: int) -> RuleSet:
     """The rules with the steps for commands about the partition itself."""
     steps: Steps = {**rules.steps, AdoptRules: _adopt_rules}
-    if version >= CORRECTING_RULES:
+    if version >= Since.TIME_CORRECTION:
         steps[CorrectTime] = _correct_time
     return replace(rules, steps=steps)
 
@@ -75,17 +74,11 @@ NEWEST_RULES = limits.NEWEST_RULES
 """The newest rules version that this process supports."""
 assert max(LEGACY_RULES) + 1 == min(CURRENT_RULES), "the current rules follow the frozen ones"
 
-CORRECTING_RULES = 3
-"""The first rules version in which log time can be corrected, and so go back."""
-
 RULES: dict[int, RuleSet] = {
     version: _with_partition_steps(rules, version)
     for version, rules in (LEGACY_RULES | CURRENT_RULES).items()
 }
 """All rules versions that logs may contain. A released one is never changed or removed."""
-
-REMINDING_RULES = min(version for version, rules in RULES.items() if Remind in rules.steps)
-"""The first rules version with reminders."""
 
 FREEING = frozenset(
     {

@@ -496,12 +496,6 @@ DOOR_LINK_DAYS_MAX: Final = 60
 SEARCHED_EVENTS_MAX: Final = 8
 WITHDRAWAL_TOLERANCE_MS: Final = 10_000
 """A change that ends a sale this soon ends it at once, because the sender's clock may be ahead."""
-DOOR_RETURN_RULES: Final = 13
-"""From this version on, a return at the box office costs the same as online."""
-BOX_OFFICE_RULES: Final = 12  # from which money has a device, and may come from a card terminal
-TABLE_RULES: Final = 13
-DISPUTE_RULES: Final = 12  # from which accounts have chargebacks
-MAILBOX_COUNT_RULES: Final = 12  # `Fix.COUNT_MAILBOX_REFUSALS`, for `evolve`, which cannot import the rules
 BASE_RULES: Final = 11  # the first version that domain/rules decides; earlier ones are in its legacy
 NEWEST_RULES: Final = 13  # those in decider.py; settings know it without importing them
 SEARCH_TEXT_MAX_CHARS: Final = 200

@@ -37,6 +37,7 @@ from veltrix.domain.lapses import Lapses
 from veltrix.domain.money.unpaid import unpaid_tickets
 from veltrix.domain.outcomes import Decision, Refusal
 from veltrix.domain.registration import ACTIVE, SEATED, AddOnStatus, Registration, RegistrationStatus, Seat
+from veltrix.domain.rules.changes import Fix
 from veltrix.domain.slots.timetable import pool_capacities
 from veltrix.domain.spots.hall import hall_of
 from veltrix.domain.spots.occupancy import Occupancy
@@ -322,7 +323,7 @@ def evolve(state: PartitionState, fact: Fact) -> None:
             put_registration(event, fact.registration)
             state.changed[fact.event] = event
         elif fact.reason == Refusal.NETWORK_UNPAID or (
-            fact.reason == Refusal.MAILBOX_UNPAID and state.rules_version >= limits.MAILBOX_COUNT_RULES
+            fact.reason == Refusal.MAILBOX_UNPAID and state.rules_version >= Fix.COUNT_MAILBOX_REFUSALS.since
         ):
             state.changed[fact.event] = _count_turned_away(state, fact.registration)
     elif fact.event_after is not None:

@@ -16,7 +16,6 @@ from msgspec import UNSET, UnsetType
 from veltrix.commands.event_cache import CachedEvent
 from veltrix.commands.gateway import DecidedCommand, QueuedCommand
 from veltrix.commands.submitter import CommandSubmitter, fingerprint_content
-from veltrix.domain import limits
 from veltrix.domain.commands import (
     Cancel,
     CheckIn,
@@ -30,6 +29,7 @@ from veltrix.domain.commands import (
 from veltrix.domain.identifiers import KEY, command_id
 from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.domain.registration import MoneySource, PaymentMethod, Registration, RegistrationStatus, Source
+from veltrix.domain.rules.changes import Since
 from veltrix.domain.statement import statement_of
 from veltrix.door.sale_schemas import DoorSeatIn
 from veltrix.encoding.encryption import NONCE_BYTES, Person, encrypt_person
@@ -79,7 +79,7 @@ class DoorCommands:
 
     async def device(self) -> str | UnsetType:
         """The caller, if the rules can record who handles money."""
-        is_recorded = await self.submitter.gateway.has_rules(self.entry.partition, limits.BOX_OFFICE_RULES)
+        is_recorded = await self.submitter.gateway.has_rules(self.entry.partition, Since.BOX_OFFICE)
         return self.request.organizer_key.id if is_recorded else UNSET
 
     async def submit(self, step: str, command: Command, content: bytes = b"") -> DecidedCommand:

@@ -11,7 +11,6 @@ from msgspec import UNSET
 from veltrix.commands.event_cache import CachedEvent
 from veltrix.commands.holder_versions import verify_ticket
 from veltrix.commands.submitter import CommandSubmitter
-from veltrix.domain import limits
 from veltrix.domain.account import DOOR_SOURCES, MoneySource, Pot
 from veltrix.domain.commands import Cancel, RecordRefund
 from veltrix.domain.event import Event, EventStatus
@@ -20,6 +19,7 @@ from veltrix.domain.money.allocation import bookkeeper_of, settle
 from veltrix.domain.money.fees import charge_cancellation_fees, waive_called_off
 from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.domain.registration import ACTIVE, Registration, Seat
+from veltrix.domain.rules.changes import Fix, Since
 from veltrix.domain.statement import statement_of
 from veltrix.door.access import DoorAccess
 from veltrix.door.commands import DoorCommands, registration_after
@@ -77,7 +77,7 @@ class DoorRefundOperations:
     ) -> JsonResponse[DoorRefundOut]:
         event = entry.event
         request.is_dry_run = body.dry_run
-        await self._submitter.gateway.require_rules(entry.partition, limits.BOX_OFFICE_RULES)
+        await self._submitter.gateway.require_rules(entry.partition, Since.BOX_OFFICE)
         rights = await self._access.rights(request.organizer_key)
         if not rights.may_refund:
             raise Problem("forbidden", params={"scope": "may_refund"})
@@ -96,7 +96,7 @@ class DoorRefundOperations:
         is_paid_here = _refundable(_without(event, registration, seats) if is_valid else registration, seats)
         if not (is_paid_here or recorded or await self._kept_whole_price(commands, seats)):
             raise Problem(Refusal.PAYMENT_REFUSED.value)
-        has_terms = await self._submitter.gateway.has_rules(entry.partition, limits.DOOR_RETURN_RULES)
+        has_terms = await self._submitter.gateway.has_rules(entry.partition, Fix.DOOR_KEEPS_FEES.since)
         returned_ms = self._clock.now_ms() if has_terms else None
         amounts = _refundable(
             _without(event, registration, seats, returned_ms) if is_valid else registration, seats

@@ -11,7 +11,6 @@ from veltrix.commands.consistent_reads import ConsistentReads
 from veltrix.commands.event_cache import CachedEvent
 from veltrix.commands.settings import LiveSettings
 from veltrix.commands.submitter import CommandSubmitter
-from veltrix.domain import limits
 from veltrix.domain.account import DOOR_SOURCES, MoneySource
 from veltrix.domain.commands import KIND_OF, JoinOccurrence, Register
 from veltrix.domain.credentials import Signer
@@ -21,6 +20,7 @@ from veltrix.domain.journal import EntryKind
 from veltrix.domain.money.pricing import seats_across_steps
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import SEATED, Arrangement, Registration
+from veltrix.domain.rules.changes import Since
 from veltrix.domain.statement import statement_of
 from veltrix.door.access import DoorAccess
 from veltrix.door.commands import DoorCommands, ignoring, registration_after
@@ -98,7 +98,7 @@ class DoorSaleOperations:
         if source and source not in offered_sources(spec):
             raise Problem(Refusal.PAYMENT_REFUSED.value)
         if source is MoneySource.TERMINAL:
-            await self._submitter.gateway.require_rules(entry.partition, limits.BOX_OFFICE_RULES)
+            await self._submitter.gateway.require_rules(entry.partition, Since.BOX_OFFICE)
         commands = DoorCommands(self._submitter, request, entry, f"POST {_PATH}", body.scan_id, body)
         registration = await commands.register(await self._order(commands, body, source), source)
         for index in [
@@ -197,7 +197,7 @@ class DoorSaleOperations:
             device = numbered.fact.device
             if registration.person == entry.hashes.person(decision.command):
                 device = device or caller
-            elif decision.rules_version < limits.BOX_OFFICE_RULES:
+            elif decision.rules_version < Since.BOX_OFFICE:
                 device = seller
             if decision.kind == "register":
                 seller = device

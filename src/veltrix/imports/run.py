@@ -26,7 +26,7 @@ from veltrix.domain.currencies import MINOR_DIGITS
 from veltrix.domain.groups import seat_count
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import Arrangement, Registration, RegistrationStatus, Source
-from veltrix.domain.rules.bridge.versions import GUEST_LIST_RULES
+from veltrix.domain.rules.changes import Since
 from veltrix.domain.spots.hall import hall_of
 from veltrix.formatting.name_matching import name_key
 from veltrix.formatting.spot_labels import spots_label
@@ -169,7 +169,7 @@ class Importer:
 
     async def may_map_statuses(self, cached_event: CachedEvent) -> bool:
         """Whether every process can read a job that maps them."""
-        return await self._submitter.gateway.has_rules(cached_event.partition, GUEST_LIST_RULES)
+        return await self._submitter.gateway.has_rules(cached_event.partition, Since.GUEST_LIST_IMPORTS)
 
     def prepare(self, import_spec: ImportSpec) -> ImportRun:
         """Nothing is imported until the run's report is read."""
@@ -384,7 +384,7 @@ class ImportRun:
             await duplicates.wait_until_decided()
             self._may_arrange = await self._submitter.gateway.has_journal(self._entry.partition)
             self._may_deduct = await self._submitter.gateway.has_rules(
-                self._entry.partition, GUEST_LIST_RULES
+                self._entry.partition, Since.GUEST_LIST_IMPORTS
             )
             event = self._entry.event
             named = [seat.spot for row in rows if row.body for seat in row.body.seats if seat.spot]

@@ -11,6 +11,7 @@ import msgspec
 from veltrix.commands.gateway import CommandGateway
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
+from veltrix.domain.rules.changes import Since
 from veltrix.domain.spots.hall import DEFAULT_POOL, TABLE_MARK, HallError, parse_sections
 from veltrix.domain.spots.writing import write_hall
 from veltrix.formatting.name_matching import fold_with_umlauts
@@ -89,7 +90,7 @@ class SeatingPlanOperations:
             )
         try:
             if any(row.name.startswith(TABLE_MARK) for row in rows):
-                await self._gateway.require_rules(0, limits.TABLE_RULES)
+                await self._gateway.require_rules(0, Since.TABLES)
         except Problem:  # while earlier rules are pinned, tables become rows
             rows = [row._replace(name=row.name.removeprefix(TABLE_MARK)) for row in rows]
         try:

@@ -9,7 +9,7 @@ from veltrix.commands.feature_interfaces import SeriesReader
 from veltrix.commands.gateway import CommandGateway
 from veltrix.domain import limits
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.rules.bridge.versions import INVITATION_RULES
+from veltrix.domain.rules.changes import Since
 from veltrix.events.operations import load_own_event
 from veltrix.formatting.sanitizing import has_encoding_error, sanitize_line, sanitize_multiline
 from veltrix.invitations.answers import InvitationAnswers
@@ -185,7 +185,7 @@ class InvitationOperations:
             raise Problem(reason.value)
         if not await self._series.is_sold_individually(entry.event):
             raise Problem("only_together")
-        await self._gateway.require_rules(entry.partition, INVITATION_RULES)
+        await self._gateway.require_rules(entry.partition, Since.INVITATIONS)
         return entry
 
 

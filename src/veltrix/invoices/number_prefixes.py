@@ -15,7 +15,7 @@ from veltrix.domain import limits
 from veltrix.domain.commands import MarkRestored
 from veltrix.domain.credentials import Signer
 from veltrix.domain.event import Event
-from veltrix.domain.rules.bridge.versions import RESTORE_RULES
+from veltrix.domain.rules.changes import Since
 from veltrix.domain.rules.restores import invoice_range
 from veltrix.events.operations import load_own_event
 from veltrix.jobs.system_commands import SystemCommands
@@ -121,7 +121,7 @@ class InvoicePrefixOperations:
         view = None if restore is None else await self._ports.queries.event(event.id)
         if restore is None or view is None or view.counters.restored_ms == restore.restored_ms:
             return prefix
-        if not await self._gateway.has_rules(view.partition, RESTORE_RULES):
+        if not await self._gateway.has_rules(view.partition, Since.RESTORE_PRECAUTIONS):
             return prefix + invoice_range(restore.restored_ms)
         entry = await self._event_cache.find(event.id)
         await self._system_commands.submit_one(entry, MarkRestored(restore.restored_ms))

@@ -25,7 +25,7 @@ from veltrix.domain.money.invoicing import box_of, is_rebooked, passed_seats
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import Registration
 from veltrix.domain.rules.billing import wished_order
-from veltrix.domain.rules.bridge.versions import ORDER_INVOICE_RULES
+from veltrix.domain.rules.changes import Since
 from veltrix.invoices.bills import Bill, Bills, orders_of
 from veltrix.invoices.number_prefixes import InvoicePrefixOperations
 from veltrix.jobs.due_work import DueWork, Retries
@@ -168,7 +168,7 @@ class InvoiceReconciler:
             command = bill.command(wish.prefix, wish.language, wish.box)
         else:
             return self._ports.clock.now_ms() >= bill.asking_ends_ms and not bill.documents
-        await self._gateway.require_rules(bill.entry.partition, ORDER_INVOICE_RULES)
+        await self._gateway.require_rules(bill.entry.partition, Since.BOOKING_INVOICES)
         versions = _versions(bill)
         if _versions(await self._load(check)) != versions:  # the parts were read one after the other
             return False

@@ -13,7 +13,7 @@ from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.rules.bridge.commands import JOURNAL_RULES
+from veltrix.domain.rules.changes import Since
 from veltrix.messaging.bounce_inboxes import BounceInboxes
 from veltrix.messaging.direct_mail_rendering import DirectMail
 from veltrix.messaging.direct_mails import DirectMailer
@@ -168,7 +168,7 @@ class MailAccountOperations:
     async def save(self, request: HttpRequest, organizer: str, body: MailAccountIn) -> MailAccountOut:
         settings = self._settings.current
         account = parse_account(body, await self._accounts.find(organizer), settings.private_domains)
-        await self._gateway.require_rules(0, JOURNAL_RULES)  # release 0.7.0 would not send its queue
+        await self._gateway.require_rules(0, Since.MAIL_ACCOUNTS)  # release 0.7.0 would not send its queue
         await self._check(organizer, account)
         if not await self._accounts.save(organizer, account):
             raise Problem(Refusal.VERSION_CONFLICT.value, status=409)

@@ -23,8 +23,6 @@ from veltrix.schemas.registration_responses import format_timestamp
 from veltrix.web.problems import FieldFault
 
 HOUR_MS: Final = 3_600_000
-PINS_AND_DATES_RULES: Final = 12
-"""Processes with earlier rules cannot read a message with `pinned` or `dates`."""
 
 
 class MessageStatus(StrEnum):

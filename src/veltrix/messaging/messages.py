@@ -17,11 +17,10 @@ from veltrix.commands.submitter import CommandSubmitter, canonical_json
 from veltrix.domain import limits
 from veltrix.domain.event import Event, EventStatus
 from veltrix.domain.identifiers import REGISTRATION, is_id
-from veltrix.domain.rules.bridge.commands import JOURNAL_RULES
+from veltrix.domain.rules.changes import Since
 from veltrix.formatting.email_addresses import mailable_email
 from veltrix.messaging.mail_templates import send_test_mail
 from veltrix.messaging.message_schemas import (
-    PINS_AND_DATES_RULES,
     Group,
     Message,
     MessageDates,
@@ -49,7 +48,7 @@ from veltrix.ports.people_search import PeopleSearch
 from veltrix.ports.registration import NotificationPorts, Ports
 from veltrix.records.brandings import BrandingStore
 from veltrix.records.store import Record
-from veltrix.registrations.selections import SLOT_FILTER_RULES, needs_journal_rules, people_query
+from veltrix.registrations.selections import needs_journal_rules, people_query
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.schemas.registration_requests import check_email
 from veltrix.web.cursors import encode_cursor, page_size, parse_cursor
@@ -363,11 +362,11 @@ class MessageOperations:
         body, now_ms = message.body, self._ports.clock.now_ms()
         self._validate(entry.event, body.texts, body.to, *validate_send_time(body.send, entry.event, now_ms))
         if body.pinned is not UNSET or body.dates:
-            await self._submitter.gateway.require_rules(entry.partition, PINS_AND_DATES_RULES)
+            await self._submitter.gateway.require_rules(entry.partition, Since.MESSAGE_PINS_AND_DATES)
         if "slot" in body.to:
-            await self._submitter.gateway.require_rules(entry.partition, SLOT_FILTER_RULES)
+            await self._submitter.gateway.require_rules(entry.partition, Since.SLOT_FILTER)
         if needs_journal_rules(body.to):
-            await self._submitter.gateway.require_rules(entry.partition, JOURNAL_RULES)
+            await self._submitter.gateway.require_rules(entry.partition, Since.JOURNAL)
         await self._sender.past_attendees.load_events(request.organizer_key, entry.event, body.earlier or ())
         status = MessageStatus.DRAFT if body.send is None else MessageStatus.SCHEDULED
         cancelled = entry.event.status is EventStatus.CANCELLED

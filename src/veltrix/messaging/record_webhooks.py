@@ -12,7 +12,7 @@ from typing import Final
 
 import msgspec
 
-from veltrix.domain.rules.bridge.commands import JOURNAL_RULES
+from veltrix.domain.rules.changes import Since
 from veltrix.encoding.change_webhooks import ChangeData, ChangeKind, RecordChange
 from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind
 from veltrix.ports.queries import Queries
@@ -20,14 +20,13 @@ from veltrix.ports.registration import NotificationPorts
 from veltrix.ports.system import Clock
 from veltrix.records.change_log import RecordChangeLog
 
-_TASK_RULES: Final = 12
 _LISTED_KINDS: Final = ("dispute.", "refund.", "series.")
 """These are also in the list of changes. Invitations and tasks are only followed for subscribers."""
 
 
 def rules_for(kind: str) -> int:
     """The rules version from which every process can read the actions of this kind."""
-    return _TASK_RULES if kind == ChangeKind.TASKS_WAITING else JOURNAL_RULES
+    return Since.TASK_WEBHOOKS if kind == ChangeKind.TASKS_WAITING else Since.RECORD_WEBHOOKS
 
 
 class RecordWebhooks:

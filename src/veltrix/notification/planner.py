@@ -34,7 +34,7 @@ from veltrix.domain.notices import (
     thread_of,
 )
 from veltrix.domain.registration import Registration
-from veltrix.domain.rules.bridge.commands import JOURNAL_RULES
+from veltrix.domain.rules.changes import Since
 from veltrix.notification.mail.direct_mails import ids_of_erased_mails
 from veltrix.notification.mail_routing import MailRouter
 from veltrix.notification.metrics import NotificationMetrics
@@ -444,7 +444,7 @@ class Planner:
         and would send a delayed request to pay even after the payment."""
         if partition not in self._upgraded and partition not in self._pinned:
             head = await self.queries.head(partition)
-            if head is not None and head.rules_version >= JOURNAL_RULES:
+            if head is not None and head.rules_version >= Since.JOURNAL:
                 self._upgraded.add(partition)
             else:
                 self._pinned.add(partition)

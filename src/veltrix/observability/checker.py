@@ -12,10 +12,10 @@ from dataclasses import dataclass, field
 from typing import Final, Protocol
 
 from veltrix.domain import limits
-from veltrix.domain.decider import CORRECTING_RULES
 from veltrix.domain.events.programme import is_slot_key
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.notices import addressees
+from veltrix.domain.rules.changes import Since
 from veltrix.observability.logging import get_logger
 from veltrix.ports.coordinator import Coordinator, Grant
 from veltrix.ports.errors import PortError
@@ -83,7 +83,7 @@ def decreased(before: Head, now: Head) -> list[str]:
         ("next fact", before.next_seq, now.next_seq),
         ("published facts", before.relayed_seq, now.relayed_seq),
     ]
-    if now.rules_version < CORRECTING_RULES:
+    if now.rules_version < Since.TIME_CORRECTION:
         numbers.append(("log time", before.log_time_ms, now.log_time_ms))
     found = [f"the term went from {before.term} back to {now.term}"] if now.term < before.term else []
     return found + [f"the {name} went from {was} back to {at}" for name, was, at in numbers if at < was]

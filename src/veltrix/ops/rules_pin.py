@@ -8,8 +8,7 @@ from typing import Final
 from veltrix.config import Config
 from veltrix.config.runtime import overlaid
 from veltrix.domain.limits import NEWEST_RULES
-from veltrix.domain.rules.bridge.commands import JOURNAL_RULES
-from veltrix.domain.rules.changes import Fix
+from veltrix.domain.rules.changes import Fix, Since
 from veltrix.ops.findings import CheckResult, ok, skipped, warning
 from veltrix.ops.records import opened_records
 from veltrix.ports.errors import PortError
@@ -37,7 +36,7 @@ def judge_rules(pinned: int, oldest: int, *, clustered: bool) -> CheckResult:
     if oldest >= NEWEST_RULES:
         return ok(_NAME, f"every partition decides by the newest rules ({NEWEST_RULES})")
     missing = [fix.summary for fix in Fix if fix.since > oldest]
-    if oldest < JOURNAL_RULES:
+    if oldest < Since.JOURNAL:
         missing.insert(0, _JOURNAL_SUMMARY)
     held_back = f"holds back rules {NEWEST_RULES}: {'; '.join(missing)}"
     if pinned >= NEWEST_RULES:

@@ -11,7 +11,7 @@ from msgspec import UNSET, Meta, UnsetType
 from veltrix.commands.gateway import CommandGateway
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
-from veltrix.domain.rules.bridge.commands import JOURNAL_RULES
+from veltrix.domain.rules.changes import Since
 from veltrix.formatting.sanitizing import sanitize_multiline
 from veltrix.organizers.branding import WebAddress, is_web_address
 from veltrix.ports.access import Scope
@@ -99,7 +99,7 @@ class LegalTextOperations:
         if faults := list(_validate(changes)):
             raise invalid_body(*faults)
         if any(change.text for change in changes.values()):  # release 0.7.0 has no page for it
-            await self._gateway.require_rules(0, JOURNAL_RULES)
+            await self._gateway.require_rules(0, Since.LEGAL_TEXTS)
         links = {
             name: legal_path(organizer, name) if change.text else change.url
             for name, change in changes.items()

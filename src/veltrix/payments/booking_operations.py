@@ -17,7 +17,7 @@ from veltrix.domain.event import Text
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import MoneySource, Registration, RegistrationStatus
-from veltrix.domain.rules.bridge.commands import JOURNAL_RULES
+from veltrix.domain.rules.changes import Since
 from veltrix.payments.operations import (
     PaymentBody,
     TransferReopener,
@@ -243,7 +243,7 @@ class BookingPaymentOperations:
         reversible_minor = sum(line.reversible_minor for line in lines.values())
         if registration.id not in lines or reversible_minor < -body.amount_minor:
             raise reversal_problem(shares, -body.amount_minor)
-        await self._submitter.gateway.require_rules(subject.entry.partition, JOURNAL_RULES)
+        await self._submitter.gateway.require_rules(subject.entry.partition, Since.JOURNAL)
         line = lines[registration.id]
         if is_imported_reference(line.payment.reference):
             await self._transfers.reopen(subject.entry.event, line, -body.amount_minor, identity)

@@ -21,8 +21,8 @@ from veltrix.domain.event import Event
 from veltrix.domain.money.refunds import bought_ms
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import MoneySource, Registration
-from veltrix.domain.rules.bridge.commands import JOURNAL_RULES
 from veltrix.domain.rules.bridge.versions import rules_for_refund
+from veltrix.domain.rules.changes import Since
 from veltrix.domain.statement import PaymentLine, Statement, statement_of
 from veltrix.formatting.formats import local_day
 from veltrix.ports.access import Scope
@@ -249,7 +249,7 @@ class ManualPaymentOperations:
         line = _mistaken_payment(statement, body)
         is_imported = is_imported_reference(line.payment.reference)
         if is_imported or (body.payment and line is not statement.reversible):
-            await gateway.require_rules(entry.partition, JOURNAL_RULES)
+            await gateway.require_rules(entry.partition, Since.JOURNAL)
         if is_imported:
             await self._transfers.reopen(entry.event, line, command.amount_minor, envelope.id)
         return replace(command, payment=line.payment.id)

@@ -9,7 +9,7 @@ from veltrix.commands.gateway import CommandGateway
 from veltrix.domain.account import MoneySource, Refund, RefundStatus
 from veltrix.domain.commands import RecordRefund
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.rules.bridge.commands import JOURNAL_RULES
+from veltrix.domain.rules.changes import Since
 from veltrix.domain.statement import PaymentLine, Statement, statement_of
 from veltrix.payments.online.operations import OnlinePaymentOperations, PaymentShown, RefundBody, RefundOut
 from veltrix.payments.online.records import RefundReason, Stage
@@ -105,7 +105,7 @@ class PaymentOperations:
         line = next((line for line in statement.payments if line.payment.id == body.payment), None)
         if line is None or line.payment.source is MoneySource.PROVIDER:
             return await self._online.refund(request, body)
-        await self._gateway.require_rules(subject.entry.partition, JOURNAL_RULES)
+        await self._gateway.require_rules(subject.entry.partition, Since.JOURNAL)
         if body.seat:
             await check_refunded_seat(self._gateway, subject, body.seat)
         left_minor = line.held_minor - line.sending_minor

@@ -22,15 +22,13 @@ from veltrix.domain.facts import NumberedFact
 from veltrix.domain.identifiers import partition_of
 from veltrix.domain.outcomes import Decision, Refusal, split_keys
 from veltrix.domain.outcomes import Outcome as Decided
+from veltrix.domain.rules.changes import Since
 from veltrix.domain.state import EventState, Needs, PartitionState, collect_needs, stays_loaded
 from veltrix.encoding.wire import WireError, decode_command, describe_invalid_value
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.feed import Reply
 from veltrix.ports.ledger import Changes, EventRow, Loaded, PoolRow, Term
 from veltrix.ports.log import LogRecord
-
-VALUES_CHECKED: Final = 3
-"""From this rules version on, commands with an invalid value are refused before they are decided."""
 
 WITHOUT_TEXTS: Final = "stored without its long texts: "
 """How the reason of a quarantined record begins whose texts the ledger refuses."""
@@ -268,7 +266,7 @@ def _judge(state: PartitionState, entry: Entry, quarantined: Mapping[int, str]) 
         return _shortened(judgement) if why.startswith(WITHOUT_TEXTS) else judgement
     if isinstance(said, WireError):
         return refuse_record(state, record.offset, said.refusal, str(said))
-    if state.rules_version >= VALUES_CHECKED and (
+    if state.rules_version >= Since.VALUE_CHECKS and (
         wrong := describe_invalid_value(said) or _goes_back(state, said)
     ):
         return _shortened(refuse_record(state, record.offset, Refusal.MALFORMED, wrong, said))

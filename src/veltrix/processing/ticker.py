@@ -23,9 +23,9 @@ from veltrix.domain.commands import (
     ExtendHold,
     Remind,
 )
-from veltrix.domain.decider import NEWEST_RULES, REMINDING_RULES
+from veltrix.domain.decider import NEWEST_RULES
 from veltrix.domain.identifiers import command_id
-from veltrix.domain.rules.bridge.versions import HOLDS_END_WITH_EVENT_RULES
+from veltrix.domain.rules.changes import Since
 from veltrix.encoding.wire import encode_command
 from veltrix.observability.diagnosis import Diagnosis
 from veltrix.observability.logging import get_logger
@@ -165,8 +165,8 @@ class Ticker:
             partition,
             now_ms,
             limits.DUE_PER_TICK,
-            reminders=rules >= REMINDING_RULES,
-            outlasting=rules >= HOLDS_END_WITH_EVENT_RULES,
+            reminders=rules >= Since.REMINDERS,
+            outlasting=rules >= Since.HOLDS_END_WITH_EVENT,
         )
         if not found:  # avoids reading the log when nothing is due
             return []

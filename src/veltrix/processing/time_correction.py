@@ -14,8 +14,8 @@ from typing import Protocol
 
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, CorrectHold, CorrectTime, Envelope
-from veltrix.domain.decider import CORRECTING_RULES
 from veltrix.domain.identifiers import command_id
+from veltrix.domain.rules.changes import Since
 from veltrix.encoding.wire import WireError, decode_command, encode_command
 from veltrix.observability.diagnosis import Diagnosis
 from veltrix.observability.logging import get_logger
@@ -90,7 +90,7 @@ class TimeCorrection:
             return 0
         known.next_s = now_s + limits.CLOCK_CHECK_S
         head = await self.ledger.head(partition)
-        if head is None or head.rules_version < CORRECTING_RULES:
+        if head is None or head.rules_version < Since.TIME_CORRECTION:
             return 0
         if head.next_offset <= known.asked_offset:  # wait for that decision
             known.next_s = now_s

@@ -47,7 +47,7 @@ from veltrix.domain.money.refunds import may_return_moved
 from veltrix.domain.money.unpaid import is_provisional
 from veltrix.domain.outcomes import ENTRY_REFUSALS, UNPAID_REFUSALS, Refusal
 from veltrix.domain.registration import ACTIVE, FormerHolder, Registration, RegistrationStatus
-from veltrix.domain.rules.bridge.versions import HELD_TRANSFER_RULES, TICKETING_RULES
+from veltrix.domain.rules.changes import Since
 from veltrix.domain.rules.transfers import splits_off
 from veltrix.encoding.encryption import NONCE_BYTES, Person, encrypt_person
 from veltrix.encoding.requested_files import RequestedFile, missing_answers
@@ -502,7 +502,11 @@ class RegistrationOperations:
 
     async def transfer_splits_off(self, registration: Registration, seat: int, partition: int) -> bool:
         """Whether a ticket transferred from this registration becomes a registration of its own."""
-        since = HELD_TRANSFER_RULES if registration.status is RegistrationStatus.HELD else TICKETING_RULES
+        since = (
+            Since.TRANSFER_SPLITS_HOLD
+            if registration.status is RegistrationStatus.HELD
+            else Since.TRANSFER_SPLITS_ORDER
+        )
         return splits_off(registration, seat) and await self._submitter.gateway.has_rules(partition, since)
 
     @change_operation(

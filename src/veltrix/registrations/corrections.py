@@ -25,7 +25,7 @@ from veltrix.domain.events.questions import is_asked, skipped_questions
 from veltrix.domain.languages import tag_of
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import EncryptedPayload, Registration
-from veltrix.domain.rules.bridge.versions import GUEST_ADDRESS_RULES, TICKET_CLAIM_RULES
+from veltrix.domain.rules.changes import Since
 from veltrix.encoding.encryption import NONCE_BYTES, Attendee, Person, PersonalData, encrypt_person
 from veltrix.encoding.encryption import Answer as FormAnswer
 from veltrix.encoding.requested_files import requested_files
@@ -326,7 +326,7 @@ class CorrectionOperations:
         form, contact = cached_event.event.spec.form, body.contact or ContactChange()
         faults: list[FieldFault] = []
         if old_person is None:
-            await self._submitter.gateway.require_rules(cached_event.partition, TICKET_CLAIM_RULES)
+            await self._submitter.gateway.require_rules(cached_event.partition, Since.TICKET_CLAIMS)
             old_person = Person("", cleaned_email(contact.email or ""), cached_event.event.spec.title.default)
             faults += check_email(
                 "/contact/email", contact.email or "", self._settings.current.private_domains
@@ -380,7 +380,7 @@ class CorrectionOperations:
             raise invalid_body(*faults)
         if same_email(email, old_person.email):
             raise invalid_body(FieldFault("/email", "email_same"))
-        await self._submitter.gateway.require_rules(cached_event.partition, GUEST_ADDRESS_RULES)
+        await self._submitter.gateway.require_rules(cached_event.partition, Since.GUEST_ADDRESSES)
         new_person = msgspec.structs.replace(old_person, email=cleaned_email(email))
         version = cached_event.event.spec.form.version
         box = await self._encrypt(new_person, version, subject, request)

@@ -25,7 +25,7 @@ from veltrix.domain.money.pricing import ordered_minor
 from veltrix.domain.money.transfer_calendar import offers_transfer
 from veltrix.domain.outcomes import UNPAID_REFUSALS, Refusal
 from veltrix.domain.registration import Arrangement, InvoiceWish, PaymentMethod, Source
-from veltrix.domain.rules.bridge.versions import TICKETING_RULES
+from veltrix.domain.rules.changes import Since
 from veltrix.domain.spots.hall import hall_of
 from veltrix.encoding.encryption import (
     NONCE_BYTES,
@@ -486,7 +486,7 @@ class RegisterHandler:
         event_id = cached_event.event.id
         if not any(seat.attendee is not None and seat.attendee.email for seat in body.seats):
             return None
-        if not await self._submitter.gateway.has_rules(cached_event.partition, TICKETING_RULES):
+        if not await self._submitter.gateway.has_rules(cached_event.partition, Since.GUEST_ENCRYPTION):
             return None
         guests: list[Guest | None] = []
         for index, seat in enumerate(body.seats):

@@ -27,8 +27,6 @@ from veltrix.web.operations import QueryParam
 from veltrix.web.problems import invalid_query
 
 _Value = TypeVar("_Value", bound=StrEnum)
-SLOT_FILTER_RULES: Final = 13
-"""Processes with earlier rules cannot evaluate a stored selection with `slot`."""
 _RETURNED: Final = "returned"
 _NEWER_STATUSES: Final = UNDECIDED | {RegistrationStatus.DECLINED, RegistrationStatus.UNVERIFIED}
 _SUSPICIOUS: Final = "^(true|(mailbox|network)-reg_[0-9a-f]{32})$"

@@ -17,7 +17,7 @@ from veltrix.domain import limits
 from veltrix.domain.commands import CloseEvent
 from veltrix.domain.event import EventStatus
 from veltrix.domain.identifiers import EVENT, SERIES, command_id, is_id
-from veltrix.domain.rules.bridge.commands import JOURNAL_RULES
+from veltrix.domain.rules.changes import Since
 from veltrix.encoding.change_webhooks import ChangeKind
 from veltrix.events.copies import copy_request_body
 from veltrix.jobs.system_commands import SystemCommands
@@ -167,7 +167,7 @@ class SeriesOperations:
 
     async def _require_upgrade(self, calendar: Recurrence) -> None:
         if not is_known_to_old_releases(calendar.rule):
-            await self._submitter.gateway.require_rules(0, JOURNAL_RULES)
+            await self._submitter.gateway.require_rules(0, Since.EXTENDED_RECURRENCE)
 
     @staticmethod
     def _validate(calendar: Recurrence, zone: str) -> Recurrence:

@@ -14,7 +14,6 @@ from tests.support.domain.partition import NOW_MS, Partition, event_spec, kinds
 from veltrix.domain import commands as ask
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, Command
-from veltrix.domain.decider import REMINDING_RULES
 from veltrix.domain.event import EventSpec, EventStatus
 from veltrix.domain.event_validation import check_spec
 from veltrix.domain.facts import FactKind
@@ -22,6 +21,7 @@ from veltrix.domain.mail.kinds import spec_of
 from veltrix.domain.notices import expires_ms, fan_out
 from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.domain.registration import RegistrationStatus
+from veltrix.domain.rules.changes import Since
 from veltrix.domain.state import evolve
 
 HOUR_MS = 3_600_000
@@ -40,7 +40,7 @@ def starting(hours: float, **changes: Any) -> EventSpec:
     )
 
 
-both_rules = pytest.mark.parametrize("rules", [REMINDING_RULES, limits.NEWEST_RULES])
+both_rules = pytest.mark.parametrize("rules", [Since.REMINDERS, limits.NEWEST_RULES])
 
 
 def reminding_partition(rules: int) -> Partition:

@@ -15,20 +15,21 @@ from tests.support.domain.partition import NOW_MS, Partition, event_spec, kinds
 from veltrix.domain import commands as ask
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor
-from veltrix.domain.decider import CORRECTING_RULES, corrected_time
+from veltrix.domain.decider import corrected_time
 from veltrix.domain.event import EventStatus, Holds, Waitlist, Window
 from veltrix.domain.facts import Fact, FactKind, NumberedFact
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.notices import addressees, had_part
 from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.domain.registration import RegistrationStatus
+from veltrix.domain.rules.changes import Since
 from veltrix.domain.state import PartitionState
 
 DAY_S = 24 * 3600
 times = st.integers(0, 2**48)
 
 
-@pytest.fixture(params=[CORRECTING_RULES, limits.NEWEST_RULES], ids="rules-{}".format)
+@pytest.fixture(params=[Since.TIME_CORRECTION, limits.NEWEST_RULES], ids="rules-{}".format)
 def partition(request: pytest.FixtureRequest) -> Partition:
     """A partition under the first rules that can correct its time, and under the current ones."""
     return Partition(PartitionState(0, rules_version=request.param))

@@ -13,9 +13,9 @@ from tests.support.processing.ticker import decide, status
 from veltrix.domain import commands as ask
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor
-from veltrix.domain.decider import CORRECTING_RULES
 from veltrix.domain.event import Holds
 from veltrix.domain.registration import RegistrationStatus
+from veltrix.domain.rules.changes import Since
 from veltrix.encoding.wire import decode_command
 from veltrix.processing.ticker import Ticker
 
@@ -98,14 +98,14 @@ async def test_hold_keeps_its_remaining_time_if_the_clock_is_fixed_during_downti
     ann, _ = await wrong_hold(bench)
     bench.clock.wrong_ms = 0
     bench.clock.ms += 3_600_000
-    await rounds(bench, bench.ticker(CORRECTING_RULES), 10)
+    await rounds(bench, bench.ticker(Since.TIME_CORRECTION), 10)
     left_ms = await deadline_ms(bench, ann) - bench.clock.ms
     assert 580_000 <= left_ms <= 600_000
 
 
 async def test_time_is_not_corrected_under_older_rules():
     bench = Bench()
-    ticker = await under_rules(bench, CORRECTING_RULES - 1)
+    ticker = await under_rules(bench, Since.TIME_CORRECTION - 1)
     _, last = await wrong_hold(bench)
     bench.clock.wrong_ms = 0
     await rounds(bench, ticker, 10)

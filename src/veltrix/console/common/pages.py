@@ -23,6 +23,7 @@ from veltrix.console.common.whole_series import SERIES_WIDE_PAGES, SeriesAsEvent
 from veltrix.domain import limits
 from veltrix.domain.event import Text
 from veltrix.domain.identifiers import SERIES
+from veltrix.domain.rules.changes import Since
 from veltrix.formatting.formats import (
     format_percent,
     language_of,
@@ -354,7 +355,7 @@ class ConsolePages:
         return HttpResponse(303, b"", [cookie, (b"location", b"/console/sign-in"), *SECURITY_HEADERS], HTML)
 
     async def is_upgraded(self, event_id: str) -> bool:
-        return await self.has_rules(event_id, limits.BASE_RULES)
+        return await self.has_rules(event_id, Since.JOURNAL)
 
     def cookie(self, name: str, value: str, seconds: int, *, path: str = "/console") -> tuple[bytes, bytes]:
         """A header that sets a cookie for pages of the console, or deletes it after 0 seconds."""

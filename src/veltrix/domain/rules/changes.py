@@ -1,7 +1,7 @@
-"""All differences between the rules versions from 11 on, which share one code base.
+"""The table of differences between rules versions. The versions from 11 on share one code base.
 
 Rules never compare versions. They do not see a command or a field before its version, and they ask
-`Context.has` for a fix.
+`Context.has` for a fix. Other code compares a partition's version only with a row of `Since` or `Fix`.
 """
 
 from __future__ import annotations
@@ -39,21 +39,58 @@ from veltrix.domain.commands import (
 from veltrix.domain.draws.model import Draw
 from veltrix.domain.event import SETTINGS, Category, EventSpec, Question, QuestionKind
 from veltrix.domain.events.programme import ProgrammeItem, SlotRow
-from veltrix.domain.limits import BASE_RULES, DISPUTE_RULES, DOOR_RETURN_RULES, MAILBOX_COUNT_RULES
+from veltrix.domain.limits import BASE_RULES
+
+
+class Since:
+    """The first rules version of each feature that code outside the rules depends on.
+
+    A partition adopts a version only after all processes support it. So a version also shows that no
+    process of an older release will read a new kind of stored record.
+    """
+
+    REMINDERS: Final = 2
+    TIME_CORRECTION: Final = 3  # log time can be corrected, and so move backwards
+    VALUE_CHECKS: Final = 3  # a command with an invalid value is refused before it is decided
+    HOLDS_END_WITH_EVENT: Final = 3
+    GUEST_ENCRYPTION: Final = 4  # each guest's data has its own key
+    TRANSFER_SPLITS_ORDER: Final = 4  # a transferred ticket becomes a separate registration
+    WAITLIST_BY_POOL: Final = 4  # people wait only for the pools that lack seats
+    TRANSFER_SPLITS_HOLD: Final = 6
+    TICKET_CLAIMS: Final = 7
+    GUEST_ADDRESSES: Final = 8
+    BOOKING_INVOICES: Final = 9  # the decider no longer corrects an invoice for several occurrences
+    REBOOKING: Final = 10
+    JOURNAL: Final = 11
+    INVITATIONS: Final = 11
+    RESTORE_PRECAUTIONS: Final = 11  # a restore begins new ranges of invoice and ticket numbers
+    MAIL_ACCOUNTS: Final = 11
+    LEGAL_TEXTS: Final = 11
+    RECORD_WEBHOOKS: Final = 11
+    EXTENDED_RECURRENCE: Final = 11
+    BOX_OFFICE: Final = 12  # a payment names its device, and may come from a card terminal
+    DISPUTES: Final = 12
+    GUEST_LIST_IMPORTS: Final = 12  # imports map statuses and deduct partial payments
+    ERASURE_WITHDRAWS_APPLICATIONS: Final = 12
+    MESSAGE_PINS_AND_DATES: Final = 12
+    TASK_WEBHOOKS: Final = 12
+    SLOT_FILTER: Final = 13
+    TABLES: Final = 13
+
 
 NEW_COMMANDS: Final[dict[type[Command], int]] = {
     FixRound: 12,
     FollowEvent: 13,
     ChangeSpots: 12,
     ConfirmPublication: 12,
-    RecordDispute: DISPUTE_RULES,
+    RecordDispute: Since.DISPUTES,
 }
 """The first version of each command that the base version lacks."""
 
 NEW_FIELDS: Final[dict[type, dict[str, int]]] = {
     AddTicket: {"allowance": 12, "slot": 12},
     Approve: {"declined_person": 12},
-    Cancel: {"returned": DOOR_RETURN_RULES},
+    Cancel: {"returned": 13},
     ErasePerson: {"applications": 12},
     RecordPayment: {"device": 12, "test": 13},
     SettleAccount: {"test_payment": 13},
@@ -103,11 +140,11 @@ class Fix(Enum):
     ANNOUNCED_CHANGES = 12, "announcements that say which time or place changed"
     FEES_ELSEWHERE = 12, "refund terms for tickets that were paid elsewhere"
     EXACT_PARTIAL_REFUND = 12, "exact partial refunds for cancelled events"
-    COUNT_MAILBOX_REFUSALS = MAILBOX_COUNT_RULES, "counting all orders refused for unpaid seats"
+    COUNT_MAILBOX_REFUSALS = 12, "counting all orders refused for unpaid seats"
     ONE_ADMISSION = 13, "the same checks and prices for every way to a ticket"
     WITHDRAWN_CATEGORIES = 13, "taking a ticket type off sale at the box office too"
     RESCHEDULING = 13, "rescheduling, cancelling after the end, and events that span their slots"
-    DOOR_KEEPS_FEES = DOOR_RETURN_RULES, "refund terms at the box office"
+    DOOR_KEEPS_FEES = 13, "refund terms at the box office"
     REVERSAL_ONLY_CREDITS = 13, "undone sales without an invoice for nothing"
     BOOKING_BY_TRANSFER = 13, "one bank transfer for several dates"
     TICKETS_MOVE_WHOLE = 13, "changes of date that keep codes, discounts and refund terms"

@@ -19,7 +19,7 @@ from veltrix.domain.events.faults import Fault
 DEFAULT_POOL: Final = "seats"
 WHEELCHAIR_POOL: Final = "wheelchair"
 TABLE_MARK: Final = "#"
-"""Begins the name of a row that is a table. Plans have tables since `limits.TABLE_RULES`."""
+"""Begins the name of a row that is a table. Plans have tables since `Since.TABLES`."""
 
 _POOL: Final = re.compile(r"\[([a-z0-9](?:[a-z0-9_-]{0,62}[a-z0-9])?)\]")
 _ROW_NAME: Final = re.compile(r"#?\w[\w .]{0,15}")

@@ -10,9 +10,9 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from veltrix.domain.commands import KIND_OF, AdoptRules, ContinuePromotions, CorrectTime
-from veltrix.domain.decider import CORRECTING_RULES
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.outcomes import Decision, Outcome
+from veltrix.domain.rules.changes import Since
 from veltrix.ports.ledger import Head, Term
 
 _ADOPT: Final = KIND_OF[AdoptRules]
@@ -162,7 +162,7 @@ class LedgerMonitor:
             elif head.term == before.term and head.owner != before.owner:
                 yield f"{where}: {before.owner} and {head.owner} are owners under one term, {head.term}"
             names = ["next_offset", "next_seq", "relayed_seq"]
-            if head.rules_version < CORRECTING_RULES:
+            if head.rules_version < Since.TIME_CORRECTION:
                 names.append("log_time_ms")
             for name in names:
                 was, now = getattr(before, name), getattr(head, name)

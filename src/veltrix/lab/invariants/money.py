@@ -18,7 +18,7 @@ from veltrix.domain.journal import BEYOND_ACCOUNT
 from veltrix.domain.money.refunds import bought_ms
 from veltrix.domain.registration import SEATED, Registration, Source
 from veltrix.domain.rules.bridge.accounts import account_of
-from veltrix.domain.rules.bridge.commands import JOURNAL_RULES
+from veltrix.domain.rules.changes import Since
 
 KEEPS_SEATS: Final = 6
 """The rules version from which on an unclear payment keeps a seat, and an unpaid ticket can be passed on."""
@@ -80,7 +80,7 @@ def check_cancelled_events(facts: Iterable[NumberedFact]) -> Iterator[str]:
         if fact.registration is not None:
             registrations[fact.registration.id] = numbered.partition, fact.registration
     for partition, registration in registrations.values():
-        spec = cancelled.get(registration.event) if rules.get(partition, 1) >= JOURNAL_RULES else None
+        spec = cancelled.get(registration.event) if rules.get(partition, 1) >= Since.JOURNAL else None
         if spec is not None and (due_minor := account_of(spec, registration).due_minor()):
             yield f"{registration.id} is still charged {due_minor} for a cancelled event"
 

@@ -26,8 +26,7 @@ from veltrix.domain.facts import (
     NumberedFact,
 )
 from veltrix.domain.registration import ACTIVE, SEATED, AddOnStatus, Registration, RegistrationStatus, Seat
-from veltrix.domain.rules.bridge.versions import TICKETING_RULES
-from veltrix.domain.rules.changes import Fix
+from veltrix.domain.rules.changes import Fix, Since
 from veltrix.lab.invariants.slots import slot_capacities, wrong_slots
 from veltrix.lab.invariants.tickets import CodeUses, wrong_tickets
 from veltrix.lab.invariants.usable_seats import unusable_seats
@@ -430,7 +429,7 @@ def _overtaken(model: _EventModel, need: _Need, drawn_as: int | None) -> str | N
         if drawn_as is not None:
             if other.arrival < drawn_as and _overlap(other.need, need) and model.fits(other.need):
                 return other.registration
-        elif model.rules < TICKETING_RULES:
+        elif model.rules < Since.WAITLIST_BY_POOL:
             if _overlap(other.need, need) if strict else model.fits(other.need):
                 return other.registration
         elif _overlap(other.need, need) and (
@@ -487,12 +486,12 @@ def _is_strict(model: _EventModel) -> bool:
 
 def _is_behind(model: _EventModel, waiter: _Waiter) -> bool:
     """Return whether somebody who came earlier has a claim to one of the same pools, in a strict event. Since
-    `TICKETING_RULES` only to pools that are short for them."""
+    `Since.WAITLIST_BY_POOL` only to pools that are short for them."""
     return _is_strict(model) and any(
         other.arrival < waiter.arrival
         and (
             _overlap(other.need, waiter.need)
-            if model.rules < TICKETING_RULES
+            if model.rules < Since.WAITLIST_BY_POOL
             else _is_short(model, other.need, waiter.need)
         )
         for other in model.waiting.values()

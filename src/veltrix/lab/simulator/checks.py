@@ -29,7 +29,7 @@ from veltrix.domain.facts import FactKind, NumberedFact
 from veltrix.domain.identifiers import command_id, split_arrival
 from veltrix.domain.outcomes import Decision
 from veltrix.domain.registration import Registration, Source
-from veltrix.domain.rules.bridge.versions import TICKETING_RULES
+from veltrix.domain.rules.changes import Since
 from veltrix.encoding.encryption import DecryptionError, Person, decrypt_payload
 from veltrix.encoding.wire import decode_command
 from veltrix.journal.rebookings_legacy import LegacyRebookings
@@ -452,7 +452,7 @@ async def _history(
         strict=spec.waitlist is not None and spec.waitlist.mode.value == "strict",
         holds=spec.holds is not None,
         exclusive=kinds <= _PLAIN and steady and len(versions) == 1,
-        where_short=min(versions) >= TICKETING_RULES,
+        where_short=min(versions) >= Since.WAITLIST_BY_POOL,
     )
     rows, pools = None, None
     if kinds <= _READABLE and steady:

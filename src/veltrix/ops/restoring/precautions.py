@@ -21,7 +21,7 @@ from veltrix.domain.money.orders import order_of
 from veltrix.domain.money.payment_reference import find_payment_references
 from veltrix.domain.notices import has_days_to_pay
 from veltrix.domain.registration import SEATED, PaymentState, Registration
-from veltrix.domain.rules.bridge.versions import RESTORE_RULES
+from veltrix.domain.rules.changes import Since
 from veltrix.domain.rules.restores import seats_to_skip
 from veltrix.formatting.formats import local_day
 from veltrix.jobs.system_commands import named_command_id
@@ -47,9 +47,9 @@ if TYPE_CHECKING:
 
 _CONCURRENT: Final = 50
 _UNPIN: Final = (
-    f"Remove the pin of processing.rules_version (rules {RESTORE_RULES} are needed), and run veltrix restore "
-    "again before the start. Otherwise corrections of invoices, links, ticket codes and payment references "
-    "may repeat those given since the backup."
+    f"Remove the pin of processing.rules_version (rules {Since.RESTORE_PRECAUTIONS} are needed), and run "
+    "veltrix restore again before the start. Otherwise corrections of invoices, links, ticket codes and "
+    "payment references may repeat those given since the backup."
 )
 _CONFIRM: Final = "The organizer says under Needs you whether they were sent. Until then, no file has them."
 _DECIDE: Final = "The organizer decides about each on Finances in the console."
@@ -65,7 +65,7 @@ async def take_precautions(base: Foundation, rules_version: int) -> None:
     Every run begins a range that replaces the last one: it cannot know whether that was used after a backup.
     """
     restore = await _save_restore(base)
-    if rules_version >= RESTORE_RULES:
+    if rules_version >= Since.RESTORE_PRECAUTIONS:
         await asyncio.gather(
             *(
                 _adopt(base, partition, rules_version)
@@ -188,7 +188,7 @@ async def _adopt(base: Foundation, partition: int, version: int) -> None:
 
 
 async def _mark(base: Foundation, view: EventView, restore: Restore) -> None:
-    if await base.submitter.gateway.has_rules(view.partition, RESTORE_RULES):
+    if await base.submitter.gateway.has_rules(view.partition, Since.RESTORE_PRECAUTIONS):
         since_ms = max(view.event.created_ms, view.counters.restored_ms)
         skip_seats = seats_to_skip(since_ms, restore.restored_ms, view.counters.seats_skipped)
         await submit(base, view.event, MarkRestored(restore.restored_ms, skip_seats), "", restore)

@@ -26,8 +26,8 @@ from veltrix.domain.event import Day, Event, EventStatus
 from veltrix.domain.money.unpaid import can_be_asked_to_confirm, is_releasable
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.registration import ACTIVE, UNDECIDED, Registration, RegistrationStatus
-from veltrix.domain.rules.bridge.commands import JOURNAL_RULES
 from veltrix.domain.rules.bridge.versions import rules_for_refund
+from veltrix.domain.rules.changes import Since
 from veltrix.domain.statement import granted_refund_minor, remainder_refund_minor, statement_of
 from veltrix.jobs.api_requests import JobApiClient
 from veltrix.jobs.runner import PREVIEWED, JobContext, JobKind, JobRunner
@@ -50,7 +50,6 @@ from veltrix.records.store import RecordStore
 from veltrix.registrations.applications import DeclineNote
 from veltrix.registrations.note_operations import NoteBody
 from veltrix.registrations.selections import (
-    SLOT_FILTER_RULES,
     needs_journal_rules,
     people_query,
     select_registration_ids,
@@ -280,10 +279,10 @@ class BulkActionOperations:
                 entry.partition, ReturnMoney("", elsewhere=True, unused=body.unused)
             )
         if "slot" in body.people:
-            await self._gateway.require_rules(entry.partition, SLOT_FILTER_RULES)
+            await self._gateway.require_rules(entry.partition, Since.SLOT_FILTER)
         is_about_unpaid = body.action in (Action.RELEASE_UNPAID, Action.ASK_TO_CONFIRM)
         if is_about_unpaid or needs_journal_rules(body.people) or body.note is not UNSET:  # new since 0.7.0
-            await self._gateway.require_rules(entry.partition, JOURNAL_RULES)
+            await self._gateway.require_rules(entry.partition, Since.JOURNAL)
         if body.action in _REFUND_ACTIONS:
             percent = body.percent if body.action is Action.RETURN_PART else None
             await self._gateway.require_rules(entry.partition, rules_for_refund(entry.event, percent))

@@ -29,7 +29,7 @@ from veltrix.domain.commands import (
 from veltrix.domain.identifiers import REGISTRATION, is_id
 from veltrix.domain.outcomes import Decision, split_keys
 from veltrix.domain.registration import EncryptedPayload, Registration, RegistrationStatus
-from veltrix.domain.rules.bridge.versions import GUEST_LIST_RULES
+from veltrix.domain.rules.changes import Since
 from veltrix.encoding.encryption import NONCE_BYTES, Person, encrypt_person
 from veltrix.formatting.email_addresses import canonical_email, stored_email_forms
 from veltrix.jobs.system_commands import SystemCommands, system_command_id
@@ -298,7 +298,9 @@ class ErasureOperations:
     async def _command(self, entry: CachedEvent, person: str) -> ErasePerson:
         applied = Filter(entry.event.id, frozenset({RegistrationStatus.APPLIED}), person=person)
         applications = await self._ports.queries.registrations(applied, -1, limits.ENTRIES_PER_ERASURE)
-        if applications and await self._submitter.gateway.has_rules(entry.partition, GUEST_LIST_RULES):
+        if applications and await self._submitter.gateway.has_rules(
+            entry.partition, Since.ERASURE_WITHDRAWS_APPLICATIONS
+        ):
             return ErasePerson(person, tuple(order.id for order in applications))
         return ErasePerson(person)
 

@@ -29,7 +29,7 @@ from veltrix.domain.identifiers import command_id
 from veltrix.domain.money.orders import order_of, refund_id
 from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.domain.registration import Registration
-from veltrix.domain.rules.bridge.commands import JOURNAL_RULES
+from veltrix.domain.rules.changes import Since
 from veltrix.domain.statement import PaymentLine
 from veltrix.jobs.due_work import DueWork, Retries
 from veltrix.jobs.stalls import WorkKind
@@ -347,7 +347,7 @@ class RefundFiles:
     async def _record_return(self, file: str, entry: RefundFileEntry) -> None:
         occurrence = await self._occurrence(entry)
         partition = (await self._event_cache.find(occurrence.event.id)).partition
-        await self._gateway.require_rules(partition, JOURNAL_RULES)
+        await self._gateway.require_rules(partition, Since.JOURNAL)
         await self._stop_using_account(file, entry, occurrence)
         command = _ending(file, entry, occurrence.registration, RefundStatus.FAILED, announced=False)
         if not entry.reserved:

@@ -31,7 +31,7 @@ from veltrix.domain.registration import (
     RegistrationStatus,
     Source,
 )
-from veltrix.domain.rules.bridge.versions import REBOOKING_RULES
+from veltrix.domain.rules.changes import Since
 from veltrix.domain.rules.lookup import addon_seats
 from veltrix.domain.statement import if_rebooked, statement_of
 from veltrix.encoding.encryption import DateBefore, EntryBefore, Person, PersonalData
@@ -183,7 +183,7 @@ class Replacements:
         person = decrypted.person
         if person is None:
             raise Problem("person_erased")
-        await self._submitter.gateway.require_rules(target.partition, REBOOKING_RULES)
+        await self._submitter.gateway.require_rules(target.partition, Since.REBOOKING)
         old_event = (await self._event_cache.latest(old.event)).event
         body = _request_body(old, decrypted, person, target.event.spec)
         body.payment = _payment_method(old, target.event.spec, self._ports.clock.now_ms()) or UNSET

@@ -47,15 +47,14 @@ from veltrix.domain.commands import (
     Transfer,
     VerifyEntry,
 )
-from veltrix.domain.decider import NEWEST_RULES, REMINDING_RULES
+from veltrix.domain.decider import NEWEST_RULES
 from veltrix.domain.event import Holds, OnlinePayment, PaymentTerms, PoolSpec, UnpaidLimit, Waitlist
 from veltrix.domain.events.programme import ProgrammeItem, SlotRow
 from veltrix.domain.facts import FactKind
 from veltrix.domain.identifiers import first_offset, split_arrival
 from veltrix.domain.outcomes import Outcome
 from veltrix.domain.registration import ACTIVE, Origin, RegistrationStatus
-from veltrix.domain.rules.bridge.versions import GUEST_LIST_RULES
-from veltrix.domain.rules.changes import Fix
+from veltrix.domain.rules.changes import Fix, Since
 from veltrix.domain.state import Needs, Person
 from veltrix.encoding.wire import PENDING_DRAW
 from veltrix.lab.invariants.draws import check_draws

@@ -29,9 +29,6 @@ from veltrix.domain.commands import (
     Transfer,
 )
 
-JOURNAL_RULES: Final = 11
-"""The first rules version with accounts and a journal."""
-
 _TRANSLATED: Final = (BeginRefund, EndRefund, RecordRefund, ReversePayment, SettleAccount)
 _ADDED_FIELDS: Final[dict[type, tuple[str, ...]]] = {
     Register: ("order",),

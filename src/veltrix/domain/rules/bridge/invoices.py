@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from veltrix.domain.event import Event
 from veltrix.domain.registration import InvoiceLine, Registration
-from veltrix.domain.rules.bridge.commands import JOURNAL_RULES
+from veltrix.domain.rules.changes import Since
 from veltrix.domain.rules.legacy import invoicing
 
 
 def lines_by_old_rules(event: Event, registration: Registration, language: str) -> tuple[InvoiceLine, ...]:
     """Without transferred seats. A cancelled seat counts only if it is on the registration's open invoice."""
-    lines = invoicing.invoice_lines(event, registration, language, JOURNAL_RULES - 1)
+    lines = invoicing.invoice_lines(event, registration, language, Since.JOURNAL - 1)
     return invoicing.without_seats(lines, invoicing.passed_seats(registration))

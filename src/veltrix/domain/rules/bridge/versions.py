@@ -25,29 +25,11 @@ from veltrix.domain.commands import (
     Withdraw,
 )
 from veltrix.domain.event import SETTINGS, Event, EventSpec, EventStatus, QuestionKind
-from veltrix.domain.limits import BASE_RULES, BOX_OFFICE_RULES, NEWEST_RULES, TABLE_RULES
-from veltrix.domain.rules.bridge.commands import JOURNAL_RULES, for_old_rules, needs_translation
-from veltrix.domain.rules.changes import NEW_COMMANDS, NEW_QUESTION_KINDS, Fix, as_read_by
+from veltrix.domain.limits import BASE_RULES, NEWEST_RULES
+from veltrix.domain.rules.bridge.commands import for_old_rules, needs_translation
+from veltrix.domain.rules.changes import NEW_COMMANDS, NEW_QUESTION_KINDS, Fix, Since, as_read_by
 from veltrix.domain.rules.legacy.table import LEGACY_RULES
 from veltrix.domain.spots.hall import has_tables
-
-# Changes that no command shows: they depend on the state, or on how personal data is encrypted.
-HOLDS_END_WITH_EVENT_RULES: Final = 3
-TICKETING_RULES: Final = 4
-"""Guests have their own encrypted data, a transferred ticket becomes a registration of its own, and people
-wait only for the pools that are short."""
-HELD_TRANSFER_RULES: Final = 6
-"""A ticket that is transferred from a hold becomes a registration of its own too."""
-TICKET_CLAIM_RULES: Final = 7
-GUEST_ADDRESS_RULES: Final = 8
-ORDER_INVOICE_RULES: Final = 9
-"""The decider no longer corrects an invoice for several occurrences on its own."""
-REBOOKING_RULES: Final = 10
-INVITATION_RULES: Final = 11
-GUEST_LIST_RULES: Final = 12
-"""Imports map statuses and deduct part payments, and erasures withdraw applications."""
-RESTORE_RULES: Final = 11
-"""A restore begins a new range of invoice numbers, and skips seat numbers."""
 
 _KIND_VERSIONS: Final[dict[type[Command], int]] = {
     AdoptRules: 1,
@@ -87,14 +69,14 @@ def required_rules(command: Command) -> int:
     """The oldest rules version that can decide the command, if need be in the form of `for_old_rules`."""
     version = oldest_rules_for(command)
     # A translation would silently lose whatever is newer than the journal.
-    return oldest_rules_for(for_old_rules(command)) if version == JOURNAL_RULES else version
+    return oldest_rules_for(for_old_rules(command)) if version == Since.JOURNAL else version
 
 
 def oldest_rules_for(command: Command) -> int:
     """The oldest rules version that can decide the command as it is."""
     for version in range(NEWEST_RULES, BASE_RULES, -1):
         if (
-            version == TABLE_RULES
+            version == Since.TABLES
             and isinstance(command, CreateEvent | ChangeEvent)
             and has_tables(command.spec)
         ):
@@ -102,13 +84,13 @@ def oldest_rules_for(command: Command) -> int:
         if NEW_COMMANDS.get(type(command)) == version or as_read_by(version - 1, command) != command:
             return version
     if getattr(command, "source", None) is MoneySource.TERMINAL:
-        return BOX_OFFICE_RULES
+        return Since.BOX_OFFICE
     if isinstance(command, CreateEvent | ChangeEvent):
-        oldest = JOURNAL_RULES if needs_translation(command) else _oldest_rules_for_event(command.spec)
+        oldest = Since.JOURNAL if needs_translation(command) else _oldest_rules_for_event(command.spec)
         return max(
             [oldest, *(NEW_QUESTION_KINDS.get(question.kind, 1) for question in command.spec.form.questions)]
         )
-    oldest = JOURNAL_RULES if needs_translation(command) else 1
+    oldest = Since.JOURNAL if needs_translation(command) else 1
     for name, version in _FIELD_VERSIONS.get(type(command), {}).items():
         if version > oldest and getattr(command, name) is not UNSET:
             oldest = version

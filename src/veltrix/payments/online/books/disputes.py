@@ -13,13 +13,13 @@ from copy import deepcopy
 from msgspec import UNSET
 
 from veltrix.commands.gateway import CommandGateway
-from veltrix.domain import limits
 from veltrix.domain.account import Dispute, MoneySource, Pot, RefundStatus
 from veltrix.domain.amounts import in_turn
 from veltrix.domain.commands import RecordDispute
 from veltrix.domain.identifiers import partition_of
 from veltrix.domain.money.day_refunds import is_cancelled_midway
 from veltrix.domain.registration import SEATED
+from veltrix.domain.rules.changes import Since
 from veltrix.domain.statement import payable_minor, statement_of
 from veltrix.encoding.change_webhooks import ChangeData, ChangeKind, PublicDispute
 from veltrix.messaging.record_webhooks import RecordWebhooks
@@ -44,7 +44,7 @@ class Disputes:
         value = draft.value
         is_lost = value.withdrawn_minor > 0 and not value.has_open_dispute
         partitions = {partition_of(holding.event.id) for holding in holdings.values()}
-        if all([await self._gateway.has_rules(partition, limits.DISPUTE_RULES) for partition in partitions]):
+        if all([await self._gateway.has_rules(partition, Since.DISPUTES) for partition in partitions]):
             await self._record(draft, holdings, is_lost=is_lost)
             value.has_unpaid_tickets = is_lost and any(map(_has_unpaid_tickets, holdings.values()))
         else:
