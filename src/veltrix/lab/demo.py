@@ -147,7 +147,8 @@ def _show(platform: LocalPlatform, people: int, console: Console) -> DemoResult:
         f"{people:,} people open its page at once, each in a simulated browser",
     )
     with nullcontext(NoProgress()) if console.quiet else ProgressBars(console) as progress:
-        browsers = run_on_fast_loop(execute(BrowserOptions(load=options), progress, platform))
+        rush = BrowserOptions(load=options, order_together=True)
+        browsers = run_on_fast_loop(execute(rush, progress, platform))
         report = browsers.orders
         notices = run_on_fast_loop(_notices(platform, key, report, progress))
     spooled = Spooled.read(platform.spool)

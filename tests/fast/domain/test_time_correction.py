@@ -80,7 +80,7 @@ def test_small_difference_does_not_set_log_time_back():
 
 
 def test_older_rules_refuse_a_time_correction_as_unknown():
-    partition = Partition(PartitionState(0, rules_version=CORRECTING_RULES - 1))
+    partition = Partition(PartitionState(0, rules_version=Since.TIME_CORRECTION - 1))
     partition.create(event_spec())
     partition.later(-DAY_S)
     judgement = partition.ask(ask.CorrectTime(partition.now_ms), actor=Actor.SYSTEM)

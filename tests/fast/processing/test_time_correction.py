@@ -41,7 +41,7 @@ async def kinds(bench: Bench, after: int = -1) -> list[str]:
     return [decode_command(record.value).kind for record in records]
 
 
-async def under_rules(bench: Bench, version: int = CORRECTING_RULES) -> Ticker:
+async def under_rules(bench: Bench, version: int = Since.TIME_CORRECTION) -> Ticker:
     """Adopt a rules version and return a ticker for it."""
     bench.partition.ask(ask.AdoptRules(version), actor=Actor.SYSTEM)
     return bench.ticker(version)

@@ -81,7 +81,10 @@ class Crowd:
             self._ask_in_background if lockstep is None else None,
             options.wishes,
             options.pay,
+            self._wait_for_all_forms if options.order_together else None,
         )
+        self._without_form = min(self._most, len(self.visits))
+        self._all_have_form = asyncio.Event()
         self._done = 0
 
     @property
@@ -123,9 +126,19 @@ class Crowd:
             visit, Browser(self._site, visit.number, visit.languages, visit.log), self._habits
         ).run()
         self._done += 1
+        self._count_down()  # a visit that failed early must not block the others
         room.release()
         if self._lockstep is not None:
             self._lockstep.leave()
+
+    async def _wait_for_all_forms(self) -> None:
+        self._count_down()
+        await self._all_have_form.wait()
+
+    def _count_down(self) -> None:
+        self._without_form -= 1
+        if self._without_form <= 0:
+            self._all_have_form.set()
 
     def _ask_in_background(self, step: Step, address: str) -> None:
         with suppress(asyncio.QueueFull):

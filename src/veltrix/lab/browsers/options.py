@@ -21,7 +21,8 @@ class BrowserOptions:
     impatient. Browsers connect to `proxy` if there is one; events and ledger are always at `load.url`.
 
     Of `load.mix` only the party sizes apply. With `wishes`, everybody chooses these seats on the map. `pay`
-    pays on a provider's page, and returns the URL to which the provider redirects.
+    pays on a provider's page, and returns the URL to which the provider redirects. With `order_together`,
+    nobody orders until everybody has the form, as at the start of an announced sale.
     """
 
     load: LoadOptions
@@ -29,6 +30,7 @@ class BrowserOptions:
     events: int = 1
     over_s: float = 0.0
     typing_s: float = 0.0
+    order_together: bool = False
     reloads: float = RELOADS
     proxy: str | None = None
     wishes: tuple[str, ...] = ()

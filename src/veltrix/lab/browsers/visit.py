@@ -78,6 +78,7 @@ class Habits:
     in_background: Callable[[Step, str], None] | None
     wishes: tuple[str, ...] = ()
     pay: Callable[[str], Awaitable[str]] | None = None
+    before_order: Callable[[], Awaitable[None]] | None = None
 
 
 class Visitor:
@@ -236,6 +237,8 @@ class Visitor:
             values |= {f"s{index}.spot": wish for index, wish in enumerate(wishes)}
         if self._habits.typing_s and not visit.ordered_ns:
             await asyncio.sleep(self._habits.typing_s)
+        if self._habits.before_order and not visit.ordered_ns:
+            await self._habits.before_order()
         visit.ordered_ns = visit.ordered_ns or time.monotonic_ns()
         answer = await self._send_patiently(page, form, values)
         if "pools" in answer and answer["waiting"] < form.settings["waitlist"]:  # the page asks first
