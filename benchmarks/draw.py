@@ -22,9 +22,9 @@ import msgspec
 from benchmarks.draw_entries import ENTRIES_FOR_A_TICKET, Prepared, fill
 from benchmarks.events import asked
 from veltrix.adapters.sqlite import SqliteLedger, SqliteNotices
-from veltrix.domain.draw_protocol import entry_id
 from veltrix.domain.draws.model import DrawPhase
-from veltrix.domain.registration import RegistrationStatus
+from veltrix.domain.draws.protocol import entry_id
+from veltrix.domain.orders.registration import RegistrationStatus
 from veltrix.lab.browsers.costs import ProcessTree, can_measure, cpu_s_of_request
 from veltrix.lab.load.client import HttpClient, Target
 from veltrix.lab.load.platform import LocalPlatform

@@ -17,10 +17,10 @@ from veltrix.adapters.sqlite import JournalFile, SqliteLedger, SqliteLog, Sqlite
 from veltrix.adapters.system import SystemEntropy
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, Command, Envelope, OpenEvent, Register, VerifyEntry
-from veltrix.domain.event import Event
+from veltrix.domain.events.event import Event
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.identifiers import command_id
-from veltrix.domain.registration import Origin
+from veltrix.domain.orders.registration import Origin
 from veltrix.domain.state import PartitionState
 from veltrix.encoding.encryption import NONCE_BYTES, KeyedHashes, Person, encrypt_person
 from veltrix.encoding.wire import encode_command, rfc3339

@@ -28,7 +28,7 @@ from benchmarks.notify_stage import LOOPBACK, SIGNER, Accepted, Stage, stage
 from veltrix.adapters.smtp import Security, SmtpChannel
 from veltrix.adapters.system import SystemEntropy
 from veltrix.adapters.webhook import WebhookPoster
-from veltrix.domain.event import Event
+from veltrix.domain.events.event import Event
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.encoding.encryption import Person, decrypt_payload
 from veltrix.encoding.public_facts import encode_public_fact

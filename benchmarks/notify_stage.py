@@ -16,7 +16,7 @@ from veltrix.adapters.system import SystemClock, SystemEntropy
 from veltrix.adapters.webhook import WebhookPoster
 from veltrix.domain.commands import Actor, Command, CreateEvent, Envelope, OpenEvent, Register
 from veltrix.domain.credentials import Signer
-from veltrix.domain.event import Category, EventSpec, PoolSpec, Text
+from veltrix.domain.events.event import EventSpec, PoolSpec, Text, TicketType
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.state import PartitionState
@@ -108,7 +108,7 @@ def spec(people: int) -> EventSpec:
         starts_local="2027-10-01T10:00",
         ends_local="2027-10-01T18:00",
         pools=(PoolSpec("main", people),),
-        categories=(Category("std", Text("en", {"en": "Standard"}), ("main",), 4900),),
+        categories=(TicketType("std", Text("en", {"en": "Standard"}), ("main",), 4900),),
     )
 
 

@@ -8,7 +8,7 @@ from statistics import mean, median
 
 from benchmarks.events import event_with
 from benchmarks.servers import Server
-from veltrix.domain.spots.hall import parse_hall
+from veltrix.domain.seats.hall import parse_hall
 from veltrix.lab.browsers.command import execute
 from veltrix.lab.browsers.options import BrowserOptions
 from veltrix.lab.load.options import LoadOptions, Mix

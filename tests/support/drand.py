@@ -18,7 +18,7 @@ from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
 from py_arkworks_bls12381 import G2Point, Scalar
 
 from veltrix.adapters.drand.signatures import message_point
-from veltrix.domain.draw_protocol import QUICKNET, round_at, round_time_ms
+from veltrix.domain.draws.protocol import QUICKNET, round_at, round_time_ms
 
 _PRIVATE_KEY = Scalar(int.from_bytes(b"only for tests", "big"))
 PUBLIC_KEY = (G2Point() * _PRIVATE_KEY).to_compressed_bytes().hex()

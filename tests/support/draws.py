@@ -13,12 +13,13 @@ import httpx
 from tests.support.clock import wall_clock
 from tests.support.domain.partition import NOW_MS, Partition, event_spec, under_rules
 from tests.support.house import POLL_S, House, person
-from veltrix.domain import commands, draw_protocol, limits
+from veltrix.domain import commands, limits
 from veltrix.domain.commands import Actor
 from veltrix.domain.decider import Judgement
-from veltrix.domain.event import Draw, DrawPhase, Event, EventSpec, Waitlist
+from veltrix.domain.draws import protocol
+from veltrix.domain.events.event import Draw, DrawPhase, Event, EventSpec, Waitlist
 from veltrix.domain.facts import Fact
-from veltrix.domain.registration import Registration
+from veltrix.domain.orders.registration import Registration
 from veltrix.encoding.wire import rfc3339
 
 OPEN_FOR_MS = 600_000
@@ -84,7 +85,7 @@ class HouseDraw:
         """Close the draw if necessary, and wait until all entries are decided."""
         event = await self.close()
         if event.draw.awaited_round is not None:
-            self.advance_clock(draw_protocol.round_time_ms(event.draw.awaited_round))
+            self.advance_clock(protocol.round_time_ms(event.draw.awaited_round))
         return await self._until(lambda event: event.draw_phase(0) is DrawPhase.DONE)
 
     def advance_clock(self, to_ms: int) -> None:
@@ -114,7 +115,7 @@ async def open_draw(house: House, *, beacon: bool = True, payment_days: int = 3,
 
 def draw_spec(capacity: int = 3, *, beacon: bool = True, **changes: Any) -> EventSpec:
     """An event whose draw has `SECRET`, and closes ten minutes after a partition's first instant."""
-    commitment = draw_protocol.commitment(SECRET, draw_protocol.QUICKNET.chain_hash if beacon else None)
+    commitment = protocol.commitment(SECRET, protocol.QUICKNET.chain_hash if beacon else None)
     draw = Draw(NOW_MS + OPEN_FOR_MS, beacon, commitment=commitment)
     return event_spec(capacity, **{"draw": draw, "waitlist": Waitlist(2), **changes})
 
@@ -149,7 +150,7 @@ class PartitionDraw:
         )
         closed = self.ask(commands.CloseDraw())
         if (progress := self.partition.event(self.event).draw) and progress.awaits_relay:
-            self.ask(commands.FixRound(draw_protocol.round_at(self.partition.now_ms) - 1))
+            self.ask(commands.FixRound(protocol.round_at(self.partition.now_ms) - 1))
             self.ask(commands.ConfirmPublication())
         return closed
 

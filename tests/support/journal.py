@@ -8,13 +8,13 @@ from tests.support.domain.conference import TRANSFER
 from tests.support.domain.partition import ORGANIZER, category, event_spec, under_rules
 from veltrix.adapters.memory import MemoryDocuments, MemoryJournal
 from veltrix.adapters.system import SystemClock, SystemEntropy
-from veltrix.domain.account import MoneySource
+from veltrix.domain.accounts.account import MoneySource
 from veltrix.domain.commands import Actor, AdoptRules, RecordPayment
 from veltrix.domain.credentials import Signer
-from veltrix.domain.event import PaymentTerms
+from veltrix.domain.events.event import PaymentTerms
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.limits import NEWEST_RULES
-from veltrix.domain.registration import PaymentMethod
+from veltrix.domain.orders.registration import PaymentMethod
 from veltrix.journal.balance import BalanceCheck
 from veltrix.journal.conversion import FactConverter
 from veltrix.journal.journal import Journal

@@ -11,8 +11,8 @@ from urllib.parse import quote
 import msgspec
 
 from veltrix.domain import limits
-from veltrix.domain.event import Event
-from veltrix.domain.registration import ACTIVE, RegistrationStatus
+from veltrix.domain.events.event import Event
+from veltrix.domain.orders.registration import ACTIVE, RegistrationStatus
 from veltrix.encoding.file_answers import file_name, safe_name
 from veltrix.encoding.requested_files import RequestedFile, requested_files
 from veltrix.jobs.files import ArchiveBuffer
@@ -135,7 +135,7 @@ async def active_files(
 ) -> AsyncIterator[tuple[str, RequestedFile]]:
     async for page in registration_pages(ports.queries, Filter(event.id, statuses)):
         for order, data in zip(page, await decrypt_registrations(ports.vault, page), strict=True):
-            active = {None, *(seat.number for seat in order.tickets())}
+            active = {None, *(ticket.number for ticket in order.tickets())}
             for file in requested_files(event.spec.form, order, data):
                 if file.seat in active:
                     yield order.id, file

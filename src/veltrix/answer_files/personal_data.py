@@ -27,7 +27,7 @@ class AnswerFileData(PersonalDataStore):
         for kept in (kept for kept in export.events if kept.event in forms):
             answer_sets = [seat.answers for seat in kept.seats]
             for order in kept.registrations:
-                answer_sets += [order.answers or {}, *(seat.answers or {} for seat in order.seats)]
+                answer_sets += [order.answers or {}, *(ticket.answers or {} for ticket in order.seats)]
             answers += [given.get(key) for given in answer_sets for key in forms[kept.event].file_keys]
         stored = {shown_answer(answer): answer for answer in (await self._files_of(subject)).values()}
         room_bytes = limits.ANSWER_FILES_AT_ONCE_MAX_BYTES

@@ -11,7 +11,7 @@ from veltrix.commands.event_cache import EventCache
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
-from veltrix.domain.event import Event, EventStatus
+from veltrix.domain.events.event import Event, EventStatus
 from veltrix.encoding.encryption import AddressHashes
 from veltrix.encoding.file_answers import upload_token
 from veltrix.ports.access import Scope

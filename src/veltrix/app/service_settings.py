@@ -21,7 +21,7 @@ from veltrix.commands.settings import Settings
 from veltrix.config import Config
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
-from veltrix.domain.draw_protocol import QUICKNET
+from veltrix.domain.draws.protocol import QUICKNET
 from veltrix.domain.mail.budget import MailBudget
 from veltrix.formatting.email_addresses import mailable_email
 from veltrix.notification.config import NotificationConfig

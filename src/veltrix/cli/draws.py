@@ -63,7 +63,7 @@ def verify(
     """
     from veltrix.cli.common.failures import Failure
     from veltrix.cli.common.output import print_json
-    from veltrix.domain.draw_protocol import QUICKNET
+    from veltrix.domain.draws.protocol import QUICKNET
     from veltrix.ops import draw_verification as draws
 
     try:
@@ -111,7 +111,7 @@ def _print(
     proof: DrawProof, result: Verification, places: dict[str, int | None], verdict: str, file_hash: str
 ) -> None:
     from veltrix.cli.common.output import print_text
-    from veltrix.domain.draw_protocol import EntryOutcome, short_entry
+    from veltrix.domain.draws.protocol import EntryOutcome, short_entry
 
     counts = Counter(result.outcomes.values())
     passed = {

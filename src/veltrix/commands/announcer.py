@@ -17,7 +17,7 @@ from veltrix.domain.commands import (
     ReturnMoney,
     Withdraw,
 )
-from veltrix.domain.registration import Registration
+from veltrix.domain.orders.registration import Registration
 
 _MAY_REFUND = Cancel | Move | RecordPayment | RecordRefund | ReleaseHold | ReturnMoney | Withdraw
 """These may change what is owed of an online payment."""

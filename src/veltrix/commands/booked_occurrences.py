@@ -18,16 +18,7 @@ from veltrix.commands.event_cache import EventCache
 from veltrix.commands.feature_interfaces import SeriesReader
 from veltrix.commands.gateway import DecidedCommand
 from veltrix.domain import limits
-from veltrix.domain.credentials import Signer
-from veltrix.domain.event import Event, EventStatus
-from veltrix.domain.facts import FactKind
-from veltrix.domain.money.course_fees import course_fees
-from veltrix.domain.money.orders import order_of, transferred_registration_ids
-from veltrix.domain.money.refunds import may_return, percent_back
-from veltrix.domain.registration import ACTIVE, MoneySource, Registration, RegistrationStatus
-from veltrix.domain.rules.billing import open_invoice
-from veltrix.domain.rules.bridge.accounts import account_of
-from veltrix.domain.statement import (
+from veltrix.domain.accounts.statement import (
     Statement,
     holder_statement,
     if_cancelled,
@@ -36,6 +27,15 @@ from veltrix.domain.statement import (
     statement_of,
     statement_of_all,
 )
+from veltrix.domain.credentials import Signer
+from veltrix.domain.events.event import Event, EventStatus
+from veltrix.domain.facts import FactKind
+from veltrix.domain.money.course_fees import course_fees
+from veltrix.domain.money.orders import order_of, transferred_registration_ids
+from veltrix.domain.money.refunds import may_return, percent_back
+from veltrix.domain.orders.registration import ACTIVE, MoneySource, Registration, RegistrationStatus
+from veltrix.domain.rules.billing import open_invoice
+from veltrix.domain.rules.bridge.accounts import account_of
 from veltrix.encoding.encryption import Person
 from veltrix.formatting.email_addresses import same_email
 from veltrix.ports.queries import Queries
@@ -372,7 +372,7 @@ def may_cancel_occurrence(occurrence: BookedOccurrence, now_ms: int) -> bool:
     if (
         too_late
         or registration.status not in ACTIVE
-        or any(seat.checked_in_ms is not None for seat in registration.seats)
+        or any(ticket.checked_in_ms is not None for ticket in registration.seats)
     ):
         return False
     return registration.status is not RegistrationStatus.CONFIRMED or may_return(
@@ -390,7 +390,7 @@ def refund_and_fee_if_cancelled(
         if not has_refund_terms(BookedOccurrence(registration, event), now_ms):
             continue
         cancelled = if_cancelled(
-            event, registration, {seat.number for seat in registration.active_seats()}, now_ms
+            event, registration, {ticket.number for ticket in registration.active_seats()}, now_ms
         )
         before, after = holder_statement([(event, registration)]), holder_statement([(event, cancelled)])
         own_fee_minor = after.fee_minor - before.fee_minor

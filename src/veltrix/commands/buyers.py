@@ -9,7 +9,7 @@ from msgspec import UNSET
 from veltrix.domain.facts import ADDRESS_CORRECTED, FORMER_HOLDER_CORRECTED, Fact
 from veltrix.domain.money.orders import BuyerContact as BuyerContact  # noqa: PLC0414 - re-exported
 from veltrix.domain.money.orders import buyer_in, order_of
-from veltrix.domain.registration import Registration
+from veltrix.domain.orders.registration import Registration
 from veltrix.encoding.encryption import Person
 from veltrix.ports.access import ApiKey
 from veltrix.ports.queries import Queries

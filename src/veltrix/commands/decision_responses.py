@@ -12,12 +12,12 @@ from msgspec import UNSET
 from veltrix.commands.event_cache import EventCache
 from veltrix.commands.gateway import DecidedCommand
 from veltrix.commands.waitlist_positions import WaitlistPositions
+from veltrix.domain.accounts.journal import EntryKind
+from veltrix.domain.accounts.statement import statement_of
 from veltrix.domain.credentials import Signer
-from veltrix.domain.journal import EntryKind
 from veltrix.domain.money.orders import order_of
-from veltrix.domain.registration import Registration, RegistrationStatus
+from veltrix.domain.orders.registration import Registration, RegistrationStatus
 from veltrix.domain.slots.schedule import ticket_schedule
-from veltrix.domain.statement import statement_of
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.errors import PortError
 from veltrix.ports.queries import Queries
@@ -210,25 +210,25 @@ class DecisionResponses:
         own_fact = settled.own
         assert own_fact is not None and own_fact.fact.registration is not None, "a check-in has its fact"
         registration, number = own_fact.fact.registration, own_fact.fact.seat
-        index, seat = next(
-            (index, seat) for index, seat in enumerate(registration.seats) if seat.number == number
+        index, ticket = next(
+            (index, ticket) for index, ticket in enumerate(registration.seats) if ticket.number == number
         )
         (personal_data,) = await decrypt_registrations(self._vault, [registration])
-        checked_in_at = None if seat.checked_in_ms is None else format_timestamp(seat.checked_in_ms)
+        checked_in_at = None if ticket.checked_in_ms is None else format_timestamp(ticket.checked_in_ms)
         event = (await self._event_cache.find(registration.event)).event
         body = CheckedIn(
             registration.id,
-            seat.number,
-            seat.category,
+            ticket.number,
+            ticket.category,
             checked_in_at,
             attendee_out(registration, index, personal_data),
             decision_ref(settled.decision),
-            [key for key in registration.admitted_to(seat.number) if key != seat.category] or UNSET,
+            [key for key in registration.admitted_to(ticket.number) if key != ticket.category] or UNSET,
             balance_out(registration, statement_of(event, registration)),
-            check_ins_out(seat),
-            [entry.slot.key for entry in ticket_schedule(event.spec, registration, seat) if entry.slot]
+            check_ins_out(ticket),
+            [entry.slot.key for entry in ticket_schedule(event.spec, registration, ticket) if entry.slot]
             or UNSET,
-            seat.spot,
+            ticket.spot,
         )
         return json_response(body)
 

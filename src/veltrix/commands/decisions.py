@@ -7,10 +7,10 @@ from veltrix.commands.gateway import DecidedCommand, QueuedCommand
 from veltrix.commands.settings import LiveSettings
 from veltrix.commands.submitter import CommandSubmitter
 from veltrix.domain.credentials import Receipt
-from veltrix.domain.holder_versions import version_before
 from veltrix.domain.identifiers import REGISTRATION
+from veltrix.domain.orders.holder_versions import version_before
+from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import Decision, Outcome, Refusal
-from veltrix.domain.registration import Registration
 from veltrix.ports.paging import history_of
 from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock

@@ -13,7 +13,7 @@ from typing import Final
 
 from veltrix.commands.consistent_reads import ConsistentReads
 from veltrix.domain import limits
-from veltrix.domain.event import Event, EventStatus
+from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.identifiers import EVENT, CommandIds, is_id, partition_of
 from veltrix.encoding.encryption import KeyedHashes

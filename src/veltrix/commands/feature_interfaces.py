@@ -6,8 +6,8 @@ from collections.abc import Mapping, Sized
 from contextlib import AbstractAsyncContextManager
 from typing import Protocol
 
-from veltrix.domain.event import Event
-from veltrix.domain.registration import Registration
+from veltrix.domain.events.event import Event
+from veltrix.domain.orders.registration import Registration
 from veltrix.ports.access import ApiKey
 
 

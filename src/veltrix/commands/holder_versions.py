@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from veltrix.domain.holder_versions import version_after
+from veltrix.domain.orders.holder_versions import version_after
 from veltrix.ports.queries import Queries
 from veltrix.web.links import Links, TicketClaim
 

@@ -22,12 +22,13 @@ from msgspec import UNSET
 
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
+from veltrix.domain.accounts.statement import statement_of
 from veltrix.domain.commands import (
     Actor,
     AddTicket,
     Cancel,
     ChangeAnswers,
-    ChangeSpots,
+    ChangeSeats,
     ChooseAddOn,
     Envelope,
     Guest,
@@ -38,12 +39,11 @@ from veltrix.domain.commands import (
     Transfer,
 )
 from veltrix.domain.credentials import Signer
-from veltrix.domain.event import Event
+from veltrix.domain.events.event import Event
 from veltrix.domain.identifiers import COMMAND
 from veltrix.domain.money.orders import buyer_in, order_of
+from veltrix.domain.orders.registration import EncryptedPayload, Registration
 from veltrix.domain.outcomes import Outcome
-from veltrix.domain.registration import EncryptedPayload, Registration
-from veltrix.domain.statement import statement_of
 from veltrix.encoding.encryption import NONCE_BYTES, Person, decrypt_payload, encrypt_person
 from veltrix.observability.logging import get_logger
 from veltrix.ports.errors import PortError
@@ -60,7 +60,7 @@ _WITH_RECEIPT: Final = (
     AddTicket,
     Cancel,
     ChangeAnswers,
-    ChangeSpots,
+    ChangeSeats,
     ChooseAddOn,
     Move,
     ReleaseHold,
@@ -152,7 +152,7 @@ class MailLimit:
             request = MailRequest(
                 Allowance.TICKETS, f"{registration.id} {to}", self._ports.clock.now_ms(), to
             )
-            boxes = [registration.box, *(seat.box for seat in registration.active_seats())]
+            boxes = [registration.box, *(ticket.box for ticket in registration.active_seats())]
             emails = await self._emails(registration.event, boxes)
             if mailboxes := await self._beyond_limit(organizer, emails, request):
                 await self._withheld.add(organizer, request.id, mailboxes, request.at_ms)
@@ -326,7 +326,7 @@ class MailLimit:
 
 def _names_new_holder(envelope: Envelope, registration: Registration) -> bool:
     """Whether a ticket goes to the address in the command: it is transferred, or claimed by its link."""
-    is_unclaimed = any(seat.number == envelope.seat and seat.box is None for seat in registration.seats)
+    is_unclaimed = any(ticket.number == envelope.seat and ticket.box is None for ticket in registration.seats)
     return isinstance(envelope.body, Transfer) or (isinstance(envelope.body, ChangeAnswers) and is_unclaimed)
 
 
@@ -335,12 +335,12 @@ def _receipt_recipients(envelope: Envelope, registration: Registration) -> dict[
     command = envelope.body
     number = envelope.seat or getattr(command, "seat", None)
     tickets = {number} | {
-        seat.addon.ticket for seat in registration.seats if seat.number == number and seat.addon
+        ticket.addon.ticket for ticket in registration.seats if ticket.number == number and ticket.addon
     }
     recipients = {
-        seat.person: seat.box
-        for seat in registration.seats
-        if seat.number in tickets and seat.person is not UNSET and seat.box is not None
+        ticket.person: ticket.box
+        for ticket in registration.seats
+        if ticket.number in tickets and ticket.person is not UNSET and ticket.box is not None
     }
     if isinstance(command, ChangeAnswers) and envelope.seat is not None:
         return recipients

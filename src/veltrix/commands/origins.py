@@ -9,7 +9,7 @@ from starlette.types import Scope
 
 from veltrix.commands.event_cache import CachedEvent
 from veltrix.domain.commands import Envelope, Register
-from veltrix.domain.registration import Origin, Registration
+from veltrix.domain.orders.registration import Origin, Registration
 from veltrix.formatting.email_addresses import mailbox_of
 from veltrix.ports.notification.accounts import MailState
 from veltrix.ports.vault import Vault
@@ -42,7 +42,7 @@ class Origins:
         register, spec = envelope.body, entry.event.spec
         assert isinstance(register, Register)
         if spec.unpaid_limit is not None and any(
-            category.may_cost and category.key in register.categories for category in spec.categories
+            ticket_type.may_cost and ticket_type.key in register.categories for ticket_type in spec.categories
         ):
             register.origin = origin_of(entry, self.network(request, entry), email)
             if register.origin and await self.can_verify(entry):

@@ -7,7 +7,7 @@ from collections.abc import Awaitable, Callable, Iterable, Mapping
 from dataclasses import dataclass, field
 
 from veltrix.domain import limits
-from veltrix.domain.draw_protocol import QUICKNET
+from veltrix.domain.draws.protocol import QUICKNET
 from veltrix.observability.diagnosis import Diagnosis
 from veltrix.ports.payment_provider import RateLimit
 from veltrix.ports.wallets import PassObjects, PassPushes

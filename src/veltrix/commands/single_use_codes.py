@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Final
 
-from veltrix.domain.event import CodeBatch
+from veltrix.domain.events.event import CodeBatch
 from veltrix.encoding.encryption import KeyedHashes
 from veltrix.formatting.codes import compact_code
 

@@ -12,7 +12,7 @@ from collections import OrderedDict
 from typing import Final
 
 from veltrix.domain.facts import NumberedFact
-from veltrix.domain.registration import SEATED, AddOnStatus, Registration, RegistrationStatus, Seat
+from veltrix.domain.orders.registration import SEATED, AddOnStatus, Registration, RegistrationStatus, Ticket
 from veltrix.ports.paging import registration_pages, rows_of
 from veltrix.ports.queries import Filter, Queries
 
@@ -35,7 +35,7 @@ class _CachedWaitlist:
         self.partition = partition
         self.arrivals: list[int] = []
         self.addons: dict[str, list[tuple[int, int]]] = {}
-        self.seats: dict[str, list[Seat]] = {}
+        self.seats: dict[str, list[Ticket]] = {}
         self.versions: dict[int, int] = {}
         self.changes: list[Registration] | None = []
         self.settled = asyncio.Event()
@@ -47,12 +47,12 @@ class _CachedWaitlist:
         waits, waiting = registration.status is RegistrationStatus.WAITLISTED, waiting_addons(registration)
         if waits or waiting or registration.arrival in self.versions:
             self.versions[registration.arrival] = registration.version
-        for seat in self.seats.pop(registration.id, ()):
-            self.addons[seat.kind].remove(_sort_key(seat))
+        for ticket in self.seats.pop(registration.id, ()):
+            self.addons[ticket.kind].remove(_sort_key(ticket))
         if waiting:
             self.seats[registration.id] = waiting
-            for seat in waiting:
-                insort(self.addons.setdefault(seat.kind, []), _sort_key(seat))
+            for ticket in waiting:
+                insort(self.addons.setdefault(ticket.kind, []), _sort_key(ticket))
         self._put_arrival(registration.arrival, waits)
 
     def _put_arrival(self, arrival: int, waits: bool) -> None:
@@ -104,7 +104,8 @@ class WaitlistPositions:
         if waitlist is None:
             return {}
         return {
-            seat.number: bisect_left(waitlist.addons.get(seat.kind, []), _sort_key(seat)) for seat in waiting
+            ticket.number: bisect_left(waitlist.addons.get(ticket.kind, []), _sort_key(ticket))
+            for ticket in waiting
         }
 
     async def _waitlist(self, event: str, partition: int) -> _CachedWaitlist | None:
@@ -137,17 +138,17 @@ class WaitlistPositions:
         return waitlist
 
 
-def waiting_addons(registration: Registration) -> list[Seat]:
+def waiting_addons(registration: Registration) -> list[Ticket]:
     """The waitlisted add-ons of a registration whose tickets have seats."""
     if registration.status not in SEATED:
         return []
     return [
-        seat
-        for seat in registration.seats
-        if seat.active and seat.addon and seat.addon.status is AddOnStatus.WAITING
+        ticket
+        for ticket in registration.seats
+        if ticket.active and ticket.addon and ticket.addon.status is AddOnStatus.WAITING
     ]
 
 
-def _sort_key(seat: Seat) -> tuple[int, int]:
-    assert seat.addon, "only add-ons wait by themselves"
-    return seat.addon.arrival, seat.number
+def _sort_key(ticket: Ticket) -> tuple[int, int]:
+    assert ticket.addon, "only add-ons wait by themselves"
+    return ticket.addon.arrival, ticket.number

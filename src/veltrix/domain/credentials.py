@@ -40,7 +40,7 @@ class Link(NamedTuple):
     tag: bytes
 
 
-class SeatLink(NamedTuple):
+class TicketLink(NamedTuple):
     """The content of the private link of a single ticket: a tag that must still be verified."""
 
     registration: str
@@ -78,7 +78,7 @@ class InvitationLink(NamedTuple):
     tag: bytes
 
 
-class Ticket(NamedTuple):
+class TicketCode(NamedTuple):
     """The content of a ticket code: a seat of an event, and a tag that must still be verified."""
 
     seat: int
@@ -201,15 +201,15 @@ class Signer:
         raw = raw_of(registration) + seat.to_bytes(4, "big")
         return SEAT_LINK_PREFIX + _encode(raw + self._seat_links.of(raw, holder)).lower()
 
-    def read_seat_link(self, text: str) -> SeatLink | None:
+    def read_seat_link(self, text: str) -> TicketLink | None:
         """The content of such a link, or None if the text does not have the format of one."""
         raw = _decode(text, SEAT_LINK_PREFIX, _ID_BYTES + 4 + _TAG_BYTES)
         if raw is None:
             return None
         number = int.from_bytes(raw[_ID_BYTES : _ID_BYTES + 4], "big")
-        return SeatLink(REGISTRATION + raw[:_ID_BYTES].hex(), number, raw[_ID_BYTES + 4 :])
+        return TicketLink(REGISTRATION + raw[:_ID_BYTES].hex(), number, raw[_ID_BYTES + 4 :])
 
-    def seat_link_holds(self, link: SeatLink, holder: int) -> bool:
+    def seat_link_holds(self, link: TicketLink, holder: int) -> bool:
         """Whether the link belongs to the current holder of the seat."""
         raw = raw_of(link.registration) + link.seat.to_bytes(4, "big")
         return hmac.compare_digest(link.tag, self._seat_links.of(raw, holder))
@@ -311,12 +311,12 @@ class Signer:
         number = seat.to_bytes(4, "big")
         return TICKET_PREFIX + _encode(number + self._tickets.of(raw_of(event) + number, holder))
 
-    def read_ticket(self, text: str) -> Ticket | None:
+    def read_ticket(self, text: str) -> TicketCode | None:
         """The content of a ticket code, or None if the text does not have the format of one."""
         raw = _decode(text, TICKET_PREFIX, 4 + _TAG_BYTES)
         if raw is None:
             return None
-        return Ticket(int.from_bytes(raw[:4], "big"), raw[4:])
+        return TicketCode(int.from_bytes(raw[:4], "big"), raw[4:])
 
     @staticmethod
     def seat_of(text: str) -> int | None:
@@ -330,7 +330,7 @@ class Signer:
         except ValueError:
             return None
 
-    def ticket_holds(self, ticket: Ticket, event: str, holder: int) -> bool:
+    def ticket_holds(self, ticket: TicketCode, event: str, holder: int) -> bool:
         """Whether the code belongs to the current holder of a seat of this event."""
         payload = raw_of(event) + ticket.seat.to_bytes(4, "big")
         return hmac.compare_digest(ticket.tag, self._tickets.of(payload, holder))

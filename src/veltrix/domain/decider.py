@@ -22,7 +22,7 @@ from veltrix.domain.commands import (
     Envelope,
     Register,
 )
-from veltrix.domain.event import EventStatus
+from veltrix.domain.events.event import EventStatus
 from veltrix.domain.facts import Fact, FactKind
 from veltrix.domain.identifiers import arrival_number
 from veltrix.domain.outcomes import KEY_SEPARATOR, Decided, Decision, Outcome, Refusal

@@ -10,9 +10,9 @@ from dataclasses import dataclass
 from enum import StrEnum
 from typing import Final
 
-from veltrix.domain.event import Event
-from veltrix.domain.journal import Charge, Entry
-from veltrix.domain.registration import Registration
+from veltrix.domain.accounts.journal import Charge, Entry
+from veltrix.domain.events.event import Event
+from veltrix.domain.orders.registration import Registration
 
 
 class FactKind(StrEnum):

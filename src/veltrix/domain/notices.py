@@ -22,8 +22,9 @@ from typing import Final, NamedTuple
 from msgspec import UNSET
 
 from veltrix.domain import limits
-from veltrix.domain.account import Account, Buyer, MoneySource, Pot
-from veltrix.domain.event import Day, EventSpec, EventStatus, Told
+from veltrix.domain.accounts.account import Account, Buyer, MoneySource, Pot
+from veltrix.domain.accounts.journal import Entry, EntryKind
+from veltrix.domain.events.event import Day, EventSpec, EventStatus, Told
 from veltrix.domain.events.programme import row_key_of
 from veltrix.domain.facts import (
     ACCOUNT_SETTLED,
@@ -69,13 +70,12 @@ from veltrix.domain.facts import (
     NumberedFact,
 )
 from veltrix.domain.identifiers import ORDER, REGISTRATION, split_arrival
-from veltrix.domain.journal import Entry, EntryKind
 from veltrix.domain.mail.kinds import NoticeKind, spec_of
 from veltrix.domain.money.bookings import awaits_payment
 from veltrix.domain.money.day_refunds import has_reduction_notice
 from veltrix.domain.money.orders import order_of, refund_recipient
 from veltrix.domain.money.unpaid import needs_mail_code
-from veltrix.domain.registration import (
+from veltrix.domain.orders.registration import (
     ACTIVE,
     SEATED,
     UNDECIDED,
@@ -84,7 +84,7 @@ from veltrix.domain.registration import (
     PaymentState,
     Registration,
     RegistrationStatus,
-    Seat,
+    Ticket,
 )
 from veltrix.domain.rules.billing import invoices_of
 from veltrix.domain.slots.schedule import attends_day, party_schedule
@@ -248,7 +248,7 @@ def paying_previous_holders(registration: Registration) -> list[Buyer]:
     account = registration.account
     if account is UNSET or not account.buyers:
         return []
-    seats = {seat.number for seat in registration.active_seats()}
+    seats = {ticket.number for ticket in registration.active_seats()}
     payments = {funds.payment for funds in account.funds if funds.seat in seats}
     payers = {payment.payer for payment in account.payments if payment.id in payments}
     return [buyer for buyer in account.buyers if buyer.order in payers]
@@ -342,7 +342,9 @@ def _holders(fact: Fact, registration: Registration) -> list[Addressee]:
     if fact.kind is FactKind.REGISTRATION_CHANGED and fact.seat is not None:  # by the link of that ticket
         kind = NoticeKind.TICKET if fact.reason == TICKET_CLAIMED else kind
         return [
-            _attendee(kind, registration, seat) for seat in registration.seats if seat.number == fact.seat
+            _attendee(kind, registration, ticket)
+            for ticket in registration.seats
+            if ticket.number == fact.seat
         ]
     if kind is NoticeKind.PROMOTED and registration.status is RegistrationStatus.HELD:
         kind = NoticeKind.PROMOTED_HELD
@@ -353,7 +355,7 @@ def _holders(fact: Fact, registration: Registration) -> list[Addressee]:
     if fact.reason == DRAWN and drawn_place(registration):
         kind = _DRAW_RESULTS.get(kind, kind)
     told = [_contact(kind, registration)]
-    if any(seat.box is not None for seat in registration.seats) and registration.status not in UNDECIDED:
+    if any(ticket.box is not None for ticket in registration.seats) and registration.status not in UNDECIDED:
         told.extend(_attendees(fact, registration))
         return _once(told)
     return told
@@ -362,11 +364,11 @@ def _holders(fact: Fact, registration: Registration) -> list[Addressee]:
 def _as_new(fact: Fact, registration: Registration) -> list[Addressee]:
     if registration.status not in ACTIVE:
         return []  # it has no tickets; the job of the correction mails the link
-    friends = [_attendee(NoticeKind.TICKET, registration, seat) for seat in with_new_codes(fact)]
+    friends = [_attendee(NoticeKind.TICKET, registration, ticket) for ticket in with_new_codes(fact)]
     return _once([_contact(_STANDING[registration.status], registration), *friends])
 
 
-def with_new_codes(fact: Fact) -> list[Seat]:
+def with_new_codes(fact: Fact) -> list[Ticket]:
     """The tickets of attendees with their own data that got new codes, because this fact corrected the
     contact's address."""
     if fact.reason != ADDRESS_CORRECTED or fact.previous is None or fact.registration is None:
@@ -430,7 +432,7 @@ def is_in_fan_out(fact: Fact, registration: Registration) -> bool:
     spec = None if fact.event_after is None else fact.event_after.spec
     day = None if spec is None else day_of(fact, spec)
     if rows := only_moved_rows(fact):
-        return any(row_key_of(seat.slot) in rows for seat in registration.active_seats() if seat.slot)
+        return any(row_key_of(ticket.slot) in rows for ticket in registration.active_seats() if ticket.slot)
     if spec is not None and day is None and fact.kind is FactKind.EVENT_REMINDED:
         return bool(party_schedule(spec, registration))
     if spec is None or day is None:
@@ -570,7 +572,7 @@ def everyone(registration: Registration, kind: NoticeKind) -> list[Addressee]:
     told = [_contact(kind, registration)]
     if registration.status in UNDECIDED:
         return told
-    told.extend(_attendee(kind, registration, seat) for seat in registration.seats if seat.active)
+    told.extend(_attendee(kind, registration, ticket) for ticket in registration.seats if ticket.active)
     return _once(each for each in told if each.key_id)
 
 
@@ -589,24 +591,24 @@ def _transferred(fact: Fact, after: Registration) -> Iterator[Addressee]:
         yield _contact(NoticeKind.RECEIVED, after)
         if before is not None:
             yield _contact(NoticeKind.HANDED_OVER, before)
-            keep = {seat.number for seat in after.seats if seat.box is not None}
-            for seat in before.seats:
-                if seat.active and seat.box is not None and seat.number not in keep:
-                    yield _attendee(NoticeKind.TICKET_WITHDRAWN, before, seat)
+            keep = {ticket.number for ticket in after.seats if ticket.box is not None}
+            for ticket in before.seats:
+                if ticket.active and ticket.box is not None and ticket.number not in keep:
+                    yield _attendee(NoticeKind.TICKET_WITHDRAWN, before, ticket)
         return
-    for seat in after.seats:
+    for ticket in after.seats:
         # A ticket that was passed on has a registration of its own, whose fact tells the new holder.
-        if seat.number == fact.seat and seat.box is not None and seat.passed_on is UNSET:
-            yield Addressee(NoticeKind.TICKET, after, seat.box.key_id, fact.person)
+        if ticket.number == fact.seat and ticket.box is not None and ticket.passed_on is UNSET:
+            yield Addressee(NoticeKind.TICKET, after, ticket.box.key_id, fact.person)
     if before is not None and after.status is RegistrationStatus.CANCELLED:  # that was the last ticket
         yield _contact(NoticeKind.HANDED_OVER, before)
     else:
         yield _contact(NoticeKind.SEAT_HANDED_OVER, after)
-    for seat in before.seats if before is not None else ():
-        if seat.number == fact.seat and seat.box is not None:
+    for ticket in before.seats if before is not None else ():
+        if ticket.number == fact.seat and ticket.box is not None:
             assert before is not None
-            kind = NoticeKind.TICKET_WITHDRAWN if seat.person is UNSET else NoticeKind.HANDED_OVER
-            yield _attendee(kind, before, seat)
+            kind = NoticeKind.TICKET_WITHDRAWN if ticket.person is UNSET else NoticeKind.HANDED_OVER
+            yield _attendee(kind, before, ticket)
 
 
 def _wrote_invoice(registration: Registration) -> bool:
@@ -620,7 +622,7 @@ def _has_new_invoice(registration: Registration, order: str) -> bool:
 
 def _attendees(fact: Fact, registration: Registration) -> Iterator[Addressee]:
     """The attendees with their own data whose ticket the fact concerns, or an add-on of it."""
-    concerned = next((seat for seat in registration.seats if seat.number == fact.seat), None)
+    concerned = next((ticket for ticket in registration.seats if ticket.number == fact.seat), None)
     ticket = fact.seat
     if concerned is not None and concerned.addon is not UNSET:
         kind, ticket = _ADDON.get(fact.kind), concerned.addon.ticket
@@ -637,7 +639,7 @@ def _attendees(fact: Fact, registration: Registration) -> Iterator[Addressee]:
         fact.kind in (FactKind.REGISTRATION_SEAT_CANCELLED, FactKind.REGISTRATION_MOVED)
         and fact.reason != SPOTS_CHANGED
     ):
-        tickets.update(seat.number for seat in registration.seats if seat.part_of == fact.seat)
+        tickets.update(ticket.number for ticket in registration.seats if ticket.part_of == fact.seat)
     if fact.reason == SPOTS_CHANGED and fact.previous is not None:
         tickets.update(dict(registration.spots().items() - fact.previous.spots().items()))
     for seat in registration.seats:
@@ -652,9 +654,9 @@ def _attendees(fact: Fact, registration: Registration) -> Iterator[Addressee]:
 def _expired_addons(registration: Registration) -> frozenset[int]:
     """The tickets that lost an add-on because it was not paid in time."""
     return frozenset(
-        seat.addon.ticket
-        for seat in registration.seats
-        if seat.addon is not UNSET and seat.addon.status is AddOnStatus.EXPIRED
+        ticket.addon.ticket
+        for ticket in registration.seats
+        if ticket.addon is not UNSET and ticket.addon.status is AddOnStatus.EXPIRED
     )
 
 
@@ -662,9 +664,9 @@ def _contact(kind: NoticeKind, registration: Registration) -> Addressee:
     return Addressee(kind, registration, registration.box.key_id, registration.person)
 
 
-def _attendee(kind: NoticeKind, registration: Registration, seat: Seat) -> Addressee:
-    person = None if seat.person is UNSET else seat.person
-    return Addressee(kind, registration, seat.box.key_id if seat.box is not None else "", person)
+def _attendee(kind: NoticeKind, registration: Registration, ticket: Ticket) -> Addressee:
+    person = None if ticket.person is UNSET else ticket.person
+    return Addressee(kind, registration, ticket.box.key_id if ticket.box is not None else "", person)
 
 
 def _once(told: Iterator[Addressee] | list[Addressee]) -> list[Addressee]:

@@ -8,7 +8,7 @@ from __future__ import annotations
 from enum import StrEnum, auto
 from typing import Final
 
-from veltrix.domain.event import Category, EventSpec
+from veltrix.domain.events.event import EventSpec, TicketType
 from veltrix.domain.events.programme import split_seat_kind
 from veltrix.domain.slots.schedule import category_days
 from veltrix.domain.slots.timetable import Slot, find_slot
@@ -87,13 +87,16 @@ OVERRIDES: Final[dict[SalesChannel, frozenset[Policy]]] = {
 }
 
 
-def is_offered(spec: EventSpec, category: Category, now_ms: int, channel: SalesChannel) -> bool:
+def is_offered(spec: EventSpec, category: TicketType, now_ms: int, channel: SalesChannel) -> bool:
     """Whether the channel sells the category now, apart from codes, slots and free seats."""
     return is_in_window(category, now_ms, channel) and now_ms < offered_until_ms(spec, category.key, channel)
 
 
-def is_in_window(category: Category, now_ms: int, channel: SalesChannel) -> bool:
-    window, policy = category.window, Policy.WITHDRAWAL if category.withdrawn else Policy.CATEGORY_WINDOW
+def is_in_window(ticket_type: TicketType, now_ms: int, channel: SalesChannel) -> bool:
+    window, policy = (
+        ticket_type.window,
+        Policy.WITHDRAWAL if ticket_type.withdrawn else Policy.CATEGORY_WINDOW,
+    )
     return window is None or window.contains(now_ms) or policy in OVERRIDES[channel]
 
 

@@ -13,7 +13,6 @@ from dataclasses import dataclass, field
 from msgspec import UNSET
 
 from veltrix.domain import limits
-from veltrix.domain.codes import codes_of_rebooked, count_invitation, count_use, locked_categories
 from veltrix.domain.commands import (
     AddTicket,
     Approve,
@@ -28,20 +27,28 @@ from veltrix.domain.commands import (
     VerifyEntry,
 )
 from veltrix.domain.draws.entries import Entries
-from veltrix.domain.event import Event, EventSpec
+from veltrix.domain.events.codes import codes_of_rebooked, count_invitation, count_use, locked_categories
 from veltrix.domain.events.counters import Counters
+from veltrix.domain.events.event import Event, EventSpec
 from veltrix.domain.events.programme import split_seat_kind
 from veltrix.domain.facts import Fact, FactKind
-from veltrix.domain.holder_versions import floor_after_restore
-from veltrix.domain.lapses import Lapses
 from veltrix.domain.money.unpaid import unpaid_tickets
+from veltrix.domain.orders.holder_versions import floor_after_restore
+from veltrix.domain.orders.lapses import Lapses
+from veltrix.domain.orders.registration import (
+    ACTIVE,
+    SEATED,
+    AddOnStatus,
+    Registration,
+    RegistrationStatus,
+    Ticket,
+)
 from veltrix.domain.outcomes import Decision, Refusal
-from veltrix.domain.registration import ACTIVE, SEATED, AddOnStatus, Registration, RegistrationStatus, Seat
 from veltrix.domain.rules.changes import Fix
+from veltrix.domain.seats.hall import hall_of
+from veltrix.domain.seats.occupancy import Occupancy
 from veltrix.domain.slots.timetable import pool_capacities
-from veltrix.domain.spots.hall import hall_of
-from veltrix.domain.spots.occupancy import Occupancy
-from veltrix.domain.waitlist import Need, WaitingLine
+from veltrix.domain.waitlist.queue import Need, WaitingLine
 
 
 @dataclass(slots=True)
@@ -141,10 +148,10 @@ class EventState:
     def taken_spots(self) -> Collection[str]:
         return () if self.occupancy is None else self.occupancy.taken
 
-    def occupy(self, spots: Iterable[str]) -> None:
+    def occupy(self, seats: Iterable[str]) -> None:
         """Set up the event's seating plan, with these spots taken."""
         hall = hall_of(self.event.spec)
-        self.occupancy = None if hall is None else Occupancy(hall, spots)
+        self.occupancy = None if hall is None else Occupancy(hall, seats)
 
     def free_seats(self) -> dict[str, int]:
         """The free seats of each pool, for the caller to count down."""
@@ -165,7 +172,7 @@ class EventState:
         return has
 
     def need_of(self, categories: tuple[str, ...]) -> Need:
-        """How many seats of each pool these kinds of seat (`Seat.kind`) need. Cached, because most parties in
+        """How many seats of each pool these kinds of seat (`Ticket.kind`) need. Cached, because most parties in
         a rush are alike."""
         need = self._needs.get(categories)
         if need is None:
@@ -182,11 +189,11 @@ class EventState:
                 self._always_offered.clear()
             spec = self.event.spec
             offered = 1 <= len(categories) <= spec.seats_per_registration and all(
-                category is not None
-                and category.window is None
-                and category.addon_to is None
-                and category.admits == 1
-                for category in map(spec.category, categories)
+                ticket_type is not None
+                and ticket_type.window is None
+                and ticket_type.addon_to is None
+                and ticket_type.admits == 1
+                for ticket_type in map(spec.category, categories)
             )
             offered = self._always_offered[categories] = offered and not spec.has_day_tickets
         return offered
@@ -196,7 +203,7 @@ class EventState:
         alike: dict[tuple[str, ...], list[tuple[int, str]]] = {}
         for each in registrations:
             self.registrations[each.id] = each
-            categories = tuple([seat.kind for seat in each.seats if seat.has_place])
+            categories = tuple([ticket.kind for ticket in each.seats if ticket.has_place])
             alike.setdefault(categories, []).append((each.arrival, each.id))
         for categories, places in alike.items():
             self.waiting.add_alike(self.need_of(categories), places)
@@ -205,8 +212,8 @@ class EventState:
         """Add the ledger's registrations that have a seat and wait for add-ons."""
         for each in registrations:
             self.registrations[each.id] = each
-            for seat in each.seats:
-                _count_waiting(self, each, seat, +1)
+            for ticket in each.seats:
+                _count_waiting(self, each, ticket, +1)
 
     def add_entries(self, registrations: list[Registration]) -> None:
         """Add the entries among these registrations from the ledger."""
@@ -307,9 +314,9 @@ def need_of(spec: EventSpec, categories: tuple[str, ...]) -> Need:
     """How many seats of each pool these categories need."""
     counts: dict[str, int] = {}
     for key, slot in map(split_seat_kind, categories):
-        category = spec.category(key)
-        assert category is not None, f"a decided seat names category {key!r}, which must exist"
-        for pool in (*category.pools, slot) if slot else category.pools:
+        ticket_type = spec.category(key)
+        assert ticket_type is not None, f"a decided seat names category {key!r}, which must exist"
+        for pool in (*ticket_type.pools, slot) if slot else ticket_type.pools:
             counts[pool] = counts.get(pool, 0) + 1
     return tuple(sorted(counts.items()))
 
@@ -398,8 +405,8 @@ def put_registration(event: EventState, new: Registration) -> None:
     if new.entry is not UNSET:
         _put_entry(event, old, new)
     owners = event.seat_owners
-    for seat in new.seats:
-        number = seat.number
+    for ticket in new.seats:
+        number = ticket.number
         if number >= event.next_seat:
             event.next_seat = number + 1
         if event.whole or number in owners:
@@ -435,18 +442,18 @@ def _count(event: EventState, registration: Registration, sign: int) -> None:
         event.counters.unpaid_tickets += unpaid
     places: list[str] = []
     tickets = 0
-    for seat in registration.seats:
-        if not seat.active:
+    for ticket in registration.seats:
+        if not ticket.active:
             continue
-        if seat.addon is UNSET:
+        if ticket.addon is UNSET:
             tickets += 1
-            places.append(seat.kind)
-            if seat.code is not UNSET:  # its add-ons are part of the same use
-                count_use(event.code_uses, seat.code, sign)
-        elif seat.addon.status is not AddOnStatus.WAITING:
-            places.append(seat.kind)
+            places.append(ticket.kind)
+            if ticket.code is not UNSET:  # its add-ons are part of the same use
+                count_use(event.code_uses, ticket.code, sign)
+        elif ticket.addon.status is not AddOnStatus.WAITING:
+            places.append(ticket.kind)
         elif status in SEATED:
-            _count_waiting(event, registration, seat, sign)
+            _count_waiting(event, registration, ticket, sign)
     if event.whole or registration.person in event.people:
         person = event.person(registration.person)
         person.registrations += sign
@@ -474,12 +481,12 @@ def _count_places(
         event.waiting.remove(registration.id, registration.arrival)
 
 
-def _count_waiting(event: EventState, registration: Registration, seat: Seat, sign: int) -> None:
+def _count_waiting(event: EventState, registration: Registration, ticket: Ticket, sign: int) -> None:
     """Add an add-on that waits for its place to the line, or remove it."""
-    addon = seat.addon
-    if not seat.active or addon is UNSET or addon.status is not AddOnStatus.WAITING:
+    addon = ticket.addon
+    if not ticket.active or addon is UNSET or addon.status is not AddOnStatus.WAITING:
         return
     if sign > 0:
-        event.waiting.add_addon(registration.id, seat.number, addon.arrival, event.need_of((seat.kind,)))
+        event.waiting.add_addon(registration.id, ticket.number, addon.arrival, event.need_of((ticket.kind,)))
     else:
-        event.waiting.remove_addon(registration.id, seat.number, addon.arrival)
+        event.waiting.remove_addon(registration.id, ticket.number, addon.arrival)

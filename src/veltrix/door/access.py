@@ -22,7 +22,7 @@ from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
-from veltrix.domain.event import Event
+from veltrix.domain.events.event import Event
 from veltrix.domain.events.local_times import instant_ms
 from veltrix.domain.identifiers import KEY
 from veltrix.domain.slots.spanning import spanning

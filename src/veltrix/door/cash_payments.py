@@ -16,12 +16,12 @@ from veltrix.commands.consistent_reads import ConsistentReads
 from veltrix.commands.event_cache import EventCache
 from veltrix.commands.submitter import CommandSubmitter, fingerprint_content
 from veltrix.domain import limits
+from veltrix.domain.accounts.journal import EntryKind
+from veltrix.domain.accounts.statement import statement_of
 from veltrix.domain.commands import RecordPayment, ReversePayment
-from veltrix.domain.event import Event
-from veltrix.domain.journal import EntryKind
+from veltrix.domain.events.event import Event
+from veltrix.domain.orders.registration import MoneySource, Registration, RegistrationStatus
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.registration import MoneySource, Registration, RegistrationStatus
-from veltrix.domain.statement import statement_of
 from veltrix.door.access import DoorAccess
 from veltrix.door.commands import DoorCommands, registration_after
 from veltrix.door.sales import offered_sources

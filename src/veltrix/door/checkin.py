@@ -20,7 +20,7 @@ from veltrix.domain.identifiers import KEY, command_id
 from veltrix.domain.outcomes import Refusal
 from veltrix.ports.access import Scope
 from veltrix.ports.queries import Queries
-from veltrix.schemas.registration_requests import Key, SeatNumber, check_line, parse_instant
+from veltrix.schemas.registration_requests import Key, TicketNumber, check_line, parse_instant
 from veltrix.schemas.registration_responses import CheckedIn, format_timestamp
 from veltrix.web.authentication import require_scope
 from veltrix.web.links import Links, TicketClaim, parse_scan
@@ -44,8 +44,8 @@ class CheckInBody(msgspec.Struct, forbid_unknown_fields=True, kw_only=True):
 
     scan_id: Annotated[str, Meta(min_length=1, max_length=200)]
     ticket: Annotated[str, Meta(min_length=1, max_length=_SCAN_MAX_CHARS)] | UnsetType = UNSET
-    seat: SeatNumber | UnsetType = UNSET
-    holder: SeatNumber | UnsetType = UNSET
+    seat: TicketNumber | UnsetType = UNSET
+    holder: TicketNumber | UnsetType = UNSET
     list: Key | UnsetType | None = UNSET
     scanned_at: Annotated[str, Meta(max_length=40)] | None = None
     undo: bool = False

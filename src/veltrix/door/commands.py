@@ -16,6 +16,7 @@ from msgspec import UNSET, UnsetType
 from veltrix.commands.event_cache import CachedEvent
 from veltrix.commands.gateway import DecidedCommand, QueuedCommand
 from veltrix.commands.submitter import CommandSubmitter, fingerprint_content
+from veltrix.domain.accounts.statement import statement_of
 from veltrix.domain.commands import (
     Cancel,
     CheckIn,
@@ -27,10 +28,15 @@ from veltrix.domain.commands import (
     ReversePayment,
 )
 from veltrix.domain.identifiers import KEY, command_id
+from veltrix.domain.orders.registration import (
+    MoneySource,
+    PaymentMethod,
+    Registration,
+    RegistrationStatus,
+    Source,
+)
 from veltrix.domain.outcomes import Outcome, Refusal
-from veltrix.domain.registration import MoneySource, PaymentMethod, Registration, RegistrationStatus, Source
 from veltrix.domain.rules.changes import Since
-from veltrix.domain.statement import statement_of
 from veltrix.door.sale_schemas import DoorSeatIn
 from veltrix.encoding.encryption import NONCE_BYTES, Person, encrypt_person
 from veltrix.formatting.email_addresses import cleaned_email
@@ -107,7 +113,7 @@ class DoorCommands:
         self.is_replayed = settled.replayed
         return settled
 
-    async def new_order(self, seats: Sequence[DoorSeatIn], name: str, email: str | None) -> Register:
+    async def new_order(self, tickets: Sequence[DoorSeatIn], name: str, email: str | None) -> Register:
         """Without an address, each sale is a distinct person."""
         event, spec, register_id = self.entry.event, self.entry.event.spec, self.command_id("register")
         language = language_of(spec.title.default)
@@ -117,13 +123,13 @@ class DoorCommands:
         key_id, key = self.submitter.reserve.take_now() or await self.submitter.reserve.take()
         nonce = self.submitter.random_bytes.token(NONCE_BYTES)
         box = encrypt_person(person, key, nonce, event.id, register_id, key_id, spec.form.version)
-        categories = tuple(seat.category for seat in seats)
+        categories = tuple(ticket.category for ticket in tickets)
         order = Register(person_hash, box, categories, spec.form.version, None, Source.ORGANIZER)
-        addons = [(index, addon) for index, seat in enumerate(seats) for addon in seat.addons]
+        addons = [(index, addon) for index, ticket in enumerate(tickets) for addon in ticket.addons]
         order.addons = tuple(ChosenAddOn(index, addon.category) for index, addon in addons) or UNSET
-        slots = (*(seat.slot for seat in seats), *(addon.slot for _, addon in addons))
-        spots = tuple(seat.spot for seat in seats)
-        order.slots, order.spots = slots if any(slots) else UNSET, spots if any(spots) else UNSET
+        slots = (*(ticket.slot for ticket in tickets), *(addon.slot for _, addon in addons))
+        seats = tuple(ticket.spot for ticket in tickets)
+        order.slots, order.spots = slots if any(slots) else UNSET, seats if any(seats) else UNSET
         order.device = await self.device()
         if spec.payment is not None and spec.payment.at_door:
             order.payment = PaymentMethod.AT_DOOR
@@ -159,8 +165,8 @@ class DoorCommands:
                 device=await self.device(),
             )
             await self.submit("reverse", reversal)
-        for index, seat in enumerate(registration.seats):
-            if seat.checked_in_ms is not None:
+        for index, ticket in enumerate(registration.seats):
+            if ticket.checked_in_ms is not None:
                 with ignoring(Refusal.NOT_CHECKED_IN, Refusal.NOT_CONFIRMED, Refusal.UNKNOWN_SEAT):
                     await self.check_in(registration, index, None, undo=True)
         await self.submit("cancel", Cancel(registration.id))

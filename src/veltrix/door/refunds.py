@@ -11,16 +11,16 @@ from msgspec import UNSET
 from veltrix.commands.event_cache import CachedEvent
 from veltrix.commands.holder_versions import verify_ticket
 from veltrix.commands.submitter import CommandSubmitter
-from veltrix.domain.account import DOOR_SOURCES, MoneySource, Pot
+from veltrix.domain.accounts.account import DOOR_SOURCES, MoneySource, Pot
+from veltrix.domain.accounts.journal import EntryKind
+from veltrix.domain.accounts.statement import statement_of
 from veltrix.domain.commands import Cancel, RecordRefund
-from veltrix.domain.event import Event, EventStatus
-from veltrix.domain.journal import EntryKind
+from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.money.allocation import bookkeeper_of, settle
 from veltrix.domain.money.fees import charge_cancellation_fees, waive_called_off
+from veltrix.domain.orders.registration import ACTIVE, Registration, Ticket
 from veltrix.domain.outcomes import Outcome, Refusal
-from veltrix.domain.registration import ACTIVE, Registration, Seat
 from veltrix.domain.rules.changes import Fix, Since
-from veltrix.domain.statement import statement_of
 from veltrix.door.access import DoorAccess
 from veltrix.door.commands import DoorCommands, registration_after
 from veltrix.door.rights import with_addons
@@ -85,7 +85,7 @@ class DoorRefundOperations:
         if not rights.admits_sold(event.spec, registration, [ticket]):
             raise Problem(Refusal.NOT_ON_LIST.value)
         group = registration.group_of(ticket)
-        seats = tuple(seat.number for member in group for seat in with_addons(registration, member))
+        seats = tuple(ticket.number for member in group for ticket in with_addons(registration, member))
         is_valid = (
             ticket.active and registration.status in ACTIVE and event.status is not EventStatus.CANCELLED
         )
@@ -114,14 +114,14 @@ class DoorRefundOperations:
             DoorRefundOut(registration.id, ticket.category, ticket.currency, cash_minor, terminal_minor)
         )
 
-    async def _find(self, event: Event, text: str) -> tuple[Registration, Seat]:
+    async def _find(self, event: Event, text: str) -> tuple[Registration, Ticket]:
         claim = await verify_ticket(self._links, self._queries, event.id, parse_scan(text).ticket)
         if claim is None:
             raise Problem("invalid_ticket")
         async for registration in all_registrations(self._queries, Filter(event.id)):
-            for seat in registration.seats:
-                if (seat.number, seat.holder) == claim and seat.passed_on is UNSET:
-                    return registration, seat
+            for ticket in registration.seats:
+                if (ticket.number, ticket.holder) == claim and ticket.passed_on is UNSET:
+                    return registration, ticket
         raise Problem(Refusal.TICKET_REPLACED.value)
 
     async def _kept_whole_price(self, commands: DoorCommands, seats: tuple[int, ...]) -> bool:
@@ -168,10 +168,12 @@ def _without(
 ) -> Registration:
     """The registration as it would be after these seats were cancelled: by the organizer, or by their buyer
     at `returned_ms`."""
-    rest = (replace(seat, active=False) if seat.number in seats else seat for seat in registration.seats)
+    rest = (
+        replace(ticket, active=False) if ticket.number in seats else ticket for ticket in registration.seats
+    )
     after = replace(registration, seats=tuple(rest))
     if returned_ms is not None:
-        active = {seat.number for seat in registration.active_seats() if seat.number in seats}
+        active = {ticket.number for ticket in registration.active_seats() if ticket.number in seats}
         charged = waive_called_off(event, registration, after, active)
         charge_cancellation_fees(event, registration, after, charged, returned_ms)
     settle(event, after)

@@ -5,9 +5,9 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 
-from veltrix.domain.event import EventSpec
+from veltrix.domain.events.event import EventSpec
+from veltrix.domain.orders.registration import Registration, Ticket
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.registration import Registration, Seat
 from veltrix.domain.rules.lookup import is_addon_to
 from veltrix.domain.slots.timetable import find_slot
 from veltrix.door.sale_schemas import DoorAddOnIn, DoorSeatIn
@@ -28,14 +28,14 @@ class DoorRights:
         if not all(self.admits(spec, [ticket, *ticket.addons]) for ticket in tickets):
             raise Problem(Refusal.NOT_ON_LIST.value)
 
-    def admits_sold(self, spec: EventSpec, registration: Registration, tickets: Iterable[Seat]) -> bool:
+    def admits_sold(self, spec: EventSpec, registration: Registration, tickets: Iterable[Ticket]) -> bool:
         return all(self.admits(spec, with_addons(registration, ticket)) for ticket in tickets)
 
-    def admits(self, spec: EventSpec, seats: Sequence[Seat | DoorSeatIn | DoorAddOnIn]) -> bool:
+    def admits(self, spec: EventSpec, seats: Sequence[Ticket | DoorSeatIn | DoorAddOnIn]) -> bool:
         """Whether one of the lists is for a ticket, given with its add-ons. Unlike a check-in, this holds
         for cancelled tickets and days too, whose buyers come for refunds."""
-        categories = [seat.category for seat in seats]
-        rows = [slot.row for seat in seats if (slot := find_slot(spec, seat.slot))]
+        categories = [ticket.category for ticket in seats]
+        rows = [slot.row for ticket in seats if (slot := find_slot(spec, ticket.slot))]
         slot_days = {row.day for row in rows}
         has_entry_time = bool(seats[0].slot)
 
@@ -50,6 +50,6 @@ class DoorRights:
         return not self.lists or any(map(is_on, self.lists))
 
 
-def with_addons(registration: Registration, ticket: Seat) -> list[Seat]:
+def with_addons(registration: Registration, ticket: Ticket) -> list[Ticket]:
     """A ticket, followed by its add-ons, including cancelled ones."""
     return [ticket, *(seat for seat in registration.seats if is_addon_to(seat, ticket.number))]

@@ -8,9 +8,9 @@ import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
 from veltrix.domain import limits
-from veltrix.domain.account import MoneySource
-from veltrix.domain.journal import EntryKind
-from veltrix.domain.registration import RegistrationStatus
+from veltrix.domain.accounts.account import MoneySource
+from veltrix.domain.accounts.journal import EntryKind
+from veltrix.domain.orders.registration import RegistrationStatus
 from veltrix.door.ticket_list import DoorTicket
 from veltrix.schemas.registration_requests import Email, Key, Name
 

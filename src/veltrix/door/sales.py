@@ -11,17 +11,17 @@ from veltrix.commands.consistent_reads import ConsistentReads
 from veltrix.commands.event_cache import CachedEvent
 from veltrix.commands.settings import LiveSettings
 from veltrix.commands.submitter import CommandSubmitter
-from veltrix.domain.account import DOOR_SOURCES, MoneySource
+from veltrix.domain.accounts.account import DOOR_SOURCES, MoneySource
+from veltrix.domain.accounts.journal import EntryKind
+from veltrix.domain.accounts.statement import statement_of
 from veltrix.domain.commands import KIND_OF, JoinOccurrence, Register
 from veltrix.domain.credentials import Signer
-from veltrix.domain.event import EventSpec, EventStatus
+from veltrix.domain.events.event import EventSpec, EventStatus
 from veltrix.domain.identifiers import REGISTRATION, is_id
-from veltrix.domain.journal import EntryKind
 from veltrix.domain.money.pricing import seats_across_steps
+from veltrix.domain.orders.registration import SEATED, Arrangement, Registration
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.registration import SEATED, Arrangement, Registration
 from veltrix.domain.rules.changes import Since
-from veltrix.domain.statement import statement_of
 from veltrix.door.access import DoorAccess
 from veltrix.door.commands import DoorCommands, ignoring, registration_after
 from veltrix.door.sale_schemas import DoorSaleIn, DoorSaleOut, DoorUndoIn
@@ -32,7 +32,7 @@ from veltrix.ports.paging import history_of
 from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock
 from veltrix.records.restores import Pause, RestoreStore
-from veltrix.schemas.group_seats import with_whole_groups
+from veltrix.schemas.group_tickets import with_whole_groups
 from veltrix.schemas.registration_requests import check_line
 from veltrix.web.operations import ORGANIZER, Idempotency, Operation
 from veltrix.web.problems import FieldFault, Problem, invalid_body
@@ -102,7 +102,7 @@ class DoorSaleOperations:
         commands = DoorCommands(self._submitter, request, entry, f"POST {_PATH}", body.scan_id, body)
         registration = await commands.register(await self._order(commands, body, source), source)
         for index in [
-            index for index, seat in enumerate(registration.seats) if body.check_in and seat.admits
+            index for index, ticket in enumerate(registration.seats) if body.check_in and ticket.admits
         ]:
             with ignoring(Refusal.NOT_ON_LIST, Refusal.LIST_NOT_OPEN):
                 scanned = await commands.check_in(registration, index, body.check_in_list)
@@ -232,7 +232,7 @@ class DoorSaleOperations:
             paid_minor=paid_minor,
             paid_by=payment.payment.source if payment else None,
             can_undo=rights.may_undo and registration.status in SEATED and paid_minor == statement.paid_minor,
-            other_spots=any(seat.wished_spot for seat in registration.seats),
+            other_spots=any(ticket.wished_spot for ticket in registration.seats),
             tickets=tickets,
             codes=codes if rights.may_print else [],
         )
@@ -247,10 +247,10 @@ def offered_sources(spec: EventSpec) -> tuple[MoneySource, ...]:
 
 def _category_faults(spec: EventSpec, body: DoorSaleIn) -> Iterator[FieldFault]:
     """Hidden categories need an access code, and are not sold at the door."""
-    offered = [category.key for category in spec.categories if not category.hidden]
-    for index, seat in enumerate(body.seats):
-        addons = {f"/addons/{number}": addon.category for number, addon in enumerate(seat.addons)}
-        for path, key in ({"": seat.category} | addons).items():
+    offered = [ticket_type.key for ticket_type in spec.categories if not ticket_type.hidden]
+    for index, ticket in enumerate(body.seats):
+        addons = {f"/addons/{number}": addon.category for number, addon in enumerate(ticket.addons)}
+        for path, key in ({"": ticket.category} | addons).items():
             if key not in offered:
                 pointer = f"/seats/{index}{path}/category"
                 yield FieldFault(pointer, "wrong_value", {"expected": ", ".join(offered)})

@@ -6,10 +6,10 @@ from collections import defaultdict
 from collections.abc import Iterator
 
 from veltrix.domain import limits
-from veltrix.domain.account import DOOR_SOURCES
-from veltrix.domain.event import Event
-from veltrix.domain.journal import CASH_SIGNS, Charge, Entry
-from veltrix.domain.registration import PaymentState, RegistrationStatus
+from veltrix.domain.accounts.account import DOOR_SOURCES
+from veltrix.domain.accounts.journal import CASH_SIGNS, Charge, Entry
+from veltrix.domain.events.event import Event
+from veltrix.domain.orders.registration import PaymentState, RegistrationStatus
 from veltrix.door.sale_schemas import DoorReceipt, DoorSummaryOut, DoorTotal
 from veltrix.door.ticket_list import DoorTicket, DoorTicketReader
 from veltrix.journal.journal import Journal
@@ -42,7 +42,9 @@ class DoorSummaryOperations:
     )
     async def read(self, key: ApiKey, event: Event) -> DoorSummaryOut:
         await self._journal.catch_up()
-        addons = {category.key for category in event.spec.categories if category.addon_to is not None}
+        addons = {
+            ticket_type.key for ticket_type in event.spec.categories if ticket_type.addon_to is not None
+        }
         sees_all, ticket_seats = has_scope(key, Scope.READ), set[int]()
         movements: _Movements = []
         async for stored in self._journal.scan(RowFilter(event.organizer, events=frozenset({event.id}))):

@@ -13,17 +13,17 @@ from veltrix.commands.gateway import DecidedCommand
 from veltrix.commands.settings import LiveSettings
 from veltrix.commands.submitter import CommandSubmitter
 from veltrix.domain import limits
-from veltrix.domain.event import EventSpec
+from veltrix.domain.accounts.statement import statement_of
+from veltrix.domain.events.event import EventSpec
 from veltrix.domain.money.pricing import price_steps
+from veltrix.domain.orders.registration import MoneySource
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.registration import MoneySource
-from veltrix.domain.statement import statement_of
 from veltrix.door.access import DoorAccess
 from veltrix.door.commands import DoorCommands
 from veltrix.door.sale_schemas import DoorSeatIn
 from veltrix.ports.access import Scope
 from veltrix.ports.queries import Queries
-from veltrix.schemas.group_seats import with_whole_groups
+from veltrix.schemas.group_tickets import with_whole_groups
 from veltrix.schemas.registration_requests import (
     Email,
     Key,
@@ -130,9 +130,9 @@ class WalkInOperations:
         spec = cached_event.event.spec
         faults = list(buyer_faults(body.scan_id, body.name, body.email, self._settings))
         offered = [
-            category.key
-            for category in spec.categories
-            if category.addon_to is None and category.admits and not category.hidden
+            ticket_type.key
+            for ticket_type in spec.categories
+            if ticket_type.addon_to is None and ticket_type.admits and not ticket_type.hidden
         ]
         if body.category not in offered:
             faults.append(FieldFault("/category", "wrong_value", {"expected": ", ".join(offered)}))

@@ -14,7 +14,8 @@ from typing import Final, NamedTuple
 import msgspec
 from msgspec import UNSET, UnsetType
 
-from veltrix.domain.account import Account, Refund, RefundStatus
+from veltrix.domain.accounts.account import Account, Refund, RefundStatus
+from veltrix.domain.accounts.journal import EntryKind
 from veltrix.domain.facts import (
     CARD_CORRECTED,
     CARD_USED,
@@ -25,8 +26,7 @@ from veltrix.domain.facts import (
     FactKind,
     NumberedFact,
 )
-from veltrix.domain.journal import EntryKind
-from veltrix.domain.registration import Invoice, Registration
+from veltrix.domain.orders.registration import Invoice, Registration
 from veltrix.domain.rules.bridge.accounts import order_of_invoice
 from veltrix.encoding.public_facts import PublicDecision, PublicEvent, PublicRegistration, public_fact
 from veltrix.encoding.wire import FACT_VERSION, rfc3339

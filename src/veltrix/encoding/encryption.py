@@ -19,7 +19,7 @@ from cryptography.hazmat.primitives.ciphers.aead import AESGCM, AESSIV
 from cryptography.hazmat.primitives.hashes import SHA256
 from cryptography.hazmat.primitives.hmac import HMAC
 
-from veltrix.domain.registration import EncryptedPayload, Registration
+from veltrix.domain.orders.registration import EncryptedPayload, Registration
 from veltrix.formatting.sanitizing import code_spellings, code_variants
 
 BOX_VERSION: Final = 1

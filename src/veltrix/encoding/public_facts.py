@@ -13,13 +13,13 @@ from typing import Final
 import msgspec
 from msgspec import UNSET, UnsetType
 
-from veltrix.domain.draw_protocol import entry_id
-from veltrix.domain.event import Event
+from veltrix.domain.accounts.statement import recorded_amounts
+from veltrix.domain.draws.protocol import entry_id
+from veltrix.domain.events.event import Event
 from veltrix.domain.facts import Fact, FactKind, NumberedFact
 from veltrix.domain.identifiers import split_arrival
 from veltrix.domain.notices import fan_out
-from veltrix.domain.registration import AddOnStatus, Registration, Seat
-from veltrix.domain.statement import recorded_amounts
+from veltrix.domain.orders.registration import AddOnStatus, Registration, Ticket
 from veltrix.encoding.wire import FACT_VERSION, rfc3339
 
 MEDIA_TYPE: Final = "application/cloudevents+json"
@@ -252,7 +252,7 @@ def public_registration(registration: Registration, base_url: str) -> PublicRegi
         registration.status.value,
         f"{generation}.{offset}",
         registration.version,
-        [_public_seat(seat, registration.spot_of(seat)) for seat in registration.seats],
+        [_public_seat(ticket, registration.spot_of(ticket)) for ticket in registration.seats],
         None if deadline_ms is None else rfc3339(deadline_ms),
         registration.source.value,
         registration.external_ref,
@@ -268,28 +268,28 @@ def public_registration(registration: Registration, base_url: str) -> PublicRegi
     )
 
 
-def _public_seat(seat: Seat, spot: str | None) -> PublicSeat:
-    status = "active" if seat.active else "cancelled"
-    if seat.active and seat.addon is not UNSET:
-        status = {AddOnStatus.HELD: "held", AddOnStatus.WAITING: "waiting"}.get(seat.addon.status, status)
+def _public_seat(ticket: Ticket, seat: str | None) -> PublicSeat:
+    status = "active" if ticket.active else "cancelled"
+    if ticket.active and ticket.addon is not UNSET:
+        status = {AddOnStatus.HELD: "held", AddOnStatus.WAITING: "waiting"}.get(ticket.addon.status, status)
     return PublicSeat(
-        seat.number,
-        seat.category,
-        PublicPrice(seat.price_minor, seat.currency),
+        ticket.number,
+        ticket.category,
+        PublicPrice(ticket.price_minor, ticket.currency),
         status,
-        None if seat.checked_in_ms is None else rfc3339(seat.checked_in_ms),
-        UNSET if seat.addon is UNSET else seat.addon.ticket,
-        seat.passed_on,
+        None if ticket.checked_in_ms is None else rfc3339(ticket.checked_in_ms),
+        UNSET if ticket.addon is UNSET else ticket.addon.ticket,
+        ticket.passed_on,
         [
             PublicCheckIns(check_in.list_key, check_in.times, rfc3339(check_in.at_ms))
-            for check_in in seat.visits or ()
+            for check_in in ticket.visits or ()
             if check_in.list_key
         ]
         or UNSET,
-        seat.slot,
-        spot or UNSET,
-        seat.part_of,
-        seat.donation,
+        ticket.slot,
+        seat or UNSET,
+        ticket.part_of,
+        ticket.donation,
     )
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 
-from veltrix.domain.event import Event
+from veltrix.domain.events.event import Event
 from veltrix.domain.events.questions import (
     CHECKBOXES,
     Form,
@@ -15,7 +15,7 @@ from veltrix.domain.events.questions import (
     is_asked,
     skipped_questions,
 )
-from veltrix.domain.registration import ACTIVE, Registration
+from veltrix.domain.orders.registration import ACTIVE, Registration
 from veltrix.encoding.encryption import Answer, PersonalData
 from veltrix.encoding.file_answers import file_id, file_name
 from veltrix.formatting.sanitizing import sanitize_line
@@ -110,6 +110,6 @@ def answer_sets(
         return
     yield None, contact.name, contact.answers
     attendees, answers = dict(enumerate(contact.attendees)), dict(enumerate(contact.seat_answers))
-    for index, seat in enumerate(registration.seats):
-        if seat.box is None:
-            yield seat.number, (attendees.get(index) or contact).name, answers.get(index) or {}
+    for index, ticket in enumerate(registration.seats):
+        if ticket.box is None:
+            yield ticket.number, (attendees.get(index) or contact).name, answers.get(index) or {}

@@ -19,6 +19,7 @@ from typing import Any, Final, cast
 import msgspec
 
 from veltrix.domain import limits
+from veltrix.domain.accounts.journal import Charge, Entry
 from veltrix.domain.commands import (
     KIND_OF,
     KINDS,
@@ -35,12 +36,11 @@ from veltrix.domain.commands import (
     RecordPayment,
     Register,
 )
-from veltrix.domain.event import Change, DrawProgress, Event, EventSpec, Moves
+from veltrix.domain.events.event import Change, DrawProgress, Event, EventSpec, Moves
 from veltrix.domain.facts import Fact, FactKind, NumberedFact, Skipped
 from veltrix.domain.identifiers import COMMAND
-from veltrix.domain.journal import Charge, Entry
+from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.registration import Registration
 
 COMMAND_VERSION: Final = 1
 FACT_VERSION: Final = 1

@@ -7,7 +7,7 @@ import asyncio
 from msgspec import Struct
 
 from veltrix.domain import limits
-from veltrix.domain.event import Event
+from veltrix.domain.events.event import Event
 from veltrix.ports.access import Scope
 from veltrix.ports.beacon import Beacon
 from veltrix.ports.errors import Unavailable

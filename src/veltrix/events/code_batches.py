@@ -14,8 +14,8 @@ from msgspec import Meta
 from veltrix.commands.code_lookup import AccessCodeLookup
 from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.commands.single_use_codes import derive_batch_codes
-from veltrix.domain.codes import locked_categories, times_used
-from veltrix.domain.event import AccessCode, EventStatus
+from veltrix.domain.events.codes import locked_categories, times_used
+from veltrix.domain.events.event import AccessCode, EventStatus
 from veltrix.domain.money.pricing import price_with
 from veltrix.domain.outcomes import Refusal
 from veltrix.ports.access import Scope
@@ -133,10 +133,12 @@ class AccessCodeOperations:
         if seats_left is not None and seats_left <= 0:
             raise Problem(Refusal.ACCESS_CODE_USED_UP.value)
         prices, locked = [], locked_categories(cached_event.event.spec)
-        for category in cached_event.event.spec.categories:
-            reserved = category.hidden or category.key in locked
-            if code.unlocks((category.key,)) if reserved else code.opens((category.key,)):
-                prices.append(CodePrice(category.key, Price(price_with(code, category), category.currency)))
+        for ticket_type in cached_event.event.spec.categories:
+            reserved = ticket_type.hidden or ticket_type.key in locked
+            if code.unlocks((ticket_type.key,)) if reserved else code.opens((ticket_type.key,)):
+                prices.append(
+                    CodePrice(ticket_type.key, Price(price_with(code, ticket_type), ticket_type.currency))
+                )
         return CodeOut(prices, seats_left)
 
     def find_valid_code(self, request: HttpRequest, cached_event: CachedEvent, text: str) -> AccessCode:

@@ -12,7 +12,7 @@ from types import MappingProxyType
 from typing import Any, Final
 from zoneinfo import ZoneInfo
 
-from veltrix.domain.event import SETTINGS
+from veltrix.domain.events.event import SETTINGS
 from veltrix.domain.events.local_times import existing_times
 from veltrix.domain.limits import BASE_RULES
 from veltrix.schemas.access_codes import CodeBatchIn

@@ -13,10 +13,11 @@ from functools import partial
 from typing import Final, NamedTuple
 
 from veltrix.commands.settings import LiveSettings
-from veltrix.domain import draw_protocol, limits
+from veltrix.domain import limits
+from veltrix.domain.draws import protocol
 from veltrix.domain.draws.files import list_header, list_lines, result_lines
 from veltrix.domain.draws.model import Entry
-from veltrix.domain.event import Event, EventStatus
+from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.identifiers import EVENT, is_id
 from veltrix.encoding.wire import rfc3339
 from veltrix.observability.logging import get_logger
@@ -95,7 +96,7 @@ class DrawFileOperations:
         headers = [(b"cache-control", b"public, max-age=0, s-maxage=%d" % limits.PAGE_SHARED_S)]
         view = await self._public_view(request)
         proof = draw_proof(view.event, self._clock.now_ms(), self._settings.current.beacon_public_key)
-        if proof.protocol == draw_protocol.VERSION_3:
+        if proof.protocol == protocol.VERSION_3:
             proof.removals = proof.removals or view.counters.removals
         response = json_response(proof, headers=headers)
         response.private = False
@@ -169,7 +170,7 @@ class DrawFileOperations:
     async def _build(self, file: _File) -> SharedContent | None:
         async with self._build_lock:
             body = await self._read(file)
-            if draw_protocol.list_hash(body) != file.sha256:
+            if protocol.list_hash(body) != file.sha256:
                 _log.error("draw_list_differs", event=file.event)
                 return None
             content = SharedContent(body, b"text/plain; charset=utf-8", _LIST_HEADERS, BROTLI_FASTEST)
@@ -190,8 +191,8 @@ class DrawFileOperations:
             groups[line[0]].append(line)
             if number % _STEP_ENTRIES == 0:
                 await asyncio.sleep(0)
-        parts = [draw_protocol.list_file((), file.header)]
+        parts = [protocol.list_file((), file.header)]
         for digit in sorted(groups):
-            parts.append(draw_protocol.list_file(groups.pop(digit)))
+            parts.append(protocol.list_file(groups.pop(digit)))
             await asyncio.sleep(0)
         return b"".join(parts)

@@ -25,8 +25,8 @@ from veltrix.domain.commands import (
     FixRound,
     RevealDraw,
 )
-from veltrix.domain.draw_protocol import round_time_ms
-from veltrix.domain.event import Event
+from veltrix.domain.draws.protocol import round_time_ms
+from veltrix.domain.events.event import Event
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.identifiers import command_id
 from veltrix.observability.logging import get_logger

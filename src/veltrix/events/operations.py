@@ -31,8 +31,9 @@ from veltrix.domain.commands import (
     GiveUpBeacon,
     OpenEvent,
 )
-from veltrix.domain.event import Event, EventSpec, EventStatus, FullRefund, OfSeries
-from veltrix.domain.event_validation import (
+from veltrix.domain.events.event import Event, EventSpec, EventStatus, FullRefund, OfSeries
+from veltrix.domain.events.rescheduling import with_following_slots
+from veltrix.domain.events.validation import (
     check_booked_slots,
     check_change,
     check_entered_draw,
@@ -41,10 +42,9 @@ from veltrix.domain.event_validation import (
 )
 from veltrix.domain.identifiers import EVENT, command_id, is_id, partition_of
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.rescheduling import with_following_slots
 from veltrix.domain.rules.changes import Fix
+from veltrix.domain.seats.validation import check_taken_spots
 from veltrix.domain.slots.spanning import spanning, with_kept_slots
-from veltrix.domain.spots.validation import check_taken_spots
 from veltrix.encoding.encryption import KeyedHashes
 from veltrix.formatting.name_matching import fold_name
 from veltrix.formatting.sanitizing import sanitize_line
@@ -440,11 +440,11 @@ class EventOperations:
             faults += faults_in_body(check_entered_draw(event, spec, self._clock.now_ms()), merged_body)
         faults = faults or faults_in_body(check_booked_slots(event.spec, spec, view.slots_taken), merged_body)
         if not faults and spec.hall != event.spec.hall:
-            spots, taken = (
+            seats, taken = (
                 await self._queries.taken_spots(event.id),
                 {pool.key: pool.taken for pool in view.pools},
             )
-            faults = faults_in_body(check_taken_spots(event.spec, spec, spots, taken), merged_body)
+            faults = faults_in_body(check_taken_spots(event.spec, spec, seats, taken), merged_body)
         faults = faults or check_plausible(spec, self._clock.now_ms(), event.spec)
         if not faults and request.organizer_key.is_member:
             faults = [pair for pair in unsupported_pairs(spec) if pair not in unsupported_pairs(event.spec)]

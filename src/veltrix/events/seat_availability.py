@@ -12,9 +12,9 @@ import msgspec
 
 from veltrix.commands.event_cache import EventCache
 from veltrix.domain import limits
-from veltrix.domain.event import Event, EventStatus
-from veltrix.domain.spots.hall import Hall, hall_of
-from veltrix.domain.spots.occupancy import Occupancy
+from veltrix.domain.events.event import Event, EventStatus
+from veltrix.domain.seats.hall import Hall, hall_of
+from veltrix.domain.seats.occupancy import Occupancy
 from veltrix.events.operations import can_read_as_organizer
 from veltrix.ports.access import Scope
 from veltrix.ports.queries import Queries
@@ -100,8 +100,8 @@ class SeatAvailability:
         taken = set[str]().union(*(snapshot.taken for snapshot in snapshots))
         unavailable = (
             key
-            for key, spot in hall.spots.items()
-            if spot.is_for_sale and (key in taken or not all(plan.offers(key, spot.pool) for plan in plans))
+            for key, seat in hall.spots.items()
+            if seat.is_for_sale and (key in taken or not all(plan.offers(key, seat.pool) for plan in plans))
         )
         return Occupancy(hall, unavailable)
 

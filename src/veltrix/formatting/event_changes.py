@@ -6,8 +6,8 @@ from collections.abc import Iterable, Sequence
 from dataclasses import replace
 from typing import Final, NamedTuple
 
-from veltrix.domain.event import Change, EventSpec
 from veltrix.domain.events.change_aspects import ChangeAspect
+from veltrix.domain.events.event import Change, EventSpec
 from veltrix.domain.mail.announcements import OwnMove, reveals_join_url
 from veltrix.domain.slots.spanning import has_only_slots
 from veltrix.domain.slots.timetable import find_slot

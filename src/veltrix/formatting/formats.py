@@ -13,9 +13,9 @@ from functools import lru_cache
 from typing import Any, Final
 from zoneinfo import ZoneInfo
 
-from veltrix.domain.currencies import MINOR_DIGITS
-from veltrix.domain.event import EventSpec
+from veltrix.domain.events.event import EventSpec
 from veltrix.domain.languages import best_tag
+from veltrix.domain.money.currencies import MINOR_DIGITS
 from veltrix.formatting import locales
 from veltrix.texts import LANGUAGES, STANDARD_LANGUAGES, texts
 

@@ -12,7 +12,7 @@ from typing import Final
 
 import icalendar
 
-from veltrix.domain.event import Day, EventSpec, Text
+from veltrix.domain.events.event import Day, EventSpec, Text
 from veltrix.domain.slots.schedule import ScheduleEntry, as_scheduled, slots_span
 
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
@@ -59,15 +59,15 @@ def calendar_slots(
     there are only slots, that of the first ticket has the event's own UID."""
     tickets = (entry.seat.number for entry in schedule if not entry.seat.addon)
     first, entries = min(tickets, default=0) if slots_span(schedule) else 0, []
-    for period, seat, slot in schedule:
+    for period, ticket, slot in schedule:
         if slot is not None:
             shown = replace(
                 spec.on_day(period),
-                title=_joined(slot.title if seat.addon else None, " · ", spec.title) or spec.title,
+                title=_joined(slot.title if ticket.addon else None, " · ", spec.title) or spec.title,
                 venue=_joined(slot.row.place, ", ", spec.venue),
             )
-            own_uid = uid if seat.number == first else f"{uid}.seat-{seat.number}"
-            entries.append((own_uid, shown, period.cancelled or not seat.active))
+            own_uid = uid if ticket.number == first else f"{uid}.seat-{ticket.number}"
+            entries.append((own_uid, shown, period.cancelled or not ticket.active))
     return entries
 
 

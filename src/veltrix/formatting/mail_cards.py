@@ -8,7 +8,7 @@ from datetime import date, datetime
 from itertools import groupby
 from typing import Final, Literal, NamedTuple
 
-from veltrix.domain.event import EventSpec
+from veltrix.domain.events.event import EventSpec
 from veltrix.formatting.formats import local_datetime
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.schedules import describe_days

@@ -16,7 +16,7 @@ from functools import lru_cache
 from typing import Any, Final
 
 from veltrix.domain import limits
-from veltrix.domain.currencies import MINOR_DIGITS
+from veltrix.domain.money.currencies import MINOR_DIGITS
 from veltrix.formatting.formats import amount, format_number_input
 from veltrix.formatting.locales import decimal_point
 from veltrix.formatting.pasted_text import plain_text

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from veltrix.domain.event import EventSpec
+from veltrix.domain.events.event import EventSpec
 from veltrix.domain.events.terms import QuantityDiscount
 from veltrix.domain.money.refunds import full_refund_for, promised_to
-from veltrix.domain.registration import PromisedRefund, Registration
+from veltrix.domain.orders.registration import PromisedRefund, Registration
 from veltrix.domain.rules.bridge.accounts import account_of
 from veltrix.formatting.formats import format_percent
 from veltrix.formatting.formatter import Formatter

@@ -8,7 +8,7 @@ from datetime import date
 from typing import Literal, NamedTuple
 
 from veltrix.domain import limits
-from veltrix.domain.event import Day
+from veltrix.domain.events.event import Day
 from veltrix.formatting.formatter import Formatter
 from veltrix.texts import texts
 

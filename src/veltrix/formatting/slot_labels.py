@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 
-from veltrix.domain.event import EventSpec
+from veltrix.domain.events.event import EventSpec
 from veltrix.domain.events.programme import split_seat_kind
 from veltrix.domain.slots.timetable import Slot, find_slot
 from veltrix.formatting.formatter import Formatter
@@ -37,15 +37,15 @@ def seat_label(spec: EventSpec, kind: str, fmt: Formatter, locale: str = "") -> 
     """The name of a `Seat.kind`. An add-on in a slot has the name of its programme item. A ticket has
     both names if it could choose between items."""
     key, slot_key = split_seat_kind(kind)
-    category, slot = spec.category(key), find_slot(spec, slot_key)
-    if category is None:
+    ticket_type, slot = spec.category(key), find_slot(spec, slot_key)
+    if ticket_type is None:
         return key
-    title = (slot.title if slot and category.addon_to is not None else category.title).best(
+    title = (slot.title if slot and ticket_type.addon_to is not None else ticket_type.title).best(
         locale or fmt.language
     )
     if slot is None:
         return title
-    if category.addon_to is None and any(
+    if ticket_type.addon_to is None and any(
         item.title != slot.title for item in spec.programme if item.slots and key in item.slots.categories
     ):
         title += f" · {slot.title.best(locale or fmt.language)}"

@@ -12,8 +12,7 @@ from veltrix.commands.event_cache import CachedEvent
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, Envelope, Register
 from veltrix.domain.decider import NEWEST_RULES, judge
-from veltrix.domain.outcomes import Decision
-from veltrix.domain.registration import (
+from veltrix.domain.orders.registration import (
     ACTIVE,
     Arrangement,
     EncryptedPayload,
@@ -21,15 +20,16 @@ from veltrix.domain.registration import (
     RegistrationStatus,
     Source,
 )
+from veltrix.domain.outcomes import Decision
 from veltrix.domain.slots.timetable import event_slots
 from veltrix.domain.state import EventState, PartitionState, Person, Pool
 from veltrix.imports.duplicates import RowIdentity
-from veltrix.imports.spot_planner import SpotPlanner
+from veltrix.imports.seat_planner import SeatPlanner
 from veltrix.ports.paging import registration_pages
 from veltrix.ports.queries import Filter, Queries
 from veltrix.ports.system import Clock
 from veltrix.registrations.register import add_seat_choices
-from veltrix.schemas.group_seats import with_whole_groups
+from veltrix.schemas.group_tickets import with_whole_groups
 from veltrix.schemas.registration_requests import RegisterBody
 from veltrix.web.problems import Problem
 
@@ -86,14 +86,14 @@ class DryRun:
         request: RegisterBody,
         form_version: int,
         arrangement: Arrangement | UnsetType,
-        spot_planner: SpotPlanner | None,
+        spot_planner: SeatPlanner | None,
     ) -> tuple[Decision, Registration | None]:
         """The decision about a row, and its registration if accepted."""
         if row.person not in self._event.people:
             self._event.people[row.person] = await self._load_person(row.person)
         event, now_ms = self._entry.event, self._clock.now_ms()
         request = replace(request, seats=with_whole_groups(event.spec, request.seats))
-        categories = tuple(seat.category for seat in request.seats)
+        categories = tuple(ticket.category for ticket in request.seats)
         body = Register(row.person, _EMPTY_PAYLOAD, categories, form_version, None, Source.IMPORT)
         body.arrangement = arrangement
         add_seat_choices(request, body)

@@ -15,8 +15,8 @@ from veltrix.commands.event_cache import CachedEvent
 from veltrix.commands.gateway import CommandGateway
 from veltrix.domain import limits
 from veltrix.domain.identifiers import REGISTRATION
+from veltrix.domain.orders.registration import ACTIVE, Registration, RegistrationStatus
 from veltrix.domain.outcomes import Outcome
-from veltrix.domain.registration import ACTIVE, Registration, RegistrationStatus
 from veltrix.formatting.name_matching import name_key
 from veltrix.ports.paging import history_of
 from veltrix.ports.queries import Filter
@@ -159,7 +159,7 @@ class DuplicateFinder:
             _ExistingRegistration(
                 command,
                 None if contact is None else name_key(contact.name),
-                tuple(sorted(seat.category for seat in original.seats if seat.addon is UNSET)),
+                tuple(sorted(ticket.category for ticket in original.seats if ticket.addon is UNSET)),
                 current_by_id.get(original.id) or await queries.registration(original.id) or original,
                 "" if contact is None else str(contact.metadata.get(ORDER_KEY, "")),
             )

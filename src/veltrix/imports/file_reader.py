@@ -11,13 +11,13 @@ from typing import BinaryIO, Final
 import msgspec
 
 from veltrix.domain import limits
-from veltrix.domain.currencies import MINOR_DIGITS
-from veltrix.domain.event import EventSpec, QuestionKind, QuestionScope
-from veltrix.domain.event import Question as AskedQuestion
+from veltrix.domain.events.event import EventSpec, QuestionKind, QuestionScope
+from veltrix.domain.events.event import Question as AskedQuestion
 from veltrix.domain.events.local_times import local_time
-from veltrix.domain.registration import Arrangement
+from veltrix.domain.money.currencies import MINOR_DIGITS
+from veltrix.domain.orders.registration import Arrangement
+from veltrix.domain.seats.hall import hall_of
 from veltrix.domain.slots.timetable import event_slots
-from veltrix.domain.spots.hall import hall_of
 from veltrix.observability.logging import get_logger
 from veltrix.ports.isolation import Isolation, Limit, Limits, Task, TaskFailed
 from veltrix.registrations.export_rows import place_columns
@@ -128,7 +128,7 @@ def build_read_options(
     languages."""
     hall = hall_of(spec)
     return ReadOptions(
-        {category.key: list(category.title.values.values()) for category in spec.categories},
+        {ticket_type.key: list(ticket_type.title.values.values()) for ticket_type in spec.categories},
         [
             ImportQuestion(
                 question.key,
@@ -144,24 +144,26 @@ def build_read_options(
         charset,
         unknown_columns,
         addons={
-            category.key: list(category.addon_to)
-            for category in spec.categories
-            if category.addon_to is not None
+            ticket_type.key: list(ticket_type.addon_to)
+            for ticket_type in spec.categories
+            if ticket_type.addon_to is not None
         },
         prices={
-            category.key: Decimal(category.price_minor).scaleb(-MINOR_DIGITS.get(category.currency, 2))
-            for category in spec.categories
+            ticket_type.key: Decimal(ticket_type.price_minor).scaleb(
+                -MINOR_DIGITS.get(ticket_type.currency, 2)
+            )
+            for ticket_type in spec.categories
         },
         starts=spec.starts_local[:10],
         dates=dates,
         seats_max=spec.seats_per_registration,
         spots=list(hall.spots) if hall else [],
         slots={
-            category.key: {
+            ticket_type.key: {
                 slot.key: local_time(slot.starts_ms, spec.time_zone)[:16]
-                for slot in event_slots(spec, category.key)
+                for slot in event_slots(spec, ticket_type.key)
             }
-            for category in spec.categories
+            for ticket_type in spec.categories
         },
         place_fields=place_fields(spec),
         file_fields=[f"answers.{key}" for key in spec.form.file_keys],

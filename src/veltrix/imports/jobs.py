@@ -21,8 +21,8 @@ from veltrix.commands.submitter import RequestIdentity
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor
 from veltrix.domain.credentials import Signer
-from veltrix.domain.event import Event, QuestionKind
-from veltrix.domain.registration import Arrangement, RegistrationStatus
+from veltrix.domain.events.event import Event, QuestionKind
+from veltrix.domain.orders.registration import Arrangement, RegistrationStatus
 from veltrix.events.operations import load_own_event
 from veltrix.formatting.date_parsing import DayMonth
 from veltrix.imports.file_reader import (
@@ -375,7 +375,7 @@ class ImportJobs:
         return await self._importer.may_map_statuses(await self._event_cache.find(event.id))
 
     async def _upload_out(self, upload_id: str, overview: FileOverview, event: Event) -> UploadOut:
-        has_prices = any(category.price_minor for category in event.spec.categories)
+        has_prices = any(ticket_type.price_minor for ticket_type in event.spec.categories)
         may_arrange = (has_prices or event.spec.holds is not None) and await self._is_upgraded(event)
         if not await self._may_map_statuses(event):
             for column in overview.columns:
@@ -408,10 +408,10 @@ def _mapping_faults(body: ImportBody, event: Event, overview: FileOverview) -> I
             yield FieldFault(f"/columns/{column}", "wrong_value", {"expected": ", ".join(allowed)})
         elif mapped.count(field) > 1:
             yield FieldFault(f"/columns/{column}", "twice")
-    categories = [category.key for category in event.spec.categories if category.addon_to is None]
+    categories = [ticket_type.key for ticket_type in event.spec.categories if ticket_type.addon_to is None]
     if body.category and body.category not in categories:
         yield FieldFault("/category", "wrong_value", {"expected": ", ".join(categories)})
-    keys = [category.key for category in event.spec.categories]
+    keys = [ticket_type.key for ticket_type in event.spec.categories]
     if not set((body.tickets or {}).values()) <= {"", *keys}:
         yield FieldFault("/tickets", "wrong_value", {"expected": ", ".join(keys)})
     for name in ("name", "email"):

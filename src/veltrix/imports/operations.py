@@ -14,7 +14,7 @@ from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.commands.settings import LiveSettings
 from veltrix.commands.submitter import CommandSubmitter
 from veltrix.domain import limits
-from veltrix.domain.registration import Arrangement
+from veltrix.domain.orders.registration import Arrangement
 from veltrix.events.operations import load_own_event
 from veltrix.formatting.date_parsing import DayMonth
 from veltrix.imports.file_reader import (

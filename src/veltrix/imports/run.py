@@ -22,14 +22,14 @@ from veltrix.commands.settings import LiveSettings
 from veltrix.commands.submitter import CommandSubmitter, RequestIdentity
 from veltrix.domain import limits
 from veltrix.domain.commands import Envelope, Register
-from veltrix.domain.currencies import MINOR_DIGITS
-from veltrix.domain.groups import seat_count
+from veltrix.domain.money.currencies import MINOR_DIGITS
+from veltrix.domain.orders.groups import seat_count
+from veltrix.domain.orders.registration import Arrangement, Registration, RegistrationStatus, Source
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.registration import Arrangement, Registration, RegistrationStatus, Source
 from veltrix.domain.rules.changes import Since
-from veltrix.domain.spots.hall import hall_of
+from veltrix.domain.seats.hall import hall_of
 from veltrix.formatting.name_matching import name_key
-from veltrix.formatting.spot_labels import spots_label
+from veltrix.formatting.seat_labels import spots_label
 from veltrix.imports.dry_run import DryRun
 from veltrix.imports.duplicates import DuplicateFinder, RowIdentity
 from veltrix.imports.file_reader import ImportList, ImportRow
@@ -40,14 +40,14 @@ from veltrix.imports.report import (
     explain_cells,
     problem_report,
 )
-from veltrix.imports.spot_planner import SpotPlanner
+from veltrix.imports.seat_planner import SeatPlanner
 from veltrix.observability.logging import get_logger
 from veltrix.organizers.bulk.job_reports import ListedPerson, ListedTicket
 from veltrix.ports.errors import PortError
 from veltrix.ports.registration import Ports
 from veltrix.records.locks import HeldLock, Locks
 from veltrix.registrations.register import RegisterHandler, validate_registration
-from veltrix.schemas.group_seats import with_whole_groups
+from veltrix.schemas.group_tickets import with_whole_groups
 from veltrix.schemas.registration_requests import UNANSWERED, RegisterBody, check_answers
 from veltrix.schemas.registration_responses import arrival_text, decision_ref
 from veltrix.spreadsheets.reader_protocol import AMOUNT_KEY, ORDER_KEY, Guess
@@ -100,7 +100,7 @@ class _ValidatedRow:
     arrangement: Arrangement | UnsetType = UNSET
 
 
-class _LooseSeat(msgspec.Struct):
+class _LooseTicket(msgspec.Struct):
     category: str
     addons: list[str] = []
     attendee: dict[str, str | None] | None = None
@@ -110,7 +110,7 @@ class _LooseBody(msgspec.Struct):
     """What a preview shows of a row, which may be invalid."""
 
     contact: dict[str, str | None]
-    seats: list[_LooseSeat] = []
+    seats: list[_LooseTicket] = []
     metadata: dict[str, object] = {}
 
 
@@ -221,7 +221,7 @@ class ImportRun:
         self.mail_count = 0
         """The number of recipients of the accepted rows."""
         self._dry_run: DryRun | None = None
-        self._spot_planner: SpotPlanner | None = None
+        self._spot_planner: SeatPlanner | None = None
         self._may_arrange = False
         self._may_deduct = False
         self._public_path = PublicPath(settings.current.base_url).path
@@ -266,8 +266,8 @@ class ImportRun:
                 continue
             try:
                 checked.body, spec = row.body(), self._entry.event.spec
-                for seat in checked.body.seats if row.registration else ():  # an export lists each person
-                    seat.joins_group = seat_count(spec, seat.category) > 1 or UNSET
+                for ticket in checked.body.seats if row.registration else ():  # an export lists each person
+                    ticket.joins_group = seat_count(spec, ticket.category) > 1 or UNSET
                 body = sanitize_body(row.body())  # a copy, because the fingerprint is made of the original
                 form, private_domains = self._form, self._settings.current.private_domains
                 email, checked.version = validate_registration(
@@ -302,10 +302,12 @@ class ImportRun:
     def _arrangement(self, row: ImportRow, body: RegisterBody) -> Arrangement | UnsetType:
         """The row's arrangement, unless its seats are free and confirmed anyway."""
         spec = self._entry.event.spec
-        categories = (
-            spec.category(key) for seat in body.seats for key in (seat.category, *(seat.addons or ()))
+        ticket_types = (
+            spec.category(key) for ticket in body.seats for key in (ticket.category, *(ticket.addons or ()))
         )
-        matters = spec.holds is not None or any(category and category.price_minor for category in categories)
+        matters = spec.holds is not None or any(
+            ticket_type and ticket_type.price_minor for ticket_type in ticket_types
+        )
         return (body.arrangement or row.arrangement or UNSET) if matters else UNSET
 
     def _missing_answers(self, body: RegisterBody, version: int) -> list[FieldFault]:
@@ -313,28 +315,28 @@ class ImportRun:
         form = self._form
         if not self._options.incomplete or version != form.version:
             return []
-        chosen = [(seat.category, *(seat.addons or ())) for seat in body.seats]
-        faults = check_answers(form, body.answers, [seat.answers or {} for seat in body.seats], chosen)
+        chosen = [(ticket.category, *(ticket.addons or ())) for ticket in body.seats]
+        faults = check_answers(form, body.answers, [ticket.answers or {} for ticket in body.seats], chosen)
         return [fault for fault in faults if fault.code in UNANSWERED]
 
     def _missing_slots(self, body: RegisterBody) -> list[FieldFault]:
         """A warning if a ticket needs a time slot, and its row names none."""
         spec = self._entry.event.spec
-        for index, seat in enumerate(body.seats):
-            if seat.slot or (category := spec.category(seat.category)) is None:
+        for index, ticket in enumerate(body.seats):
+            if ticket.slot or (ticket_type := spec.category(ticket.category)) is None:
                 continue
-            if sum(row.count for row in spec.slot_rows if category.key in row.categories) > 1:
+            if sum(row.count for row in spec.slot_rows if ticket_type.key in row.categories) > 1:
                 return [FieldFault(f"/seats/{index}/slot", "slot_assigned")]
-            if category.valid_days == () and not (seat.timed_addons or seat.addons):
+            if ticket_type.valid_days == () and not (ticket.timed_addons or ticket.addons):
                 return [FieldFault(f"/seats/{index}/timed_addons", "slot_unassigned")]
         return []
 
     def _replaced_spots(self, registration: Registration) -> list[FieldFault]:
         """A warning if tickets got other seats than their row names."""
-        spots = [seat.spot for seat in registration.seats if seat.wished_spot and seat.spot]
-        if not spots:
+        seats = [ticket.spot for ticket in registration.seats if ticket.wished_spot and ticket.spot]
+        if not seats:
             return []
-        return [FieldFault("/spot", "spot_replaced", {"given": spots_label(spots, self._call.language)})]
+        return [FieldFault("/spot", "spot_replaced", {"given": spots_label(seats, self._call.language)})]
 
     def _request_of(self, row: ImportRow) -> RequestIdentity:
         return replace(self._request, key=f"{self._request.key}/{row.number}")
@@ -387,10 +389,10 @@ class ImportRun:
                 self._entry.partition, Since.GUEST_LIST_IMPORTS
             )
             event = self._entry.event
-            named = [seat.spot for row in rows if row.body for seat in row.body.seats if seat.spot]
+            named = [ticket.spot for row in rows if row.body for ticket in row.body.seats if ticket.spot]
             if named and (hall := hall_of(event.spec)):
                 taken = await self._ports.queries.taken_spots(event.id)
-                self._spot_planner = SpotPlanner(event.spec, hall, [*taken, *named])
+                self._spot_planner = SeatPlanner(event.spec, hall, [*taken, *named])
             if self._options.dry_run:
                 self._dry_run = await DryRun.load(self._ports.queries, self._ports.clock, self._entry)
         except PortError as error:
@@ -443,9 +445,11 @@ class ImportRun:
         if self._options.dry_run:
             report.person = _listed_person(checked_row)
         if report.result == "accepted" and checked_row.body is not None:
-            seats = checked_row.body.seats
+            tickets = checked_row.body.seats
             attendee_emails = {
-                seat.attendee.email for seat in seats if seat.attendee is not None and seat.attendee.email
+                ticket.attendee.email
+                for ticket in tickets
+                if ticket.attendee is not None and ticket.attendee.email
             }
             self.mail_count += len(attendee_emails | {checked_row.body.contact.email})
         if checked_row.warnings and report.result == "accepted":
@@ -541,8 +545,10 @@ class ImportRun:
         return report
 
     def _unknown_category_report(self, row: ImportRow) -> RowReport:
-        tickets = [category for category in self._entry.event.spec.categories if category.addon_to is None]
-        expected = ", ".join(category.title.best(self._call.language) for category in tickets)
+        tickets = [
+            ticket_type for ticket_type in self._entry.event.spec.categories if ticket_type.addon_to is None
+        ]
+        expected = ", ".join(ticket_type.title.best(self._call.language) for ticket_type in tickets)
         return self._refusal_report(
             row,
             Refusal.UNKNOWN_CATEGORY,

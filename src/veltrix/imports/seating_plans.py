@@ -12,8 +12,8 @@ from veltrix.commands.gateway import CommandGateway
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.rules.changes import Since
-from veltrix.domain.spots.hall import DEFAULT_POOL, TABLE_MARK, HallError, parse_sections
-from veltrix.domain.spots.writing import write_hall
+from veltrix.domain.seats.hall import DEFAULT_POOL, TABLE_MARK, HallError, parse_sections
+from veltrix.domain.seats.writing import write_hall
 from veltrix.formatting.name_matching import fold_with_umlauts
 from veltrix.formatting.transliteration import transliterate
 from veltrix.imports.file_reader import read_plan_file

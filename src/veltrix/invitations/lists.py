@@ -6,7 +6,7 @@ from collections.abc import AsyncGenerator, Callable
 from typing import Final
 
 from veltrix.domain import limits
-from veltrix.domain.event import Event
+from veltrix.domain.events.event import Event
 from veltrix.formatting.name_matching import matches_search
 from veltrix.invitations.answers import InvitationAnswers, answer_of, has_expired, may_remind, registration_of
 from veltrix.invitations.delivery import deliveries_of

@@ -8,7 +8,7 @@ from contextlib import asynccontextmanager
 import msgspec
 
 from veltrix.domain import limits
-from veltrix.domain.event import Event
+from veltrix.domain.events.event import Event
 from veltrix.jobs.runner import AnyJobContext, JobContext, JobKind, JobRunner, NoProgress
 from veltrix.ports.access import ApiKey
 from veltrix.ports.queries import Queries

@@ -13,7 +13,7 @@ from typing import Final
 import msgspec
 
 from veltrix.domain import limits
-from veltrix.domain.event import Event, EventStatus
+from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.facts import NumberedFact
 from veltrix.encoding.change_webhooks import ChangeData, ChangeKind, invitation_subject
 from veltrix.encoding.public_facts import public_registration

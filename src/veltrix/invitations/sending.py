@@ -14,8 +14,8 @@ import msgspec
 
 from veltrix.commands.event_cache import EventCache
 from veltrix.domain import limits
-from veltrix.domain.codes import locked_categories
-from veltrix.domain.event import Event, EventSpec, EventStatus, Window
+from veltrix.domain.events.codes import locked_categories
+from veltrix.domain.events.event import Event, EventSpec, EventStatus, Window
 from veltrix.domain.mail.announcements import changes_since
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.mail.spec import INVITATIONS
@@ -291,11 +291,11 @@ def _prices(spec: EventSpec, now_ms: int) -> list[int]:
     locked = locked_categories(spec)
     return sorted(
         {
-            category.price_minor
-            for category in spec.categories
-            if category.addon_to is None
-            and category.admits
-            and not (category.hidden or category.key in locked or _is_over(category.window, now_ms))
+            ticket_type.price_minor
+            for ticket_type in spec.categories
+            if ticket_type.addon_to is None
+            and ticket_type.admits
+            and not (ticket_type.hidden or ticket_type.key in locked or _is_over(ticket_type.window, now_ms))
         }
     )
 

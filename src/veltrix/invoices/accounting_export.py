@@ -16,7 +16,7 @@ import msgspec
 from msgspec import UNSET, Meta
 
 from veltrix.domain import limits
-from veltrix.domain.registration import Invoice
+from veltrix.domain.orders.registration import Invoice
 from veltrix.formatting.formats import language_of
 from veltrix.invoices.accounting_reader import BooksReader
 from veltrix.invoices.accounting_workbook import sheets_of

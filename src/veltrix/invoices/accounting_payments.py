@@ -7,8 +7,8 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 from typing import Final, NamedTuple
 
-from veltrix.domain.account import MoneySource
-from veltrix.domain.journal import CASH_SIGNS, CHARGEBACK_KINDS, Entry, EntryKind
+from veltrix.domain.accounts.account import MoneySource
+from veltrix.domain.accounts.journal import CASH_SIGNS, CHARGEBACK_KINDS, Entry, EntryKind
 from veltrix.ports.journal import JournalRow
 
 REFUND_KINDS: Final = (EntryKind.REFUND, EntryKind.REFUND_FAILED)

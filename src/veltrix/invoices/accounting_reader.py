@@ -11,9 +11,9 @@ from msgspec import UNSET
 from veltrix.commands.buyers import find_buyer
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
-from veltrix.domain.event import Event
+from veltrix.domain.events.event import Event
 from veltrix.domain.money.payment_reference import payment_reference
-from veltrix.domain.registration import Registration
+from veltrix.domain.orders.registration import Registration
 from veltrix.domain.rules.bridge.accounts import account_of, order_of_invoice
 from veltrix.formatting.formats import local_day
 from veltrix.invoices.accounting_payments import CashDetails, CashEntry, CashLine, FactPosition, cash_lines

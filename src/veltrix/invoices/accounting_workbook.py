@@ -8,7 +8,7 @@ from itertools import islice
 from typing import Any, Final
 
 from veltrix.domain import limits
-from veltrix.domain.journal import CHARGEBACK_KINDS
+from veltrix.domain.accounts.journal import CHARGEBACK_KINDS
 from veltrix.domain.money.invoicing import rate_sums
 from veltrix.invoices.accounting_payments import CashLine
 from veltrix.invoices.accounting_reader import Books

@@ -18,9 +18,9 @@ from typing import Final
 
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
-from veltrix.domain.event import Event
+from veltrix.domain.events.event import Event
 from veltrix.domain.money.invoicing import is_settled
-from veltrix.domain.registration import Invoice, Registration
+from veltrix.domain.orders.registration import Invoice, Registration
 from veltrix.domain.rules.billing import charged_to, open_invoice
 from veltrix.domain.rules.bridge.accounts import order_of_invoice
 from veltrix.formatting.formats import amount, format_day

@@ -17,8 +17,8 @@ from veltrix.domain.money.invoicing import (
     without_seats,
 )
 from veltrix.domain.money.orders import order_of, order_of_holder
-from veltrix.domain.passes import service_time
-from veltrix.domain.registration import (
+from veltrix.domain.orders.passes import service_time
+from veltrix.domain.orders.registration import (
     SEATED,
     EncryptedPayload,
     Invoice,

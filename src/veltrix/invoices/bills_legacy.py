@@ -12,7 +12,7 @@ from dataclasses import replace
 from msgspec import UNSET
 
 from veltrix.domain.money.invoicing import Charged, box_of, passed_seats, total_of, without_seats
-from veltrix.domain.registration import Invoice, Registration
+from veltrix.domain.orders.registration import Invoice, Registration
 from veltrix.domain.rules.billing import invoices_of, open_invoice
 from veltrix.domain.rules.bridge.accounts import charged_order
 from veltrix.domain.rules.bridge.invoices import lines_by_old_rules

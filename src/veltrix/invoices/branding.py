@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, Iterable
 from typing import Any, Final
 
-from veltrix.domain.event import Event
+from veltrix.domain.events.event import Event
 from veltrix.invoices.content import InvoiceBranding
 from veltrix.invoices.pdf import InvoiceRenderInput, Looks
 from veltrix.ports.branding import Brandings

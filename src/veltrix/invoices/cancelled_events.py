@@ -16,7 +16,7 @@ from veltrix.commands.gateway import CommandGateway
 from veltrix.domain import limits
 from veltrix.domain.commands import SettleAccount
 from veltrix.domain.credentials import Signer
-from veltrix.domain.registration import Registration
+from veltrix.domain.orders.registration import Registration
 from veltrix.domain.rules.bridge.accounts import account_of
 from veltrix.invoices.bills import orders_of
 from veltrix.invoices.reconciler import InvoiceReconciler

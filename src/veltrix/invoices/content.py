@@ -13,11 +13,17 @@ import msgspec
 from msgspec import UNSET
 
 from veltrix.domain import limits
-from veltrix.domain.event import EventSpec
+from veltrix.domain.events.event import EventSpec
 from veltrix.domain.events.local_times import instant_ms
 from veltrix.domain.money.invoicing import needs_address
 from veltrix.domain.money.payment_reference import payment_references
-from veltrix.domain.registration import EncryptedPayload, Invoice, InvoiceLine, PaymentMethod, Registration
+from veltrix.domain.orders.registration import (
+    EncryptedPayload,
+    Invoice,
+    InvoiceLine,
+    PaymentMethod,
+    Registration,
+)
 from veltrix.encoding.encryption import DecryptionError, decrypt_content
 from veltrix.formatting.formats import format_day
 from veltrix.formatting.locales import format_month
@@ -180,7 +186,7 @@ def _completed(texts: InvoiceTexts | None, registration: Registration) -> Invoic
     """Add what was not known yet when somebody asked for the invoice with their order."""
     if texts is None or not texts.places:
         return texts
-    numbers = [seat.number for seat in registration.seats if seat.addon is UNSET]
+    numbers = [ticket.number for ticket in registration.seats if ticket.addon is UNSET]
     payment, account = registration.payment, None
     if texts.account is not None and payment is not UNSET and payment.method is PaymentMethod.TRANSFER:
         account = msgspec.structs.replace(texts.account, reference=payment_references(registration)[0])

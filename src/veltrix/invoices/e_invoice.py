@@ -15,9 +15,9 @@ from typing import Final
 
 from msgspec import UNSET
 
-from veltrix.domain.currencies import MINOR_DIGITS
+from veltrix.domain.money.currencies import MINOR_DIGITS
 from veltrix.domain.money.invoicing import line_nets, rate_sums
-from veltrix.domain.registration import Invoice
+from veltrix.domain.orders.registration import Invoice
 from veltrix.invoices.content import InvoiceParty, InvoiceTexts, Profile, owed_minor, title_of
 from veltrix.invoices.profiles import siren_of
 from veltrix.schemas.vat_ids import international_vat_id

@@ -15,16 +15,22 @@ from veltrix.commands.feature_interfaces import OnlineSales
 from veltrix.commands.settings import LiveSettings
 from veltrix.commands.submitter import CommandSubmitter
 from veltrix.domain import limits
+from veltrix.domain.accounts.statement import order_statement
 from veltrix.domain.commands import IssueInvoice, Register
 from veltrix.domain.credentials import Signer
-from veltrix.domain.event import Event, EventSpec
+from veltrix.domain.events.event import Event, EventSpec
 from veltrix.domain.money.invoicing import needs_address
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.money.payment_reference import payment_reference
 from veltrix.domain.money.pricing import ordered_minor
+from veltrix.domain.orders.registration import (
+    Invoice,
+    InvoiceWish,
+    PaymentMethod,
+    Registration,
+    RegistrationStatus,
+)
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.registration import Invoice, InvoiceWish, PaymentMethod, Registration, RegistrationStatus
-from veltrix.domain.statement import order_statement
 from veltrix.encoding.encryption import NONCE_BYTES, Person, encrypt_content
 from veltrix.formatting.email_addresses import same_email
 from veltrix.formatting.formats import amount, language_of, local_day, written_languages
@@ -215,10 +221,10 @@ class InvoiceService:
         parts = [part for part in bill.all_parts if order_of(part.registration) == bill.order]
         decrypted = await decrypt_registrations(self._ports.vault, [part.registration for part in parts])
         for part, data in zip(parts, decrypted, strict=True):
-            for index, seat in enumerate(part.registration.seats):
-                attendee = attendee_out(part.registration, index, data) if seat.addon is UNSET else None
+            for index, ticket in enumerate(part.registration.seats):
+                attendee = attendee_out(part.registration, index, data) if ticket.addon is UNSET else None
                 if attendee is not None and attendee.name:
-                    texts.names[part.numbers[seat.number]] = attendee.name
+                    texts.names[part.numbers[ticket.number]] = attendee.name
         spec, payment = bill.entry.event.spec, bill.registration.payment
         method = None if payment is UNSET else payment.method
         is_over = (
@@ -257,8 +263,8 @@ class InvoiceService:
         texts.at_door = event.spec.payment is not None and event.spec.payment.at_door
         texts.any_day = event.spec.sells_cards
         texts.paid_on = WITH_IT if details.receipts else ""
-        for seat in body.seats:
-            texts.places.append((seat.attendee or body.contact).name.strip())
+        for ticket in body.seats:
+            texts.places.append((ticket.attendee or body.contact).name.strip())
         prefix = await self.series.for_new_invoice(event)
         key_id, key = self._submitter.reserve.take_now() or await self._submitter.reserve.take()
         texts.look = await present_look(self._brandings, event)

@@ -10,9 +10,9 @@ from typing import Any
 import msgspec
 from msgspec import UNSET
 
-from veltrix.domain.currencies import MINOR_DIGITS
+from veltrix.domain.money.currencies import MINOR_DIGITS
 from veltrix.domain.money.invoicing import rate_sums
-from veltrix.domain.registration import Invoice, InvoiceLine
+from veltrix.domain.orders.registration import Invoice, InvoiceLine
 from veltrix.formatting.formats import NO_BREAK, amount, format_percent
 from veltrix.invoices.content import (
     InvoiceConventions,

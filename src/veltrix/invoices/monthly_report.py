@@ -11,9 +11,8 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import NamedTuple
 
-from veltrix.domain.account import Pot
-from veltrix.domain.event import Event, Text
-from veltrix.domain.journal import (
+from veltrix.domain.accounts.account import Pot
+from veltrix.domain.accounts.journal import (
     BEYOND_ACCOUNT,
     CASH_SIGNS,
     CHARGEBACK_KINDS,
@@ -23,8 +22,9 @@ from veltrix.domain.journal import (
     Totals,
     totals_of,
 )
+from veltrix.domain.events.event import Event, Text
 from veltrix.domain.money.invoicing import rate_sums, tax_in
-from veltrix.domain.registration import Invoice
+from veltrix.domain.orders.registration import Invoice
 from veltrix.invoices.accounting_payments import REFUND_KINDS, CashEntry, FactPosition
 from veltrix.invoices.content import InvoiceTexts, gift_minor, lacks_address
 from veltrix.invoices.uninvoiced_sales import Sale, SalesFold

@@ -14,7 +14,7 @@ from veltrix.commands.gateway import CommandGateway
 from veltrix.domain import limits
 from veltrix.domain.commands import MarkRestored
 from veltrix.domain.credentials import Signer
-from veltrix.domain.event import Event
+from veltrix.domain.events.event import Event
 from veltrix.domain.rules.changes import Since
 from veltrix.domain.rules.restores import invoice_range
 from veltrix.events.operations import load_own_event

@@ -12,10 +12,10 @@ from msgspec import UNSET, UnsetType
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.commands import IssueInvoice
-from veltrix.domain.event import Event
+from veltrix.domain.events.event import Event
 from veltrix.domain.money.invoicing import is_settled
+from veltrix.domain.orders.registration import Invoice
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.registration import Invoice
 from veltrix.invoices.bills import Bill
 from veltrix.invoices.branding import looks_of
 from veltrix.invoices.content import InvoiceTexts, buyer_of, lacks_address

@@ -18,7 +18,7 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.identifiers import received_id
 from veltrix.domain.money.invoicing import other_lines
 from veltrix.domain.money.orders import order_of, order_of_purchase
-from veltrix.domain.registration import OTHER_DATES, OTHER_DATES_BEFORE_9, Registration, Seat
+from veltrix.domain.orders.registration import OTHER_DATES, OTHER_DATES_BEFORE_9, Registration, Ticket
 from veltrix.domain.rules.billing import invoices_of, open_invoice, wished_order
 from veltrix.ports.registration import Ports
 from veltrix.records.bookings import BookingStage, booking_records
@@ -123,22 +123,22 @@ class OrderFinder:
             child = await self._queries.registration(parent.account.rebooked.to)
             if child is None or child.account is UNSET or child.account.origin != parent.id:
                 return False
-            tickets = [seat for seat in child.seats if seat.addon is UNSET]
+            tickets = [ticket for ticket in child.seats if ticket.addon is UNSET]
             nodes.append(_Node(child, index, parent, _paired(tickets, parent.tickets())))
         return True
 
 
-def _transfers(registration: Registration) -> Iterator[tuple[str, list[Seat]]]:
+def _transfers(registration: Registration) -> Iterator[tuple[str, list[Ticket]]]:
     """The registration that each transferred ticket became, with that ticket and its add-ons."""
-    transferred = [seat for seat in registration.seats if seat.passed_on is True]
+    transferred = [ticket for ticket in registration.seats if ticket.passed_on is True]
     for ticket in transferred:
         if ticket.addon is UNSET:
             addons = [seat for seat in transferred if seat.addon and seat.addon.ticket == ticket.number]
             yield received_id(registration.id, ticket.number), [ticket, *addons]
 
 
-def _paired(seats: Sequence[Seat], origins: Sequence[Seat]) -> dict[int, int]:
-    return {seat.number: origin.number for seat, origin in zip(seats, origins, strict=False)}
+def _paired(tickets: Sequence[Ticket], origins: Sequence[Ticket]) -> dict[int, int]:
+    return {ticket.number: origin.number for ticket, origin in zip(tickets, origins, strict=False)}
 
 
 def _billing(
@@ -173,5 +173,7 @@ def _numbers(nodes: Sequence[_Node], billing: Registration, order: str) -> dict[
             offset = offsets[parent.id] + (0 if parent.event == registration.event else _REBOOKED)
             kept = {seat: numbers[parent.id][origin] for seat, origin in inherited.items()}
         offsets[registration.id] = offset
-        numbers[registration.id] = {seat.number: offset + seat.number for seat in registration.seats} | kept
+        numbers[registration.id] = {
+            ticket.number: offset + ticket.number for ticket in registration.seats
+        } | kept
     return numbers

@@ -11,8 +11,8 @@ from collections.abc import Iterable, Iterator
 from copy import deepcopy
 from typing import Final
 
-from veltrix.domain.account import MoneySource
-from veltrix.domain.journal import CHARGEBACK_KINDS
+from veltrix.domain.accounts.account import MoneySource
+from veltrix.domain.accounts.journal import CHARGEBACK_KINDS
 from veltrix.invoices.accounting_payments import REFUND_KINDS, CashLine
 from veltrix.journal.provider_rows import ProviderRow
 from veltrix.ports.payment_provider import Detour

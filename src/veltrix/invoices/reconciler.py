@@ -22,8 +22,8 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.facts import INVOICE_ISSUED, NumberedFact
 from veltrix.domain.identifiers import ORDER, REGISTRATION
 from veltrix.domain.money.invoicing import box_of, is_rebooked, passed_seats
+from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.registration import Registration
 from veltrix.domain.rules.billing import wished_order
 from veltrix.domain.rules.changes import Since
 from veltrix.invoices.bills import Bill, Bills, orders_of

@@ -14,10 +14,10 @@ from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.commands import AttributeKey, ErasePerson
 from veltrix.domain.credentials import Signer
-from veltrix.domain.event import Event
+from veltrix.domain.events.event import Event
 from veltrix.domain.identifiers import received_id
 from veltrix.domain.money.invoicing import passed_seats
-from veltrix.domain.registration import Registration
+from veltrix.domain.orders.registration import Registration
 from veltrix.invoices.content import asking_ends_ms
 from veltrix.jobs.due_work import DueWork, Retries
 from veltrix.jobs.stalls import WorkKind

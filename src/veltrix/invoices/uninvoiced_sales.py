@@ -12,9 +12,9 @@ from collections.abc import Iterator, Sequence
 from dataclasses import dataclass, field
 from typing import Final, NamedTuple
 
-from veltrix.domain.account import Pot
-from veltrix.domain.amounts import spread
-from veltrix.domain.journal import Charge, Entry, EntryKind
+from veltrix.domain.accounts.account import Pot
+from veltrix.domain.accounts.amounts import spread
+from veltrix.domain.accounts.journal import Charge, Entry, EntryKind
 
 _PAYING: Final = (Pot.PRICE, Pot.FEE)
 
@@ -44,7 +44,7 @@ class _Money:
 
 
 @dataclass(slots=True)
-class _Seat:
+class _Ticket:
     """`charged` and `weights` are by VAT rate, and `money` is by order."""
 
     charged: dict[int, int] = field(default_factory=dict)
@@ -65,13 +65,13 @@ class SalesFold:
     """Takes the facts of each registration in their order."""
 
     def __init__(self) -> None:
-        self._seats: dict[tuple[str, int], _Seat] = {}
+        self._seats: dict[tuple[str, int], _Ticket] = {}
 
     def apply(self, registration: str, charges: Sequence[Charge], entries: Sequence[Entry]) -> list[Sale]:
         """How the rows of one fact change the sales."""
         numbers = {charge.seat for charge in charges}
         numbers.update(number for entry in entries for number in (entry.from_seat, entry.to_seat) if number)
-        seats = {number: self._seats.setdefault((registration, number), _Seat()) for number in numbers}
+        seats = {number: self._seats.setdefault((registration, number), _Ticket()) for number in numbers}
         changes = Counter[tuple[str, int]]()
         for seat in seats.values():
             for order, tax_bp, amount_minor in seat.sales():
@@ -84,7 +84,7 @@ class SalesFold:
         return [Sale(*key, amount_minor) for key, amount_minor in changes.items() if amount_minor]
 
 
-def _apply_charges(seats: dict[int, _Seat], charges: Sequence[Charge]) -> None:
+def _apply_charges(seats: dict[int, _Ticket], charges: Sequence[Charge]) -> None:
     """A new price sets a seat's rates. A fee at the same rates does not: it would only shift odd cents."""
     rerated = set()
     for charge in charges:
@@ -97,7 +97,7 @@ def _apply_charges(seats: dict[int, _Seat], charges: Sequence[Charge]) -> None:
         seat.weights = {tax_bp: minor for tax_bp, minor in sorted(seat.charged.items()) if minor > 0}
 
 
-def _apply_entries(seats: dict[int, _Seat], entries: Sequence[Entry]) -> None:
+def _apply_entries(seats: dict[int, _Ticket], entries: Sequence[Entry]) -> None:
     for entry in entries:
         if entry.from_seat:
             seats[entry.from_seat].money_of(entry.order).add(entry.from_pot, -entry.amount_minor)

@@ -8,7 +8,7 @@ from typing import Any, Final
 import msgspec
 
 from veltrix.commands.submitter import RandomBytes
-from veltrix.domain.event import OfSeries
+from veltrix.domain.events.event import OfSeries
 from veltrix.jobs.runner import AnyJobContext, JobRunner
 from veltrix.observability.tracing import ENTROPY_BYTES
 from veltrix.web.authentication import call_as

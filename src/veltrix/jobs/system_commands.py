@@ -11,7 +11,7 @@ from veltrix.commands.event_cache import CachedEvent
 from veltrix.commands.gateway import CommandGateway, DecidedCommand
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, Command, Envelope, ReleaseHold
-from veltrix.domain.event import Event
+from veltrix.domain.events.event import Event
 from veltrix.domain.identifiers import REGISTRATION, command_id, partition_of
 from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.domain.rules.bridge.versions import required_rules

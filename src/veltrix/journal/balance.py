@@ -13,11 +13,11 @@ from typing import NamedTuple
 from msgspec import UNSET
 
 from veltrix.domain import limits
-from veltrix.domain.account import Pot
+from veltrix.domain.accounts.account import Pot
+from veltrix.domain.accounts.journal import BEYOND_ACCOUNT, Charge, Entry
 from veltrix.domain.facts import NumberedFact
-from veltrix.domain.journal import BEYOND_ACCOUNT, Charge, Entry
 from veltrix.domain.money.allocation import rates_of
-from veltrix.domain.registration import Registration
+from veltrix.domain.orders.registration import Registration
 from veltrix.domain.rules.bridge.accounts import derive_account
 from veltrix.journal.journal import scan_rows
 from veltrix.observability.logging import get_logger

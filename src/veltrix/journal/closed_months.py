@@ -13,7 +13,7 @@ from typing import Final
 import msgspec
 
 from veltrix.domain.credentials import Signer
-from veltrix.domain.event import Text
+from veltrix.domain.events.event import Text
 from veltrix.journal.provider_rows import ProviderRow
 from veltrix.ports.documents import Documents
 from veltrix.ports.system import Entropy

@@ -15,13 +15,13 @@ import msgspec
 from msgspec import UNSET
 from msgspec.structs import replace
 
-from veltrix.domain.account import Account, Pot, Rates
-from veltrix.domain.event import EventSpec
+from veltrix.domain.accounts.account import Account, Pot, Rates
+from veltrix.domain.accounts.journal import Charge, Entry, EntryKind, charges_between, entries_between
+from veltrix.domain.events.event import EventSpec
 from veltrix.domain.facts import REFUND, REFUND_FAILED, Fact, FactKind, NumberedFact
-from veltrix.domain.journal import Charge, Entry, EntryKind, charges_between, entries_between
 from veltrix.domain.money.allocation import rates_of
 from veltrix.domain.money.orders import order_of
-from veltrix.domain.registration import SEATED, Registration, Seat
+from veltrix.domain.orders.registration import SEATED, Registration, Ticket
 from veltrix.domain.rules.bridge.accounts import derive_account
 from veltrix.formatting.formats import local_day
 from veltrix.journal.rebookings_legacy import LegacyRebookings
@@ -94,8 +94,10 @@ class _Page:
         return self._terms[event]
 
     def set_terms(self, event: str, spec: EventSpec) -> None:
-        rates = {category.key: rates_of(category) for category in spec.categories}
-        currency = next((category.currency for category in spec.categories if category.price_minor), "")
+        rates = {ticket_type.key: rates_of(ticket_type) for ticket_type in spec.categories}
+        currency = next(
+            (ticket_type.currency for ticket_type in spec.categories if ticket_type.price_minor), ""
+        )
         self._terms[event] = _EventTerms(
             spec.time_zone, spec.series.id if spec.series else "", currency, rates
         )
@@ -163,7 +165,7 @@ def _subjects(facts: Iterable[Fact]) -> list[str]:
 
 def _currency(registration: Registration, page: _Page) -> str:
     """A free seat may name any currency."""
-    priced = (seat.currency for seat in registration.seats if seat.price_minor)
+    priced = (ticket.currency for ticket in registration.seats if ticket.price_minor)
     return next(priced, "") or page.terms(registration.event).currency or registration.seats[0].currency
 
 
@@ -179,8 +181,12 @@ def _account_after(registration: Registration, before: Account, terms: _EventTer
         return registration.account
     charged = {(charge.seat, charge.category): charge.rates for charge in before.charges}
 
-    def rates(seat: Seat) -> Rates:
-        return charged.get((seat.number, seat.category)) or terms.rates.get(seat.category) or rates_of(None)
+    def rates(ticket: Ticket) -> Rates:
+        return (
+            charged.get((ticket.number, ticket.category))
+            or terms.rates.get(ticket.category)
+            or rates_of(None)
+        )
 
     return derive_account(registration, rates)
 

@@ -16,10 +16,10 @@ from msgspec import UNSET, UnsetType
 from veltrix.commands.buyers import previous_holders
 from veltrix.commands.event_cache import EventCache
 from veltrix.domain import limits
-from veltrix.domain.account import MoneySource
+from veltrix.domain.accounts.account import MoneySource
+from veltrix.domain.accounts.journal import CASH_SIGNS, Entry, EntryKind, Totals
 from veltrix.domain.credentials import Signer
-from veltrix.domain.event import Event, EventStatus
-from veltrix.domain.journal import CASH_SIGNS, Entry, EntryKind, Totals
+from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.money.orders import order_of
 from veltrix.journal.closed_months import ClosingStore, next_month
 from veltrix.journal.journal import Journal

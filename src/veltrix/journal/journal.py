@@ -14,9 +14,9 @@ from itertools import islice
 from typing import Protocol
 
 from veltrix.domain import limits
+from veltrix.domain.accounts.journal import Charge, Totals
 from veltrix.domain.facts import FactKind, NumberedFact
 from veltrix.domain.identifiers import ORDER, REGISTRATION
-from veltrix.domain.journal import Charge, Totals
 from veltrix.journal.conversion import FactConverter, concerns_journal
 from veltrix.observability.logging import get_logger
 from veltrix.ports.errors import Unavailable

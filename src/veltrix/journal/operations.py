@@ -10,9 +10,9 @@ from typing import Final
 
 from veltrix.commands.event_cache import EventCache
 from veltrix.domain import limits
-from veltrix.domain.event import Event
+from veltrix.domain.events.event import Event
 from veltrix.domain.identifiers import ORDER, is_id
-from veltrix.domain.registration import Registration
+from veltrix.domain.orders.registration import Registration
 from veltrix.journal.journal import Journal
 from veltrix.journal.schemas import JournalPage, OrderOut, journal_row_out, order_out
 from veltrix.ports.access import ApiKey, Scope

@@ -16,7 +16,7 @@ from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.facts import DATE_CHANGED, FactKind, NumberedFact
 from veltrix.domain.identifiers import CommandIds, command_id
-from veltrix.domain.registration import Registration, Source
+from veltrix.domain.orders.registration import Registration, Source
 from veltrix.encoding.encryption import DecryptionError
 from veltrix.ports.documents import Documents
 from veltrix.ports.system import Entropy

@@ -6,11 +6,11 @@ from collections.abc import Sequence
 
 import msgspec
 
-from veltrix.domain.account import MoneySource, Pot, RefundStatus
-from veltrix.domain.event import Event, EventStatus
-from veltrix.domain.journal import Charge, EntryKind
-from veltrix.domain.registration import ACTIVE, Registration, RegistrationStatus
-from veltrix.domain.statement import order_statement
+from veltrix.domain.accounts.account import MoneySource, Pot, RefundStatus
+from veltrix.domain.accounts.journal import Charge, EntryKind
+from veltrix.domain.accounts.statement import order_statement
+from veltrix.domain.events.event import Event, EventStatus
+from veltrix.domain.orders.registration import ACTIVE, Registration, RegistrationStatus
 from veltrix.ports.journal import JournalRow
 from veltrix.schemas.registration_responses import format_timestamp
 

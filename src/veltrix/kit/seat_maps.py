@@ -13,8 +13,8 @@ from typing import Final, NamedTuple
 from markupsafe import Markup
 
 from veltrix.domain import limits
-from veltrix.domain.spots.hall import WHEELCHAIR_POOL, Hall, Row, SpotKind
-from veltrix.formatting.spot_labels import row_label, spots_label
+from veltrix.domain.seats.hall import WHEELCHAIR_POOL, Hall, Row, SeatKind
+from veltrix.formatting.seat_labels import row_label, spots_label
 from veltrix.kit.markup import attributes
 
 _TOP: Final = 50
@@ -37,7 +37,7 @@ class Drawing:
         self.width = (max(12, *(len(row.cells) for row in rows)) + 3) * self.pitch
         self.height = _TOP + len(rows) * self.pitch
         self.rows = [(row, _TOP + index * self.pitch) for index, row in enumerate(rows)]
-        pools = {spot.pool for row in rows for spot in row.cells if spot}
+        pools = {seat.pool for row in rows for seat in row.cells if seat}
         self.areas = {pool: area_class(hall, pool) for pool in pools}
 
     def x(self, row: Row, position: int) -> int:
@@ -48,18 +48,18 @@ class Drawing:
         """Each seat as a piece of an SVG path. That of a wheelchair space includes its companion seat."""
         dots: dict[str, str] = {}
         for row, y in self.rows:
-            dots |= {spot.key: f"M{self.x(row, at)} {y}h0" for at, spot in enumerate(row.cells) if spot}
+            dots |= {seat.key: f"M{self.x(row, at)} {y}h0" for at, seat in enumerate(row.cells) if seat}
             for space, companion in row.companions().items():
                 dots[space.key] += dots.pop(companion.key)
         return dots
 
     def option(self, key: str, language: str, *, selected: bool = False) -> str:
-        spot = self.hall.spots[key]
-        companion = self.hall.companion_of(spot)
+        seat = self.hall.spots[key]
+        companion = self.hall.companion_of(seat)
         details = attributes(
             value=key,
             data_point=self.dots.get(key),
-            data_wheelchair=spot.kind is SpotKind.WHEELCHAIR,
+            data_wheelchair=seat.kind is SeatKind.WHEELCHAIR,
             selected=selected,
         )
         label = spots_label([key, companion.key] if companion else [key], language)
@@ -95,7 +95,7 @@ class SeatMap:
 
     def party_label(self, row: Row) -> str:
         """Names several seats of the row, with a placeholder for their numbers."""
-        section = next((spot.section for spot in row.cells if spot), "")
+        section = next((seat.section for seat in row.cells if seat), "")
         return row_label(section, row.name, max(2, len(self.tickets)), "{seats}", self._language)
 
     def options(self, ticket: MapTicket) -> Markup:

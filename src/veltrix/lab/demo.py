@@ -333,7 +333,7 @@ def _answer(visit: Visit, attempt: Attempt) -> Iterator[tuple[str, str]]:
     answer, body = attempt.answer, json.loads(visit.decision)
     assert answer is not None
     yield "result", f"{visit.result}, {(visit.seen_ns - visit.arrived_ns) / 1e6:,.0f} ms after arriving"
-    seats = ", ".join(f"{seat.number} ({seat.category})" for seat in answer.seats)
+    seats = ", ".join(f"{ticket.number} ({ticket.category})" for ticket in answer.seats)
     yield "", f"registration {answer.registration}, seats {seats}"
     yield (
         "decided",

@@ -19,7 +19,7 @@ from enum import StrEnum
 from typing import Final
 
 from veltrix.domain import limits
-from veltrix.domain.bounces import FAILURE_HEADER, Cause, cause_of, may_be_report, status_of
+from veltrix.domain.mail.bounces import FAILURE_HEADER, Cause, cause_of, may_be_report, status_of
 from veltrix.ports.notification.channel import NOTICE_HEADER
 
 _HEADERS: Final = BytesHeaderParser(policy=compat32)

@@ -193,7 +193,7 @@ class BounceHandler:
         registration = await self.queries.registration(notice.registration)
         if registration is None:
             return None
-        boxes = [registration.box, *(seat.box for seat in registration.seats if seat.box is not None)]
+        boxes = [registration.box, *(ticket.box for ticket in registration.seats if ticket.box is not None)]
         box = next((candidate for candidate in boxes if candidate.key_id == notice.key_id), None)
         if box is None and registration.person == notice.recipient:
             box = registration.box  # changed since, by the same person

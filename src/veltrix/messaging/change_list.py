@@ -17,7 +17,7 @@ from msgspec import UNSET, UnsetType
 
 from veltrix.commands.event_cache import EventCache
 from veltrix.domain import limits
-from veltrix.domain.registration import Registration
+from veltrix.domain.orders.registration import Registration
 from veltrix.encoding.change_webhooks import ChangeEvent, changes_of, encode_fact_change, encode_record_change
 from veltrix.encoding.public_facts import encode_public_fact, is_public
 from veltrix.messaging.fact_feed import FeedPosition, decode_feed_cursor, encode_feed_cursor

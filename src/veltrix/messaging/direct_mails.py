@@ -9,7 +9,7 @@ import msgspec
 
 from veltrix.commands.submitter import RandomBytes
 from veltrix.domain.credentials import Signer
-from veltrix.domain.event import EventSpec
+from veltrix.domain.events.event import EventSpec
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.notices import thread_of
 from veltrix.encoding.encryption import NONCE_BYTES, encrypt_secret

@@ -13,7 +13,7 @@ from veltrix.commands.settings import LiveSettings
 from veltrix.commands.submitter import CommandSubmitter, RandomBytes
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
-from veltrix.domain.event import Event
+from veltrix.domain.events.event import Event
 from veltrix.domain.languages import spelled
 from veltrix.encoding.encryption import NONCE_BYTES, encrypt_secret
 from veltrix.formatting.email_addresses import mailable_email

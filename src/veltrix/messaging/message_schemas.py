@@ -11,10 +11,10 @@ import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
 from veltrix.domain import limits
-from veltrix.domain.event import Event
+from veltrix.domain.events.event import Event
 from veltrix.domain.languages import spelled
 from veltrix.domain.mail.kinds import NoticeKind
-from veltrix.domain.registration import ACTIVE, RegistrationStatus
+from veltrix.domain.orders.registration import ACTIVE, RegistrationStatus
 from veltrix.ports.notification.notices import NoticeStatus
 from veltrix.ports.notification.previews import Draft, Previews
 from veltrix.records.store import Record

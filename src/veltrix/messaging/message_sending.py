@@ -19,7 +19,7 @@ from veltrix.commands.event_cache import EventCache
 from veltrix.commands.submitter import RandomBytes
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
-from veltrix.domain.event import Event, EventStatus
+from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.notices import Addressee, everyone
 from veltrix.encoding.encryption import NONCE_BYTES, decrypt_secret, encrypt_secret

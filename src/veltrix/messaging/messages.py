@@ -15,7 +15,7 @@ from veltrix.commands.event_cache import CachedEvent
 from veltrix.commands.settings import LiveSettings
 from veltrix.commands.submitter import CommandSubmitter, canonical_json
 from veltrix.domain import limits
-from veltrix.domain.event import Event, EventStatus
+from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.identifiers import REGISTRATION, is_id
 from veltrix.domain.rules.changes import Since
 from veltrix.formatting.email_addresses import mailable_email

@@ -14,9 +14,9 @@ from typing import Final, NamedTuple
 from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
-from veltrix.domain.event import Event, QuestionKind
+from veltrix.domain.events.event import Event, QuestionKind
 from veltrix.domain.mail.kinds import NoticeKind
-from veltrix.domain.registration import ACTIVE, Registration
+from veltrix.domain.orders.registration import ACTIVE, Registration
 from veltrix.encoding.encryption import AddressHashes
 from veltrix.formatting.email_addresses import stored_email_forms
 from veltrix.formatting.formats import format_time_span, language_of

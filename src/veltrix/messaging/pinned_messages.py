@@ -9,8 +9,8 @@ from collections.abc import Mapping
 
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
-from veltrix.domain.event import Event
-from veltrix.domain.registration import Registration
+from veltrix.domain.events.event import Event
+from veltrix.domain.orders.registration import Registration
 from veltrix.messaging.message_schemas import Message, MessageStatus
 from veltrix.ports.registration import Ports
 from veltrix.records.cache import RecordCache
@@ -66,5 +66,7 @@ def _reader(registration: Registration, number: int | None) -> set[str]:
     if number is None:
         return {registration.person or registration.box.key_id}
     return {
-        seat.person or seat.box.key_id for seat in registration.seats if seat.number == number and seat.box
+        ticket.person or ticket.box.key_id
+        for ticket in registration.seats
+        if ticket.number == number and ticket.box
     }

@@ -8,9 +8,9 @@ from contextlib import suppress
 from veltrix.commands.feature_interfaces import SeriesReader
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
-from veltrix.domain.event import Event, EventStatus
+from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.notices import Addressee
-from veltrix.domain.registration import Registration
+from veltrix.domain.orders.registration import Registration
 from veltrix.domain.rules.events import has_passed
 from veltrix.messaging.message_schemas import MessageDates
 from veltrix.messaging.suppressions import email_hashes
@@ -53,7 +53,9 @@ class SeriesRecipients:
         Events hash addresses with their own keys, so the addresses are decrypted to compare them.
         """
         boxes = {
-            box.key_id: box for box in (registration.box, *(seat.box for seat in registration.seats)) if box
+            box.key_id: box
+            for box in (registration.box, *(ticket.box for ticket in registration.seats))
+            if box
         }
         people = await decrypt_payloads(
             self._ports.vault, registration.event, [boxes[addressee.key_id] for addressee in addressees]

@@ -14,7 +14,7 @@ import msgspec
 from veltrix.commands.event_cache import EventCache
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
-from veltrix.domain.event import EventStatus
+from veltrix.domain.events.event import EventStatus
 from veltrix.domain.mail.kinds import spec_of
 from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind
 from veltrix.ports.notification.notices import Delivery, Wanted

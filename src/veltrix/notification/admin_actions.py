@@ -13,7 +13,7 @@ from veltrix.domain import limits
 from veltrix.domain.identifiers import notice_id
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.notices import Addressee, everyone
-from veltrix.domain.registration import ACTIVE
+from veltrix.domain.orders.registration import ACTIVE
 from veltrix.encoding.change_webhooks import RecordChange
 from veltrix.notification.mail.direct_mails import notice_for_direct_mail
 from veltrix.notification.mail_routing import MailRouter

@@ -11,7 +11,7 @@ from veltrix.domain import limits
 from veltrix.domain.facts import Fact
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.notices import changes_only_join_url, everyone, had_part, is_in_fan_out
-from veltrix.domain.registration import Registration
+from veltrix.domain.orders.registration import Registration
 from veltrix.formatting.venues import may_join
 from veltrix.notification.metrics import NotificationMetrics
 from veltrix.notification.planner import NoticeMaker

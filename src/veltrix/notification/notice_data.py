@@ -11,8 +11,10 @@ from typing import Final
 from msgspec import UNSET
 
 from veltrix.domain import limits
-from veltrix.domain.account import Buyer
-from veltrix.domain.event import Event, EventStatus
+from veltrix.domain.accounts.account import Buyer
+from veltrix.domain.accounts.statement import holder_statement, statement_of
+from veltrix.domain.events.event import Event, EventStatus
+from veltrix.domain.events.rescheduling import rescheduled_order
 from veltrix.domain.facts import ADDRESS_CORRECTED, Fact, FactKind, NumberedFact
 from veltrix.domain.identifiers import partition_of
 from veltrix.domain.mail.kinds import NoticeKind, spec_of
@@ -28,16 +30,14 @@ from veltrix.domain.notices import (
     is_receipt,
     is_waitlist_offer,
 )
-from veltrix.domain.registration import (
+from veltrix.domain.orders.registration import (
     ACTIVE,
     EncryptedPayload,
     PaymentMethod,
     Registration,
     RegistrationStatus,
-    Seat,
+    Ticket,
 )
-from veltrix.domain.rescheduling import rescheduled_order
-from veltrix.domain.statement import holder_statement, statement_of
 from veltrix.encoding.encryption import DecryptionError, Person, decrypt_payload
 from veltrix.formatting.email_addresses import same_email
 from veltrix.notification.offer_limit import OfferLimit
@@ -369,7 +369,7 @@ class NoticeDataLoader:
             after = data.numbered.fact.registration
             if after is not None and after.account and (contact := buyer_in(after, order_of(registration))):
                 data.previous_holder = contact
-        elif kind is NoticeKind.RECEIVED or any(seat.box is not None for seat in registration.seats):
+        elif kind is NoticeKind.RECEIVED or any(ticket.box is not None for ticket in registration.seats):
             await self._add_others(data, kind)
         if kind is NoticeKind.INVOICE:
             data.rebooked = await self._rebooked(registration)
@@ -432,7 +432,9 @@ class NoticeDataLoader:
         if data.payload is not registration.box:
             giver = registration.box
         else:
-            data.others = [seat.box for seat in registration.seats if seat.box is not None and named(seat)]
+            data.others = [
+                ticket.box for ticket in registration.seats if ticket.box is not None and named(ticket)
+            ]
             if kind is NoticeKind.RECEIVED:
                 giver, contact = await self._former_holders(numbered)
         if giver is not None:
@@ -456,7 +458,7 @@ class NoticeDataLoader:
         before = fact.previous
         if before is None:
             return None, None
-        theirs = next((seat.box for seat in before.seats if seat.number == fact.seat), None)
+        theirs = next((ticket.box for ticket in before.seats if ticket.number == fact.seat), None)
         return theirs or before.box, before.box
 
 
@@ -470,9 +472,9 @@ def _possible_buyers(notice: Notice, fact: Fact) -> list[Buyer]:
     return [] if buyers and fact.registration and payload_for(fact.registration, notice.key_id) else buyers
 
 
-def named(seat: Seat) -> bool:
+def named(ticket: Ticket) -> bool:
     """Whether the contact may see who has this ticket: they registered them, and it was not passed on."""
-    return seat.person is not UNSET and not seat.is_transferred
+    return ticket.person is not UNSET and not ticket.is_transferred
 
 
 def is_new(fact: Fact) -> bool:
@@ -497,22 +499,31 @@ def payload_for(registration: Registration, key_id: str) -> EncryptedPayload | N
     """The encrypted payload, of the registration or of one of its seats, that this key opens."""
     if registration.box.key_id == key_id:
         return registration.box
-    return next((seat.box for seat in registration.seats if seat.box and seat.box.key_id == key_id), None)
+    return next(
+        (ticket.box for ticket in registration.seats if ticket.box and ticket.box.key_id == key_id), None
+    )
 
 
 def _payload_of(registration: Registration, person: str) -> EncryptedPayload | None:
     """The present encrypted payload of a person, as contact or as attendee."""
     if registration.person == person:
         return registration.box
-    return next((seat.box for seat in registration.seats if seat.active and seat.person == person), None)
+    return next(
+        (ticket.box for ticket in registration.seats if ticket.active and ticket.person == person), None
+    )
 
 
 def _successor(payload: EncryptedPayload, data: _Encrypted, present: Registration) -> EncryptedPayload | None:
     """The present payload of the same guest, contact or previous holder."""
-    if old := next((seat for seat in data.registration.seats if seat.box is payload), None):
+    if old := next((ticket for ticket in data.registration.seats if ticket.box is payload), None):
         guest = old.number, old.person or old.holder
         return next(
-            (seat.box for seat in present.seats if (seat.number, seat.person or seat.holder) == guest), None
+            (
+                ticket.box
+                for ticket in present.seats
+                if (ticket.number, ticket.person or ticket.holder) == guest
+            ),
+            None,
         )
     owner = data.previous_holder or data.registration
     if payload not in (data.payload, owner.box):
@@ -662,7 +673,7 @@ def _why_not_requested(held: Fact, registration: Registration, event: Event, now
         return NOTHING_TO_PAY
     if registration.hold_deadline_ms is not None and registration.hold_deadline_ms <= now_ms:
         return "the time to pay has passed"
-    if any(seat.addon is UNSET for seat in registration.seats[len(held.registration.seats) :]):
+    if any(ticket.addon is UNSET for ticket in registration.seats[len(held.registration.seats) :]):
         return "a ticket was added since, with its own request"
     return ""
 

@@ -33,7 +33,7 @@ from veltrix.domain.notices import (
     result_delay_ms,
     thread_of,
 )
-from veltrix.domain.registration import Registration
+from veltrix.domain.orders.registration import Registration
 from veltrix.domain.rules.changes import Since
 from veltrix.notification.mail.direct_mails import ids_of_erased_mails
 from veltrix.notification.mail_routing import MailRouter
@@ -540,10 +540,12 @@ async def _notices_naming(queries: Queries, notices: Notices, event: str, person
         registration = await queries.registration(identity)
         if registration is None:
             continue
-        guests = {seat.person for seat in registration.seats}
+        guests = {ticket.person for ticket in registration.seats}
         formers = {former.person for former in registration.former_holders or ()}
         strangers = () if as_attendee or person in formers else formers  # no mail names a later holder
-        given = [received_id(identity, seat.number) for seat in registration.seats if seat.passed_on is True]
+        given = [
+            received_id(identity, ticket.number) for ticket in registration.seats if ticket.passed_on is True
+        ]
         for about in (identity, *given):
             for notice, status, *_ in await notices.of_registration(about):
                 named = notice.kind == NoticeKind.RECEIVED or (

@@ -9,12 +9,12 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from veltrix.domain.account import Buyer
+from veltrix.domain.accounts.account import Buyer
 from veltrix.domain.facts import Fact
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.money.orders import BuyerContact, buyer_in
 from veltrix.domain.notices import Addressee, buyer_notices, paying_previous_holders
-from veltrix.domain.registration import Registration
+from veltrix.domain.orders.registration import Registration
 from veltrix.ports.queries import Filter, Queries
 
 

@@ -10,11 +10,12 @@ from dataclasses import dataclass, field
 
 from msgspec import UNSET
 
-from veltrix.domain import draw_protocol, limits
+from veltrix.domain import limits
+from veltrix.domain.draws import protocol
 from veltrix.domain.draws.files import hash_of_list, hash_of_results, request_of
-from veltrix.domain.event import Draw, DrawProgress, Event
+from veltrix.domain.events.event import Draw, DrawProgress, Event
 from veltrix.domain.facts import DRAWN, LAPSED, Fact, FactKind, NumberedFact
-from veltrix.domain.registration import ACTIVE, SEATED, Entry, Registration, RegistrationStatus
+from veltrix.domain.orders.registration import ACTIVE, SEATED, Entry, Registration, RegistrationStatus
 
 SignatureCheck = Callable[[int, str], bool]
 """Whether a signature is the beacon's for this round."""
@@ -73,7 +74,7 @@ class DrawAudit:
                 _check_closing(draw, progress, now_ms) if before is None else ["the list was fixed twice"]
             )
         elif fact.kind is FactKind.DRAW_ROUND_FIXED and before is not None and before.awaits_relay:
-            expected = draw_protocol.deciding_round(now_ms, progress.latest_round or 0)
+            expected = protocol.deciding_round(now_ms, progress.latest_round or 0)
             if (progress.list_hash, progress.round) != (before.list_hash, expected):
                 yield f"round {progress.round} does not follow from the time and the relay's latest round"
         elif before is None or (before.list_hash, before.round) != (progress.list_hash, progress.round):
@@ -87,16 +88,16 @@ class DrawAudit:
 
     def _check_reveal(self, draw: _Draw, progress: DrawProgress) -> Iterator[str]:
         secret, signature = progress.secret or "", progress.signature
-        if draw_protocol.commitment(secret, draw.terms.chain_hash) != draw.terms.commitment:
+        if protocol.commitment(secret, draw.terms.chain_hash) != draw.terms.commitment:
             yield "the secret is not the one of the commitment"
         if progress.round is None or progress.given_up_ms is not None:
             if signature is not None:
                 yield "a draw without the beacon has a signature"
         elif signature is None or not self._is_valid_signature(progress.round, signature):
             yield f"the signature is not that of round {progress.round}"
-        owners = {draw_protocol.entry_id(identity): identity for identity in draw.listed}
-        seed = draw_protocol.seed(secret, progress.list_hash, signature)
-        draw.order = [owners[entry] for entry in draw_protocol.drawn_order(seed, owners)]
+        owners = {protocol.entry_id(identity): identity for identity in draw.listed}
+        seed = protocol.seed(secret, progress.list_hash, signature)
+        draw.order = [owners[entry] for entry in protocol.drawn_order(seed, owners)]
 
 
 def _check_closing(draw: _Draw, progress: DrawProgress, now_ms: int) -> Iterator[str]:
@@ -105,11 +106,11 @@ def _check_closing(draw: _Draw, progress: DrawProgress, now_ms: int) -> Iterator
         yield f"the list is not that of the {len(draw.listed)} entries"
     if len({entry.mailbox for entry in draw.listed.values()}) != len(draw.listed):
         yield "a mailbox is on the list twice"
-    if progress.removals and sum(progress.removals[way] for way in draw_protocol.SKIPPED) != draw.ended:
+    if progress.removals and sum(progress.removals[way] for way in protocol.SKIPPED) != draw.ended:
         yield f"the list does not count the {draw.ended} entries that were removed"
     if now_ms < draw.terms.closes_ms:
         yield "the list was fixed before its time"
-    if progress.round != (draw_protocol.round_after(now_ms) if draw.terms.beacon else None):
+    if progress.round != (protocol.round_after(now_ms) if draw.terms.beacon else None):
         yield f"round {progress.round} does not follow from the time of closing"
 
 
@@ -125,7 +126,7 @@ def _check_results(draw: _Draw, progress: DrawProgress) -> Iterator[str]:
     withdrawn = {identity for identity, entry in draw.listed.items() if entry.withdrew_late}
     order = (identity for identity in draw.order if draw.listed[identity].place or identity in withdrawn)
     seats = tuple(pool.seats for pool in progress.pools)
-    if draw.seated != draw_protocol.winners(order, seats, requests) - withdrawn:
+    if draw.seated != protocol.winners(order, seats, requests) - withdrawn:
         yield "the winners do not follow from the list"
 
 

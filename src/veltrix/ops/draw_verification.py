@@ -16,9 +16,9 @@ from typing import Final, NamedTuple
 import msgspec
 
 from veltrix.adapters.drand.signatures import is_valid_signature
-from veltrix.domain import draw_protocol as protocol
 from veltrix.domain import limits
-from veltrix.domain.draw_protocol import EntryOutcome, Seats
+from veltrix.domain.draws import protocol
+from veltrix.domain.draws.protocol import EntryOutcome, Seats
 from veltrix.domain.identifiers import REGISTRATION, is_id
 from veltrix.schemas.draw_proof import DrawProof
 from veltrix.schemas.draw_weaknesses import Weakness, late_ms, time_ms, weaknesses_of

@@ -14,10 +14,10 @@ from typing import NamedTuple
 
 from veltrix.adapters.memory import MemoryJournal
 from veltrix.domain import limits
-from veltrix.domain.account import Pot
+from veltrix.domain.accounts.account import Pot
+from veltrix.domain.accounts.journal import Charge, Entry
 from veltrix.domain.facts import NumberedFact
-from veltrix.domain.journal import Charge, Entry
-from veltrix.domain.registration import Registration
+from veltrix.domain.orders.registration import Registration
 from veltrix.jobs.runner import KIND as JOB
 from veltrix.journal.balance import sums_of_account, sums_of_rows
 from veltrix.journal.conversion import FactConverter, concerns_journal

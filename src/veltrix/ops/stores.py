@@ -36,7 +36,7 @@ if TYPE_CHECKING:
 async def audit(config: Config, step: Step) -> AuditReport:
     """Audit the ledger, the draws, the journal and the vault of the data directory or the cluster."""
     from veltrix.adapters.drand.signatures import is_valid_signature
-    from veltrix.domain.draw_protocol import QUICKNET
+    from veltrix.domain.draws.protocol import QUICKNET
     from veltrix.ops.audit import audit as run_audit  # needs a ledger in memory, and other commands do not
     from veltrix.ops.draw_audit import DrawAudit
 

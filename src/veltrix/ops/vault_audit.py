@@ -11,11 +11,11 @@ from typing import NamedTuple, TypeVar
 from veltrix.adapters.system import SystemEntropy
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
-from veltrix.domain.event import Event
+from veltrix.domain.events.event import Event
 from veltrix.domain.identifiers import partition_of
 from veltrix.domain.money.orders import order_of
-from veltrix.domain.payloads import payloads_of
-from veltrix.domain.registration import EncryptedPayload, Invoice, Registration
+from veltrix.domain.orders.payloads import payloads_of
+from veltrix.domain.orders.registration import EncryptedPayload, Invoice, Registration
 from veltrix.domain.rules.bridge.accounts import order_of_invoice
 from veltrix.encoding.encryption import DecryptionError, decrypt_content
 from veltrix.payments.personal_records import bank_records

@@ -15,7 +15,7 @@ from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.colours import is_colour, shades_of
 from veltrix.domain.countries import COUNTRIES
-from veltrix.domain.event import Event
+from veltrix.domain.events.event import Event
 from veltrix.domain.languages import spelled
 from veltrix.formatting.codes import parse_colour
 from veltrix.organizers.images import ImageOperations

@@ -16,7 +16,7 @@ from veltrix.commands.event_cache import EventCache
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
-from veltrix.domain.event import Event, EventStatus
+from veltrix.domain.events.event import Event, EventStatus
 from veltrix.ports.access import Scope
 from veltrix.ports.registration import Ports
 from veltrix.records.cache import RecordCache

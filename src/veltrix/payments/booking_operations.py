@@ -13,10 +13,10 @@ from veltrix.commands.booked_occurrences import (
 )
 from veltrix.commands.submitter import CommandSubmitter
 from veltrix.domain.credentials import Signer
-from veltrix.domain.event import Text
+from veltrix.domain.events.event import Text
 from veltrix.domain.identifiers import command_id
+from veltrix.domain.orders.registration import MoneySource, Registration, RegistrationStatus
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.registration import MoneySource, Registration, RegistrationStatus
 from veltrix.domain.rules.changes import Since
 from veltrix.payments.operations import (
     PaymentBody,

@@ -16,19 +16,19 @@ from veltrix.commands.event_cache import CachedEvent
 from veltrix.commands.gateway import CommandGateway
 from veltrix.commands.submitter import CommandSubmitter, RequestIdentity, fingerprint_content
 from veltrix.domain import limits
+from veltrix.domain.accounts.statement import PaymentLine, Statement, statement_of
 from veltrix.domain.commands import RecordPayment, RecordRefund, ReturnMoney, ReversePayment
-from veltrix.domain.event import Event
+from veltrix.domain.events.event import Event
 from veltrix.domain.money.refunds import bought_ms
+from veltrix.domain.orders.registration import MoneySource, Registration
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.registration import MoneySource, Registration
 from veltrix.domain.rules.bridge.versions import rules_for_refund
 from veltrix.domain.rules.changes import Since
-from veltrix.domain.statement import PaymentLine, Statement, statement_of
 from veltrix.formatting.formats import local_day
 from veltrix.ports.access import Scope
 from veltrix.ports.system import Clock
 from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
-from veltrix.schemas.registration_requests import SeatNumber, check_line
+from veltrix.schemas.registration_requests import TicketNumber, check_line
 from veltrix.schemas.registration_responses import Changed
 from veltrix.web.operations import BY_REF_CHANGING, ORGANIZER, Idempotency, Operation
 from veltrix.web.problems import FieldFault, Problem, invalid_body
@@ -57,7 +57,7 @@ class PaymentBody(msgspec.Struct, forbid_unknown_fields=True):
     day: str | None = None
     mistaken: bool = False
     payment: Annotated[str, Meta(min_length=1, max_length=64)] | UnsetType = UNSET
-    seat: SeatNumber | UnsetType = UNSET
+    seat: TicketNumber | UnsetType = UNSET
 
 
 class TransferReopener(Protocol):
@@ -99,7 +99,7 @@ def validate_payment(body: PaymentBody) -> None:
 
 async def check_refunded_seat(gateway: CommandGateway, subject: RegistrationAccess, number: int) -> None:
     """Raise `Problem` unless a refund can name this seat."""
-    if all(seat.number != number for seat in subject.registration.seats):
+    if all(ticket.number != number for ticket in subject.registration.seats):
         raise Problem(Refusal.UNKNOWN_SEAT.value)
     if not await gateway.has_journal(subject.entry.partition):
         raise invalid_body(FieldFault("/seat", "needs_upgrade"))

@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from veltrix.commands.event_cache import EventCache
 from veltrix.domain import limits
 from veltrix.domain.commands import CloseEvent
-from veltrix.domain.event import Event, EventStatus
+from veltrix.domain.events.event import Event, EventStatus
 from veltrix.jobs.system_commands import SystemCommands
 from veltrix.ports.paging import event_pages
 from veltrix.ports.payment_books import KnownPayment

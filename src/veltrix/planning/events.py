@@ -8,8 +8,8 @@ from dataclasses import replace
 from typing import Final
 
 from veltrix.domain import limits
-from veltrix.domain.event import Event
-from veltrix.domain.event_validation import allows_draw
+from veltrix.domain.events.event import Event
+from veltrix.domain.events.validation import allows_draw
 from veltrix.planning.inputs import Arrival, DrawState, Payment, Situation
 from veltrix.ports.paging import registration_pages
 from veltrix.ports.queries import EventView, Filter, Queries
@@ -21,7 +21,7 @@ _PERIODS_MAX: Final = 720
 def situation_of(view: EventView, people: int) -> Situation:
     """Return the sale of an event's free seats to so many people, who come at once."""
     spec = view.event.spec
-    tickets = [category for category in spec.categories if category.addon_to is None]
+    tickets = [ticket_type for ticket_type in spec.categories if ticket_type.addon_to is None]
     free, seats = {pool.key: pool.free for pool in view.pools}, 0
     for ticket in sorted(tickets, key=lambda ticket: len(ticket.pools)):
         available = max(0, min((free[pool] for pool in ticket.pools), default=0))

@@ -1,4 +1,4 @@
-"""The public source of randomness that decides a draw (`domain/draw_protocol.py`)."""
+"""The public source of randomness that decides a draw (`domain/draws/protocol.py`)."""
 
 from __future__ import annotations
 

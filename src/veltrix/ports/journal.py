@@ -10,7 +10,7 @@ from collections.abc import Collection, Mapping
 from dataclasses import dataclass, field
 from typing import NamedTuple, Protocol
 
-from veltrix.domain.journal import Charge, Entry, Totals
+from veltrix.domain.accounts.journal import Charge, Entry, Totals
 
 
 class RowPosition(NamedTuple):

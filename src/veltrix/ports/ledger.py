@@ -8,10 +8,10 @@ from typing import Final, NamedTuple, Protocol
 
 from msgspec import UNSET
 
-from veltrix.domain.event import Event
+from veltrix.domain.events.event import Event
 from veltrix.domain.facts import NumberedFact
+from veltrix.domain.orders.registration import SEATED, AddOnStatus, Registration, RegistrationStatus, Ticket
 from veltrix.domain.outcomes import Decision
-from veltrix.domain.registration import SEATED, AddOnStatus, Registration, RegistrationStatus, Seat
 from veltrix.domain.state import EventState, Needs, Person
 from veltrix.ports.log import LogIdentity
 
@@ -149,15 +149,15 @@ SEAT_STATUSES: Final = {status: status.value for status in RegistrationStatus} |
 otherwise change them in random order, and write a page for each."""
 
 
-def seat_status(registration: Registration, seat: Seat) -> str:
+def seat_status(registration: Registration, ticket: Ticket) -> str:
     """The status of a seat's row. Seats take a place if it is `held` or `confirmed`.
 
     It follows the registration's, unless the seat has its own: `passed_on`, `cancelled`, `addon_waiting`,
     `held` for an unpaid add-on, or why an add-on has no place, such as `full`.
     """
-    addon = seat.addon
-    if not seat.active:
-        if seat.passed_on is True:
+    addon = ticket.addon
+    if not ticket.active:
+        if ticket.passed_on is True:
             return "passed_on"
         return "cancelled" if addon is UNSET or addon.status in _ACTIVE_ADDONS else addon.status.value
     if addon is not UNSET and registration.status in SEATED:
@@ -171,10 +171,10 @@ def seat_status(registration: Registration, seat: Seat) -> str:
 def guests_of(registrations: Iterable[Registration]) -> list[tuple[str, str, str]]:
     """(event, keyed hash, registration) of each attendee with an own address, by which they are found."""
     return [
-        (registration.event, seat.person, registration.id)
+        (registration.event, ticket.person, registration.id)
         for registration in registrations
-        for seat in registration.seats
-        if seat.person is not UNSET
+        for ticket in registration.seats
+        if ticket.person is not UNSET
     ]
 
 
@@ -186,10 +186,10 @@ def spots_of(changes: Changes) -> list[tuple[str, str | None, int]]:
     """
     events = {row.event.id for row in changes.events if row.event.spec.hall is not None}
     return [
-        (registration.event, registration.spot_of(seat), seat.number)
+        (registration.event, registration.spot_of(ticket), ticket.number)
         for registration in (changes.registrations if events else ())
         if registration.event in events
-        for seat in registration.seats
+        for ticket in registration.seats
     ]
 
 

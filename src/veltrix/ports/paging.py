@@ -9,8 +9,8 @@ from typing import TypeVar
 
 from veltrix.domain import limits
 from veltrix.domain.facts import NumberedFact
+from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import Decision
-from veltrix.domain.registration import Registration
 from veltrix.ports.notification.notices import Deliveries, Delivery, Wanted
 from veltrix.ports.queries import EventView, Filter, Queries
 

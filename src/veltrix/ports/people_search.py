@@ -9,10 +9,10 @@ from typing import ClassVar, Protocol
 
 from msgspec import UNSET
 
-from veltrix.domain.event import Event, EventStatus
-from veltrix.domain.journal import EntryKind
+from veltrix.domain.accounts.journal import EntryKind
+from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.money.paid_elsewhere import elsewhere_refund_minor
-from veltrix.domain.registration import ACTIVE, SEATED, Registration, RegistrationStatus
+from veltrix.domain.orders.registration import ACTIVE, SEATED, Registration, RegistrationStatus
 from veltrix.domain.slots.cancelled_days import seats_on_cancelled_days
 from veltrix.domain.slots.schedule import tickets_without_slot
 from veltrix.ports.queries import Filter
@@ -224,7 +224,7 @@ class GuestList:
             return
         names = [
             registration.person,
-            *(seat.person for seat in registration.seats if seat.active and seat.person),
+            *(ticket.person for ticket in registration.seats if ticket.active and ticket.person),
         ]
         if registration.invitation is not UNSET:
             names.append(str(registration.invitation))

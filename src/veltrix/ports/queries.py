@@ -6,12 +6,12 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass, field
 from typing import Protocol
 
-from veltrix.domain.event import Event
 from veltrix.domain.events.counters import Counters
+from veltrix.domain.events.event import Event
 from veltrix.domain.events.programme import is_slot_key
 from veltrix.domain.facts import NumberedFact
+from veltrix.domain.orders.registration import SEATED, Entry, PaymentState, Registration, RegistrationStatus
 from veltrix.domain.outcomes import Decision
-from veltrix.domain.registration import SEATED, Entry, PaymentState, Registration, RegistrationStatus
 from veltrix.domain.slots.timetable import Slot
 from veltrix.ports.ledger import Head
 
@@ -97,7 +97,7 @@ class Filter:
             registration.status is not RegistrationStatus.DELETED
             and (self.statuses is None or registration.status in self.statuses)
             and (self.person is None or registration.person == self.person)
-            and (self.guest is None or any(seat.person == self.guest for seat in registration.seats))
+            and (self.guest is None or any(ticket.person == self.guest for ticket in registration.seats))
             and (self.payments is None or not self.payments.isdisjoint(registration.payment_states()))
             and (self.category is None or self.category in [s.category for s in registration.active_seats()])
             and (self.addon is None or self.addon in [s.category for s in registration.active_seats()])

@@ -12,7 +12,7 @@ from msgspec import Meta
 from veltrix.domain import limits
 from veltrix.domain.colours import is_colour
 from veltrix.domain.credentials import Signer
-from veltrix.domain.event import Event
+from veltrix.domain.events.event import Event
 from veltrix.formatting.codes import parse_colour
 from veltrix.ports.access import Scope
 from veltrix.ports.documents import Documents

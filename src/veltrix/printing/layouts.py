@@ -7,7 +7,7 @@ from datetime import datetime
 from typing import Any
 from zoneinfo import ZoneInfo
 
-from veltrix.domain.event import Event, EventSpec
+from veltrix.domain.events.event import Event, EventSpec
 from veltrix.formatting.formats import format_day, format_time_span
 from veltrix.formatting.sanitizing import sanitize_multiline
 from veltrix.organizers.images import ImageOperations

@@ -16,13 +16,13 @@ from veltrix.commands.event_cache import CachedEvent
 from veltrix.domain import limits
 from veltrix.domain.colours import contrast
 from veltrix.domain.credentials import Signer
-from veltrix.domain.event import Event
-from veltrix.domain.registration import RegistrationStatus
+from veltrix.domain.events.event import Event
+from veltrix.domain.orders.registration import RegistrationStatus
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.name_matching import last_name_sort_key
 from veltrix.formatting.sanitizing import sanitize_multiline
+from veltrix.formatting.seat_labels import spots_label
 from veltrix.formatting.slot_labels import seat_label
-from veltrix.formatting.spot_labels import spots_label
 from veltrix.jobs.runner import Throttle
 from veltrix.organizers.bulk.actions import read_registrations
 from veltrix.ports.people_search import PeopleQuery, PeopleSearch
@@ -106,16 +106,18 @@ class AttendeePrintData:
 
 
 def _placeholder_ticket(event: Event, fields: PrintedFields, language: str) -> dict[str, Any]:
-    category = next(candidate for candidate in event.spec.categories if candidate.addon_to is None)
+    ticket_type = next(candidate for candidate in event.spec.categories if candidate.addon_to is None)
     words = texts(language, "console")["print"]
     ticket = {
         "name": words["sample"],
-        "ticket": sanitize_multiline(category.title.best(language)),
+        "ticket": sanitize_multiline(ticket_type.title.best(language)),
         "more": "",
         "line": words["sample_answer"] if fields.question else "",
         "present": False,
     }
-    return ticket | ({"code": "-"} if fields.codes else {}) | _colour_fields(fields.colours.get(category.key))
+    return (
+        ticket | ({"code": "-"} if fields.codes else {}) | _colour_fields(fields.colours.get(ticket_type.key))
+    )
 
 
 def printed_tickets(

@@ -7,7 +7,7 @@ from collections.abc import AsyncIterator, Iterator, Mapping
 from typing import Any, Final
 
 from veltrix.commands.event_cache import EventCache
-from veltrix.domain.event import Event
+from veltrix.domain.events.event import Event
 from veltrix.events.operations import load_own_event
 from veltrix.formatting.formats import format_instant, format_time_span
 from veltrix.formatting.sanitizing import sanitize_multiline

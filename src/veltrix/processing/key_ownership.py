@@ -15,9 +15,9 @@ from collections.abc import Sequence
 
 from veltrix.domain.commands import KIND_OF, IssueInvoice
 from veltrix.domain.identifiers import REGISTRATION, is_id, split_arrival
+from veltrix.domain.orders.payloads import payloads_of
+from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import Decision, split_keys
-from veltrix.domain.payloads import payloads_of
-from veltrix.domain.registration import Registration
 from veltrix.domain.state import Needs
 from veltrix.ports.ledger import Ledger
 

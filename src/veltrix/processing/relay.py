@@ -277,7 +277,7 @@ def _changed_data(fact: Fact) -> tuple[str, str]:
     data."""
     registration = fact.registration
     assert registration is not None, "a change is about a registration"
-    for seat in registration.seats if fact.seat is not None else ():
-        if seat.number == fact.seat and seat.box is not None and seat.person is not UNSET:
-            return seat.person, seat.box.key_id
+    for ticket in registration.seats if fact.seat is not None else ():
+        if ticket.number == fact.seat and ticket.box is not None and ticket.person is not UNSET:
+            return ticket.person, ticket.box.key_id
     return registration.person, registration.box.key_id

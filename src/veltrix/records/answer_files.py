@@ -14,7 +14,7 @@ import msgspec
 
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
-from veltrix.domain.event import Event
+from veltrix.domain.events.event import Event
 from veltrix.encoding.encryption import NONCE_BYTES, DecryptionError, decrypt_secret, encrypt_secret
 from veltrix.encoding.file_answers import file_id, file_key, shown_answer, stored_answer
 from veltrix.observability.logging import get_logger

@@ -15,7 +15,7 @@ import msgspec
 
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
-from veltrix.domain.event import Event
+from veltrix.domain.events.event import Event
 from veltrix.ports.documents import Documents
 from veltrix.ports.paging import rows_of
 from veltrix.ports.system import Entropy

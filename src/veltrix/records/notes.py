@@ -14,7 +14,7 @@ import msgspec
 
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
-from veltrix.domain.registration import Registration
+from veltrix.domain.orders.registration import Registration
 from veltrix.encoding.encryption import NONCE_BYTES, decrypt_secret, encrypt_secret
 from veltrix.formatting.name_matching import fold_name
 from veltrix.ports.documents import Documents

@@ -18,7 +18,7 @@ import msgspec
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.money.orders import order_of
-from veltrix.domain.registration import Registration
+from veltrix.domain.orders.registration import Registration
 from veltrix.encoding.encryption import NONCE_BYTES, decrypt_secret, encrypt_secret
 from veltrix.ports.documents import Documents
 from veltrix.ports.system import Entropy

@@ -11,7 +11,7 @@ from typing import Final
 import msgspec
 
 from veltrix.domain import limits
-from veltrix.domain.event import Event, EventStatus
+from veltrix.domain.events.event import Event, EventStatus
 from veltrix.ports.documents import Document, Documents, Selection
 from veltrix.ports.queries import Queries
 

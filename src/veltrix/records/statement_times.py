@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from veltrix.domain.credentials import Signer
-from veltrix.domain.event import Event
+from veltrix.domain.events.event import Event
 from veltrix.ports.documents import Documents
 from veltrix.ports.system import Entropy
 from veltrix.records.restores import ALL_EVENTS

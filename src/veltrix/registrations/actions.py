@@ -39,14 +39,14 @@ from veltrix.domain.commands import (
     VerifyEntry,
 )
 from veltrix.domain.credentials import SEAT_LINK_PREFIX, Link
-from veltrix.domain.holder_versions import earlier_versions
 from veltrix.domain.identifiers import REGISTRATION, created_ms_of, is_id
 from veltrix.domain.languages import tag_of
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.money.refunds import may_return_moved
 from veltrix.domain.money.unpaid import is_provisional
+from veltrix.domain.orders.holder_versions import earlier_versions
+from veltrix.domain.orders.registration import ACTIVE, FormerHolder, Registration, RegistrationStatus
 from veltrix.domain.outcomes import ENTRY_REFUSALS, UNPAID_REFUSALS, Refusal
-from veltrix.domain.registration import ACTIVE, FormerHolder, Registration, RegistrationStatus
 from veltrix.domain.rules.changes import Since
 from veltrix.domain.rules.transfers import splits_off
 from veltrix.encoding.encryption import NONCE_BYTES, Person, encrypt_person
@@ -63,7 +63,7 @@ from veltrix.schemas.registration_requests import (
     Contact,
     Key,
     Metadata,
-    SeatNumber,
+    TicketNumber,
     check_contact,
     check_line,
     check_texts,
@@ -109,7 +109,7 @@ class ConfirmBody(msgspec.Struct, forbid_unknown_fields=True):
 class CancelBody(msgspec.Struct, forbid_unknown_fields=True):
     """Cancel the registration, or one seat."""
 
-    seat: SeatNumber | None = None
+    seat: TicketNumber | None = None
     suspicious: bool | UnsetType = UNSET
     unless_confirmed: bool | UnsetType = UNSET
 
@@ -117,18 +117,18 @@ class CancelBody(msgspec.Struct, forbid_unknown_fields=True):
 class MoveBody(msgspec.Struct, forbid_unknown_fields=True):
     """Move one seat to another category or time slot."""
 
-    seat: SeatNumber
+    seat: TicketNumber
     category: Key
     slot: Key | UnsetType = UNSET
     together: (
-        Annotated[tuple[SeatNumber, ...], Meta(max_length=limits.SEATS_PER_REGISTRATION_MAX)] | UnsetType
+        Annotated[tuple[TicketNumber, ...], Meta(max_length=limits.SEATS_PER_REGISTRATION_MAX)] | UnsetType
     ) = UNSET
 
 
 class AddOnBody(msgspec.Struct, forbid_unknown_fields=True):
     """Add an add-on to a ticket. `seat` is the ticket's number."""
 
-    seat: SeatNumber
+    seat: TicketNumber
     category: Key
     slot: Key | UnsetType = UNSET
 
@@ -137,7 +137,7 @@ class TransferBody(msgspec.Struct, forbid_unknown_fields=True):
     """Transfer the registration, or one seat, to another person."""
 
     contact: Contact
-    seat: SeatNumber | None = None
+    seat: TicketNumber | None = None
     answers: Answers = {}
     metadata: Metadata = {}
 
@@ -185,14 +185,15 @@ class RegistrationAccess:
         """
         if self.seat is None:
             return self.registration.person
-        (seat,) = (candidate for candidate in self.registration.seats if candidate.number == self.seat)
-        return "" if seat.person is UNSET else seat.person
+        (ticket,) = (candidate for candidate in self.registration.seats if candidate.number == self.seat)
+        return "" if ticket.person is UNSET else ticket.person
 
     @property
     def is_unclaimed(self) -> bool:
         """Whether the link is for a single ticket whose attendee has not entered their name yet."""
         return any(
-            seat.number == self.seat and seat.box is None and seat.active for seat in self.registration.seats
+            ticket.number == self.seat and ticket.box is None and ticket.active
+            for ticket in self.registration.seats
         )
 
     def may_read(self, file: RequestedFile) -> bool:
@@ -585,12 +586,12 @@ class RegistrationOperations:
             view.link, view.url = subject.link or "", self._links.page(subject.link or "")
         elif subject.link is not None:
             hide_other_attendees(out, decrypted, registration)
-            for index, seat in enumerate(registration.seats):
+            for index, ticket in enumerate(registration.seats):
                 if decrypted.person and is_missing_details(
                     registration, index, decrypted.person, subject.entry.event.spec
                 ):
                     out.seats[index].claim_link = self._links.signer.seat_link(
-                        registration.id, seat.number, seat.holder
+                        registration.id, ticket.number, ticket.holder
                     )
             hide_former_seats(out, registration)
             view.link, view.url = subject.link, self._links.page(subject.link)
@@ -665,27 +666,27 @@ class RegistrationOperations:
         """Resolve the link of a single ticket. Raises `Problem` unknown_registration or link_replaced."""
         link = self._links.signer.read_seat_link(text)
         registration = None if link is None else await self._find(link.registration)
-        seat = (
+        ticket = (
             None
             if link is None or registration is None
             else next((candidate for candidate in registration.seats if candidate.number == link.seat), None)
         )
-        if link is None or registration is None or seat is None:
+        if link is None or registration is None or ticket is None:
             raise Problem("unknown_registration")
-        if not any(self._links.signer.seat_link_holds(link, holder) for holder in seat.link_holders()):
-            earlier = earlier_versions(seat.holder, seat.holder_skips)
+        if not any(self._links.signer.seat_link_holds(link, holder) for holder in ticket.link_holders()):
+            earlier = earlier_versions(ticket.holder, ticket.holder_skips)
             is_previous_holder = any(self._links.signer.seat_link_holds(link, holder) for holder in earlier)
             raise Problem("link_replaced" if is_previous_holder else "unknown_registration")
-        if seat.passed_on is not UNSET:
+        if ticket.passed_on is not UNSET:
             raise Problem("link_replaced")
         cached_event = await self._event_cache.find(registration.event)
         normalized_link = text.lower()
         return RegistrationAccess(
             registration,
             cached_event,
-            seat.holder,
+            ticket.holder,
             normalized_link,
-            seat.number,
+            ticket.number,
             f"/v1/registrations/{normalized_link}",
         )
 

@@ -10,8 +10,8 @@ from msgspec import Meta
 from veltrix.commands.submitter import CommandSubmitter, RequestIdentity
 from veltrix.domain import limits
 from veltrix.domain.commands import Approve, Decline
+from veltrix.domain.orders.registration import EncryptedPayload, RegistrationStatus
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.registration import EncryptedPayload, RegistrationStatus
 from veltrix.encoding.encryption import NONCE_BYTES, encrypt_person
 from veltrix.formatting.sanitizing import sanitize_multiline
 from veltrix.ports.vault import Vault

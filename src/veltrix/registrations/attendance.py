@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import Final
 
-from veltrix.domain.event import Event
-from veltrix.domain.registration import RegistrationStatus
+from veltrix.domain.events.event import Event
+from veltrix.domain.orders.registration import RegistrationStatus
 from veltrix.ports.access import Scope
 from veltrix.ports.queries import Filter, Queries
 from veltrix.ports.vault import Vault
@@ -45,16 +45,16 @@ class AttendanceOperations:
         )
         page, rows = registrations[:limit], []
         for registration, decrypted in zip(page, await decrypt_registrations(self._vault, page), strict=True):
-            for index, seat in enumerate(registration.seats):
-                if not seat.admits or seat.passed_on or registration.is_practice:
+            for index, ticket in enumerate(registration.seats):
+                if not ticket.admits or ticket.passed_on or registration.is_practice:
                     continue
-                days = days_attended(event.spec, seat)
-                cancelled = not seat.active or registration.status is RegistrationStatus.CANCELLED
+                days = days_attended(event.spec, ticket)
+                cancelled = not ticket.active or registration.status is RegistrationStatus.CANCELLED
                 if days or not cancelled:
                     attendee = attendee_out(registration, index, decrypted)
                     name = attendee.name if attendee else None
                     rows.append(
-                        AttendanceRow(registration.id, seat.number, name, seat.category, days, cancelled)
+                        AttendanceRow(registration.id, ticket.number, name, ticket.category, days, cancelled)
                     )
         has_more = len(registrations) > limit
         next_cursor = encode_cursor("attendance", event.id, page[-1].arrival) if has_more else None

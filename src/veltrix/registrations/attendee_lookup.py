@@ -14,7 +14,7 @@ from msgspec import UNSET
 
 from veltrix.commands.registration_scan import scan_registrations
 from veltrix.domain import limits
-from veltrix.domain.registration import Registration
+from veltrix.domain.orders.registration import Registration
 from veltrix.encoding.encryption import PersonalData
 from veltrix.formatting.email_addresses import stored_email_forms
 from veltrix.ports.queries import Filter, Queries
@@ -47,13 +47,13 @@ def seats_of_person(registration: Registration, decrypted: PersonalData, matches
     """
     person = decrypted.person
     numbers: list[int] = []
-    for index, seat in enumerate(registration.seats):
-        if seat.addon is not UNSET:  # an add-on always follows its ticket
-            if seat.addon.ticket in numbers:
-                numbers.append(seat.number)
+    for index, ticket in enumerate(registration.seats):
+        if ticket.addon is not UNSET:  # an add-on always follows its ticket
+            if ticket.addon.ticket in numbers:
+                numbers.append(ticket.number)
             continue
-        if seat.number in decrypted.seats:
-            holder = decrypted.seats[seat.number]
+        if ticket.number in decrypted.seats:
+            holder = decrypted.seats[ticket.number]
             email = None if holder is None else holder.email
         elif person is None:
             email = None
@@ -61,7 +61,7 @@ def seats_of_person(registration: Registration, decrypted: PersonalData, matches
             attendee = person.attendees[index] if index < len(person.attendees) else None
             email = person.email if attendee is None else attendee.email
         if matches(email):
-            numbers.append(seat.number)
+            numbers.append(ticket.number)
     return numbers
 
 

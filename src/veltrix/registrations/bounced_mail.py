@@ -9,7 +9,7 @@ from dataclasses import replace
 from typing import Final
 
 from veltrix.domain import limits
-from veltrix.domain.registration import ACTIVE, RegistrationStatus
+from veltrix.domain.orders.registration import ACTIVE, RegistrationStatus
 from veltrix.ports.notification.notices import Delivery, NoticeStatus, Wanted
 from veltrix.ports.notification.settings import Reason
 from veltrix.ports.people_search import (
@@ -79,7 +79,10 @@ class BounceAwarePeopleSearch:
             registration = await self._queries.registration(registration_id)
             if registration is None or registration.status not in statuses:
                 continue
-            holders = {registration.person, *(seat.person for seat in registration.seats if seat.active)}
+            holders = {
+                registration.person,
+                *(ticket.person for ticket in registration.seats if ticket.active),
+            }
             if not failed_recipients.isdisjoint(holders):
                 bounced.add(registration_id)
         return frozenset(bounced)

@@ -11,7 +11,7 @@ from collections.abc import Iterator
 
 import msgspec
 
-from veltrix.domain.event import Form, QuestionKind, QuestionScope
+from veltrix.domain.events.event import Form, QuestionKind, QuestionScope
 from veltrix.encoding.encryption import Consent, Person
 
 

@@ -20,11 +20,11 @@ from veltrix.commands.settings import LiveSettings
 from veltrix.commands.submitter import CommandSubmitter, RequestIdentity
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, ChangeAnswers, Command, Transfer
-from veltrix.domain.event import Form, QuestionScope
+from veltrix.domain.events.event import Form, QuestionScope
 from veltrix.domain.events.questions import is_asked, skipped_questions
 from veltrix.domain.languages import tag_of
+from veltrix.domain.orders.registration import EncryptedPayload, Registration
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.registration import EncryptedPayload, Registration
 from veltrix.domain.rules.changes import Since
 from veltrix.encoding.encryption import NONCE_BYTES, Attendee, Person, PersonalData, encrypt_person
 from veltrix.encoding.encryption import Answer as FormAnswer
@@ -49,7 +49,7 @@ from veltrix.schemas.registration_requests import (
     FormVersion,
     Locale,
     Name,
-    SeatNumber,
+    TicketNumber,
     attendee_of,
     check_answers,
     check_attendee,
@@ -97,7 +97,7 @@ class ContactChange(msgspec.Struct, forbid_unknown_fields=True):
 class SeatChange(msgspec.Struct, forbid_unknown_fields=True):
     """Changes to one seat. `attendee`: null assigns it to the contact again."""
 
-    number: SeatNumber
+    number: TicketNumber
     attendee: AttendeeIn | UnsetType | None = UNSET
     answers: AnswerChanges = {}
 
@@ -384,10 +384,10 @@ class CorrectionOperations:
         new_person = msgspec.structs.replace(old_person, email=cleaned_email(email))
         version = cached_event.event.spec.form.version
         box = await self._encrypt(new_person, version, subject, request)
-        seat = next(candidate for candidate in subject.registration.seats if candidate.number == number)
+        ticket = next(candidate for candidate in subject.registration.seats if candidate.number == number)
         person_hash = cached_event.hashes.person(canonical_email(new_person.email) or "")
         change = ChangeAnswers(subject.registration.id, person_hash, box, version)
-        return replace(subject, holder=seat.holder, seat=number), change
+        return replace(subject, holder=ticket.holder, seat=number), change
 
     def _now(self) -> str:
         return format_timestamp(self._clock.now_ms())
@@ -449,7 +449,7 @@ class CorrectionOperations:
     ) -> list[FieldFault]:
         """Apply one seat's change to `attendees` and `answers` in place. Returns its validation errors."""
         registration, form = subject.registration, subject.entry.event.spec.form
-        indexes = [index for index, seat in enumerate(registration.seats) if seat.number == change.number]
+        indexes = [index for index, ticket in enumerate(registration.seats) if ticket.number == change.number]
         if not indexes or registration.seats[indexes[0]].box is not None:
             return [FieldFault(f"{pointer}/number", "no_id")]
         faults: list[FieldFault] = []
@@ -495,8 +495,10 @@ def _edited(sent: dict[str, Any], current: dict[str, Any]) -> dict[str, Any]:
 
 def _renames(body: ChangeBody, subject: RegistrationAccess, data: PersonalData) -> bool:
     """Whether the change replaces a name. A companion without one can still get it."""
-    contact, seats = data.person, subject.registration.seats
-    attendees = dict(zip((seat.number for seat in seats), contact.attendees if contact else (), strict=False))
+    contact, tickets = data.person, subject.registration.seats
+    attendees = dict(
+        zip((ticket.number for ticket in tickets), contact.attendees if contact else (), strict=False)
+    )
     names: dict[int | None, str] = {
         number: person.name
         for people in (attendees, data.seats)
@@ -504,7 +506,7 @@ def _renames(body: ChangeBody, subject: RegistrationAccess, data: PersonalData) 
         if person
     }
     if contact is not None:
-        names = {None: contact.name, seats[0].number: contact.name} | names
+        names = {None: contact.name, tickets[0].number: contact.name} | names
     wanted = {} if body.contact is None or body.contact.name is None else {subject.seat: body.contact.name}
     for change in body.seats:
         if change.attendee is not UNSET:
@@ -562,13 +564,13 @@ def _check_form(
     old_seat_answers = _padded(old_person.seat_answers, len(registration.seats))
     ticket_answers: list[dict[str, FormAnswer]] = []
     categories, changed = [], {"": [*body.answers]}
-    for index, seat in enumerate(registration.seats):
-        if seat.active and seat.box is None and seat.addon is UNSET:
+    for index, ticket in enumerate(registration.seats):
+        if ticket.active and ticket.box is None and ticket.addon is UNSET:
             changed[f"/seats/{len(ticket_answers)}"] = [
-                key for change in body.seats if change.number == seat.number for key in change.answers
+                key for change in body.seats if change.number == ticket.number for key in change.answers
             ]
             new_and_old = (seat_answers[index] or {}, old_seat_answers[index] or {})
-            categories.append(registration.categories_of(seat.number))
+            categories.append(registration.categories_of(ticket.number))
             ticket_answers.append(
                 _answers_to_validate(form, QuestionScope.SEAT, *new_and_old, categories[-1])
             )

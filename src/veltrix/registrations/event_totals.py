@@ -8,10 +8,10 @@ from collections.abc import Iterable
 from dataclasses import replace
 from typing import Final
 
-from veltrix.domain.account import MoneySource, RefundStatus
-from veltrix.domain.journal import EntryKind
-from veltrix.domain.registration import ACTIVE, SEATED, PaymentMethod, Registration, RegistrationStatus
-from veltrix.domain.statement import Statement
+from veltrix.domain.accounts.account import MoneySource, RefundStatus
+from veltrix.domain.accounts.journal import EntryKind
+from veltrix.domain.accounts.statement import Statement
+from veltrix.domain.orders.registration import ACTIVE, SEATED, PaymentMethod, Registration, RegistrationStatus
 from veltrix.ports.people_search import Movement, Totals
 
 HOUR_MS: Final = 3_600_000
@@ -32,17 +32,17 @@ class EventTotals:
         hour, seated = registration.decided_ms // HOUR_MS, registration.status in SEATED
         self._hours[hour] += times
         if registration.status in ACTIVE:
-            for category in {seat.category for seat in registration.seats if seat.active}:
+            for category in {ticket.category for ticket in registration.seats if ticket.active}:
                 counts["with_ticket"][category] += times
-        for seat in registration.seats:
-            if seat.has_place and (seated or registration.status is RegistrationStatus.WAITLISTED):
-                counts["taken" if seated else "waiting"][seat.category] += times
-                self._tickets[hour] += times * (seated and seat.admits)
-                counts["checked_in"][seat.category] += times * (seat.checked_in_ms is not None)
-            elif seat.active and seated:
-                counts["waiting"][seat.category] += times
-            elif seat.active and registration.status is RegistrationStatus.ENTERED:
-                counts["entered"][seat.category] += times
+        for ticket in registration.seats:
+            if ticket.has_place and (seated or registration.status is RegistrationStatus.WAITLISTED):
+                counts["taken" if seated else "waiting"][ticket.category] += times
+                self._tickets[hour] += times * (seated and ticket.admits)
+                counts["checked_in"][ticket.category] += times * (ticket.checked_in_ms is not None)
+            elif ticket.active and seated:
+                counts["waiting"][ticket.category] += times
+            elif ticket.active and registration.status is RegistrationStatus.ENTERED:
+                counts["entered"][ticket.category] += times
         payment, deadline_ms = registration.payment, registration.hold_deadline_ms
         if deadline_ms and payment and payment.method is PaymentMethod.TRANSFER and not payment.questions:
             counts["transfer_hours"][str(deadline_ms // HOUR_MS)] += times

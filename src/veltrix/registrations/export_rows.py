@@ -8,12 +8,12 @@ from collections.abc import Callable, Iterable, Iterator, Sequence
 from functools import cache
 from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
-from veltrix.domain.event import Day, EventSpec, Question, QuestionKind, QuestionScope
+from veltrix.domain.events.event import Day, EventSpec, Question, QuestionKind, QuestionScope
 from veltrix.formatting.formats import amount
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.sanitizing import sanitize_multiline
+from veltrix.formatting.seat_labels import spots_label
 from veltrix.formatting.slot_labels import seat_label
-from veltrix.formatting.spot_labels import spots_label
 from veltrix.schemas.answer_labels import format_answer, labels_for_answers
 from veltrix.schemas.registration_responses import BalanceOut, RegistrationOut, SeatOut
 from veltrix.spreadsheets.xlsx_writer import Column, ColumnType, SheetSpec
@@ -47,16 +47,17 @@ _CellGetter = Callable[[_Row], Any]
 
 def place_columns(spec: EventSpec) -> list[str]:
     """The columns beside the category that an import needs to restore the event's tickets."""
-    has_addons = any(category.addon_to is not None for category in spec.categories)
+    has_addons = any(ticket_type.addon_to is not None for ticket_type in spec.categories)
     used = {"slot": spec.slot_rows, "spot": spec.hall, "addon_to": has_addons}
     return [name for name, is_used in used.items() if is_used]
 
 
-def place_cell(name: str, seats: Sequence[SeatRow | SeatOut]) -> str:
+def place_cell(name: str, tickets: Sequence[SeatRow | SeatOut]) -> str:
     """The values of a row's seats, separated by semicolons. An add-on names its ticket by position."""
-    positions = {seat.number: position for position, seat in enumerate(seats, 1)}
+    positions = {ticket.number: position for position, ticket in enumerate(tickets, 1)}
     values = (
-        positions.get(seat.addon_to or 0) if name == "addon_to" else getattr(seat, name) for seat in seats
+        positions.get(ticket.addon_to or 0) if name == "addon_to" else getattr(ticket, name)
+        for ticket in tickets
     )
     return ";".join(str(value or "").replace(";", " ") for value in values)
 

@@ -14,7 +14,7 @@ import msgspec
 from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.commands.registration_scan import scan_registrations
 from veltrix.domain import limits
-from veltrix.domain.event import EventSpec, EventStatus, QuestionScope
+from veltrix.domain.events.event import EventSpec, EventStatus, QuestionScope
 from veltrix.events.operations import load_own_event
 from veltrix.formatting.formats import language_of
 from veltrix.ports.access import Scope
@@ -288,7 +288,7 @@ def _place_columns(spec: EventSpec, by: str) -> list[str]:
 def _place_of(row: RegistrationOut | SeatRow, name: str) -> Any:
     if isinstance(row, SeatRow):
         return getattr(row, name)
-    return place_cell(name, [seat for seat in row.seats if seat.status == "active"])
+    return place_cell(name, [ticket for ticket in row.seats if ticket.status == "active"])
 
 
 def _draw_cells(row: RegistrationOut | SeatRow, spec: EventSpec) -> list[Any]:
@@ -305,8 +305,8 @@ def _standard_cells(row: RegistrationOut | SeatRow) -> list[Any]:
         row.id, row.arrival, row.status,
         contact.name if contact else None, contact.email if contact else None,
         contact.locale if contact else None,
-        sum(seat.status == "active" for seat in row.seats),
-        " ".join(seat.category for seat in row.seats if seat.status == "active"),
+        sum(ticket.status == "active" for ticket in row.seats),
+        " ".join(ticket.category for ticket in row.seats if ticket.status == "active"),
         row.source, row.external_ref, row.hold_deadline, row.decided_at, row.changed_at, row.version,
         row.erased,
     ]  # fmt: skip

@@ -15,9 +15,11 @@ import msgspec
 from msgspec import UNSET, UnsetType
 
 from veltrix.domain import limits
-from veltrix.domain.account import Pot
+from veltrix.domain.accounts.account import Pot
+from veltrix.domain.accounts.journal import EntryKind
+from veltrix.domain.accounts.statement import recorded_amounts
 from veltrix.domain.commands import Actor
-from veltrix.domain.event import Event, EventStatus
+from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.facts import (
     ACCOUNT_SETTLED,
     ADDRESS_CORRECTED,
@@ -48,12 +50,10 @@ from veltrix.domain.facts import (
     FactKind,
     NumberedFact,
 )
-from veltrix.domain.journal import EntryKind
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.money.bookings import awaits_payment
 from veltrix.domain.notices import has_days_to_pay
-from veltrix.domain.registration import Registration
-from veltrix.domain.statement import recorded_amounts
+from veltrix.domain.orders.registration import Registration
 from veltrix.encoding.wire import WireError, decode_command
 from veltrix.ports.access import Scope
 from veltrix.ports.errors import PortError
@@ -260,9 +260,9 @@ class HistoryOperations:
             entry.reason = _money_reason(fact)
             if fact.seat is not None:
                 entry.seat = fact.seat
-                seats = {seat.number: seat for seat in registration.seats}
-                if fact.kind in _FACTS_WITH_CATEGORY and fact.seat in seats:
-                    entry.category = seats[fact.seat].category
+                tickets = {ticket.number: ticket for ticket in registration.seats}
+                if fact.kind in _FACTS_WITH_CATEGORY and fact.seat in tickets:
+                    entry.category = tickets[fact.seat].category
             if amount_minor:
                 entry.amount_minor, entry.currency = amount_minor, registration.seats[0].currency
             entries.append((numbered.log_time_ms, entry))
@@ -340,15 +340,15 @@ def _legacy_check_ins(
     """Check-ins from before there was an audit log."""
     if any(record.value.operation == CHECK_IN for record in audit_records):
         return
-    for seat in registration.seats:
-        if seat.checked_in_ms is not None:
+    for ticket in registration.seats:
+        if ticket.checked_in_ms is not None:
             yield (
-                seat.checked_in_ms,
+                ticket.checked_in_ms,
                 HistoryEntry(
-                    time=format_timestamp(seat.checked_in_ms),
+                    time=format_timestamp(ticket.checked_in_ms),
                     kind=FactKind.SEAT_CHECKED_IN,
                     by=Actor.ORGANIZER.value,
-                    seat=seat.number,
+                    seat=ticket.number,
                 ),
             )
 

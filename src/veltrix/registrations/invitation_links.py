@@ -6,8 +6,8 @@ from typing import Final
 
 from veltrix.domain import limits
 from veltrix.domain.commands import Allowance, Invited
-from veltrix.domain.event import Event
-from veltrix.domain.registration import Registration, RegistrationStatus
+from veltrix.domain.events.event import Event
+from veltrix.domain.orders.registration import Registration, RegistrationStatus
 from veltrix.ports.queries import Filter, Queries
 from veltrix.records.invitations import InvitationStore, companions_allowed
 from veltrix.web.problems import FieldFault, invalid_body

@@ -16,7 +16,7 @@ from msgspec import UNSET, UnsetType
 
 from veltrix.commands.event_cache import CachedEvent
 from veltrix.domain.credentials import Signer
-from veltrix.domain.registration import Registration
+from veltrix.domain.orders.registration import Registration
 from veltrix.ports.access import Scope
 from veltrix.ports.people_search import PeopleSearch
 from veltrix.ports.queries import Filter, Queries

@@ -20,14 +20,14 @@ from typing import Final
 from msgspec import UNSET
 
 from veltrix.domain import limits
-from veltrix.domain.event import Event
+from veltrix.domain.accounts.statement import Statement, statement_of, without_test_money
+from veltrix.domain.events.event import Event
 from veltrix.domain.facts import ERASURE, FactKind, NumberedFact
 from veltrix.domain.identifiers import partition_of
 from veltrix.domain.money.payment_reference import payment_references
-from veltrix.domain.registration import ACTIVE, SEATED, PaymentState, Registration, RegistrationStatus
+from veltrix.domain.orders.registration import ACTIVE, SEATED, PaymentState, Registration, RegistrationStatus
+from veltrix.domain.seats.hall import TABLE_MARK
 from veltrix.domain.slots.timetable import event_slots
-from veltrix.domain.spots.hall import TABLE_MARK
-from veltrix.domain.statement import Statement, statement_of, without_test_money
 from veltrix.encoding.encryption import Answer, Person, PersonalData
 from veltrix.encoding.file_answers import file_name
 from veltrix.formatting.email_addresses import mailbox_of
@@ -331,7 +331,7 @@ class PeopleIndex:
             return
         for entry in index.entries.values():
             registration = entry.registration
-            if person == registration.person or any(seat.person == person for seat in registration.seats):
+            if person == registration.person or any(ticket.person == person for ticket in registration.seats):
                 if entry.given is not None:
                     index.report.add(registration, entry.given, -1)
                     index.report.add(registration, ())
@@ -410,7 +410,7 @@ def _booked_into(entries: list[_IndexEntry], event: Event, key: str) -> list[_In
         entry
         for entry in entries
         if entry.registration.status in ACTIVE
-        if any(seat.slot in slots for seat in entry.registration.seats if seat.active or is_cancelled)
+        if any(ticket.slot in slots for ticket in entry.registration.seats if ticket.active or is_cancelled)
     ]
 
 
@@ -434,7 +434,7 @@ def _duplicate_entries(entries: Iterable[_IndexEntry]) -> list[_IndexEntry]:
 
 def _search_text(registration: Registration, data: PersonalData) -> str:
     """The text for substring search, one part per line so that no match spans two parts."""
-    numbers = {f"#{seat.number}#" for seat in registration.seats}
+    numbers = {f"#{ticket.number}#" for ticket in registration.seats}
     parts = (
         part
         for person in (data.person, *data.seats.values())
@@ -453,8 +453,8 @@ def _seated_at(entries: Iterable[_IndexEntry], text: str) -> set[str]:
     return {
         entry.registration.id
         for entry in entries
-        for spot in (key.replace(TABLE_MARK, "").casefold() for key in entry.registration.spots().values())
-        if f"/{spot}".endswith(wanted) or f"/{spot.rpartition('/')[0]}/".endswith(wanted)
+        for seat in (key.replace(TABLE_MARK, "").casefold() for key in entry.registration.spots().values())
+        if f"/{seat}".endswith(wanted) or f"/{seat.rpartition('/')[0]}/".endswith(wanted)
     }
 
 
@@ -485,11 +485,11 @@ def _answers_of(registration: Registration, data: PersonalData) -> Iterator[tupl
     """The answers for the registration and its active seats, as text."""
     person = data.person
     answer_sets = [] if person is None else [person.answers]
-    for index, seat in enumerate(registration.seats if person is not None or data.seats else ()):
-        if not seat.active:
+    for index, ticket in enumerate(registration.seats if person is not None or data.seats else ()):
+        if not ticket.active:
             continue
-        if seat.number in data.seats:
-            holder = data.seats[seat.number]
+        if ticket.number in data.seats:
+            holder = data.seats[ticket.number]
             answer_sets.append({} if holder is None else holder.answers)
         elif person is not None and index < len(person.seat_answers):
             answer_sets.append(person.seat_answers[index] or {})

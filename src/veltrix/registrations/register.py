@@ -20,13 +20,13 @@ from veltrix.commands.intake import DemandEstimator, QueueEntry
 from veltrix.commands.settings import LiveSettings
 from veltrix.commands.submitter import CommandSubmitter, RequestIdentity, canonical_json
 from veltrix.domain.commands import ChosenAddOn, Envelope, Guest, Register
-from veltrix.domain.event import Event, EventSpec, Form
+from veltrix.domain.events.event import Event, EventSpec, Form
 from veltrix.domain.money.pricing import ordered_minor
 from veltrix.domain.money.transfer_calendar import offers_transfer
+from veltrix.domain.orders.registration import Arrangement, InvoiceWish, PaymentMethod, Source
 from veltrix.domain.outcomes import UNPAID_REFUSALS, Refusal
-from veltrix.domain.registration import Arrangement, InvoiceWish, PaymentMethod, Source
 from veltrix.domain.rules.changes import Since
-from veltrix.domain.spots.hall import hall_of
+from veltrix.domain.seats.hall import hall_of
 from veltrix.encoding.encryption import (
     NONCE_BYTES,
     DateBefore,
@@ -42,7 +42,7 @@ from veltrix.ports.system import Clock
 from veltrix.records.answer_files import AnswerFileStore
 from veltrix.registrations.consents import record_permissions
 from veltrix.registrations.invitation_links import InvitationLinks
-from veltrix.schemas.group_seats import with_whole_groups
+from veltrix.schemas.group_tickets import with_whole_groups
 from veltrix.schemas.registration_requests import (
     NOT_ASKED,
     UNANSWERED,
@@ -95,24 +95,24 @@ def validate_registration(
         faults = [fault for fault in faults if fault.field != "/contact/email"]
     version = form.version if body.form_version is None else body.form_version
     answered = bool(body.answers)
-    for seat in body.seats:
-        answered = answered or bool(seat.answers)
+    for ticket in body.seats:
+        answered = answered or bool(ticket.answers)
     # Only the current form is known here. Answers to older versions are checked only for size, and the
     # decider checks whether the version is still accepted.
     if (answered or form.questions) and version == form.version:
         chosen = [
-            () if spec.is_donation(seat.category) else (seat.category, *dict(seat.all_addons()))
-            for seat in body.seats
+            () if spec.is_donation(ticket.category) else (ticket.category, *dict(ticket.all_addons()))
+            for ticket in body.seats
         ]
-        faults += check_answers(form, body.answers, [seat.answers or {} for seat in body.seats], chosen)
+        faults += check_answers(form, body.answers, [ticket.answers or {} for ticket in body.seats], chosen)
     if answered:
         faults += check_limits(
-            form, spec.starts_local, body.answers, (seat.answers or {} for seat in body.seats)
+            form, spec.starts_local, body.answers, (ticket.answers or {} for ticket in body.seats)
         )
     if incomplete:
         faults = [fault for fault in faults if fault.code not in (*UNANSWERED, NOT_ASKED)]
     elif faults:
-        later = tuple(f"/seats/{index}/" for index, seat in enumerate(body.seats) if seat.answers_later)
+        later = tuple(f"/seats/{index}/" for index, ticket in enumerate(body.seats) if ticket.answers_later)
         faults = [
             fault for fault in faults if fault.code not in UNANSWERED or not fault.field.startswith(later)
         ]
@@ -125,23 +125,25 @@ def validate_registration(
 
 def add_seat_choices(body: RegisterBody, register: Register) -> None:
     """Copy the add-ons, time slots, wished seats and chosen prices to the command."""
-    if any(seat.addons or seat.timed_addons or seat.slot for seat in body.seats):
-        addons = [(index, *addon) for index, seat in enumerate(body.seats) for addon in seat.all_addons()]
+    if any(ticket.addons or ticket.timed_addons or ticket.slot for ticket in body.seats):
+        addons = [(index, *addon) for index, ticket in enumerate(body.seats) for addon in ticket.all_addons()]
         register.addons = tuple(ChosenAddOn(index, key) for index, key, _ in addons) or UNSET
-        slots = (*(seat.slot or None for seat in body.seats), *(slot for _, _, slot in addons))
+        slots = (*(ticket.slot or None for ticket in body.seats), *(slot for _, _, slot in addons))
         register.slots = slots if any(slots) else UNSET
-    if any(seat.spot for seat in body.seats):
-        register.spots = tuple(seat.spot or None for seat in body.seats)
-    if any(seat.price_minor is not UNSET for seat in body.seats):
+    if any(ticket.spot for ticket in body.seats):
+        register.spots = tuple(ticket.spot or None for ticket in body.seats)
+    if any(ticket.price_minor is not UNSET for ticket in body.seats):
         register.prices = tuple(
-            None if seat.price_minor is UNSET else seat.price_minor for seat in body.seats
+            None if ticket.price_minor is UNSET else ticket.price_minor for ticket in body.seats
         )
 
 
 def _check_wishes(event: Event, body: RegisterBody) -> None:
     hall = hall_of(event.spec)
     unknown = [
-        index for index, seat in enumerate(body.seats) if seat.spot and not (hall and seat.spot in hall.spots)
+        index
+        for index, ticket in enumerate(body.seats)
+        if ticket.spot and not (hall and ticket.spot in hall.spots)
     ]
     if unknown:
         raise Problem(
@@ -153,13 +155,15 @@ def _missing_attendee_faults(body: RegisterBody, spec: EventSpec) -> list[FieldF
     """A fault for each ticket without an attendee. The first ticket is the contact's and needs none."""
     return [
         FieldFault(f"/seats/{index}/attendee", "no_attendee")
-        for index, seat in enumerate(body.seats)
-        if index and seat.attendee is None and not (seat.answers_later or spec.is_donation(seat.category))
+        for index, ticket in enumerate(body.seats)
+        if index
+        and ticket.attendee is None
+        and not (ticket.answers_later or spec.is_donation(ticket.category))
     ]
 
 
 def _recipients(body: RegisterBody) -> list[str]:
-    guests = [seat.attendee.email for seat in body.seats if seat.attendee and seat.attendee.email]
+    guests = [ticket.attendee.email for ticket in body.seats if ticket.attendee and ticket.attendee.email]
     return [body.contact.email, *guests]
 
 
@@ -293,7 +297,7 @@ class RegisterHandler:
             await self._check_if_match(request, cached_event, envelope)
         await self.limit_total(cached_event, envelope, shown_total_minor)
         await self.limit_unpaid(request, cached_event, envelope, body.contact.email)
-        self._demand.add(event_id, [seat.category for seat in body.seats])
+        self._demand.add(event_id, [ticket.category for ticket in body.seats])
         if standing is not None:
             standing.email = body.contact.email
             standing.command, standing.fingerprint = envelope.id, envelope.fingerprint
@@ -401,7 +405,7 @@ class RegisterHandler:
         register = Register(
             hashes.person(email or command_id),  # each guest without an address is a distinct person
             encrypt_person(person, key, nonce, event.id, command_id, key_id, form_version),
-            tuple([seat.category for seat in body.seats]),
+            tuple([ticket.category for ticket in body.seats]),
             form_version,
             None if code is None else resolve_code_name(cached_event, code),
             source,
@@ -484,20 +488,20 @@ class RegisterHandler:
         support them.
         """
         event_id = cached_event.event.id
-        if not any(seat.attendee is not None and seat.attendee.email for seat in body.seats):
+        if not any(ticket.attendee is not None and ticket.attendee.email for ticket in body.seats):
             return None
         if not await self._submitter.gateway.has_rules(cached_event.partition, Since.GUEST_ENCRYPTION):
             return None
         guests: list[Guest | None] = []
-        for index, seat in enumerate(body.seats):
-            email = None if seat.attendee is None else canonical_email(seat.attendee.email or "")
-            if seat.attendee is None or email is None or email == contact_email:
+        for index, ticket in enumerate(body.seats):
+            email = None if ticket.attendee is None else canonical_email(ticket.attendee.email or "")
+            if ticket.attendee is None or email is None or email == contact_email:
                 guests.append(None)
                 continue
             guest = Person(
-                seat.attendee.name.strip(), cleaned_email(seat.attendee.email or ""), person.locale
+                ticket.attendee.name.strip(), cleaned_email(ticket.attendee.email or ""), person.locale
             )
-            guest.answers, guest.quiet = seat.answers or {}, person.quiet
+            guest.answers, guest.quiet = ticket.answers or {}, person.quiet
             record_permissions(guest, cached_event.event.spec.form, bound_to[1])
             person.attendees[index] = None
             if person.seat_answers:

@@ -17,14 +17,14 @@ from zoneinfo import ZoneInfo
 from msgspec import UNSET
 
 from veltrix.domain import limits
-from veltrix.domain.account import Pot
-from veltrix.domain.registration import (
+from veltrix.domain.accounts.account import Pot
+from veltrix.domain.orders.registration import (
     SEATED,
     AddOnStatus,
     PaymentState,
     Registration,
     RegistrationStatus,
-    Seat,
+    Ticket,
 )
 from veltrix.encoding.encryption import Answer, PersonalData
 from veltrix.encoding.file_answers import shown_answers
@@ -145,12 +145,12 @@ def report_answers_of(registration: Registration, data: PersonalData) -> ReportA
     """The answers for a registration and for each of its active tickets, except erased ones."""
     person = data.person
     groups = [() if person is None else tuple(_answer_pairs(shown_answers(person.answers).items()))]
-    for index, seat in enumerate(registration.seats):
-        if not seat.active or seat.addon is not UNSET:
+    for index, ticket in enumerate(registration.seats):
+        if not ticket.active or ticket.addon is not UNSET:
             continue
         answers: dict[str, Answer] | None = None
-        if seat.number in data.seats:
-            holder = data.seats[seat.number]
+        if ticket.number in data.seats:
+            holder = data.seats[ticket.number]
             answers = None if holder is None else holder.answers
         elif person is not None and index < len(person.seat_answers):
             answers = person.seat_answers[index]
@@ -199,23 +199,23 @@ def _number(answer: AnswerValue) -> float:
     return int(number) if number == int(number) else float(number)
 
 
-def _seat_state(registration: Registration, seat: Seat) -> int | None:
+def _seat_state(registration: Registration, ticket: Ticket) -> int | None:
     """The state of a ticket or add-on; None if it does not count, because it expired, was refused, left the
     waitlist or was transferred."""
     status = registration.status
-    if status in SEATED and seat.active:
-        return _SEATED if seat.has_place else _WAITING
+    if status in SEATED and ticket.active:
+        return _SEATED if ticket.has_place else _WAITING
     if status is RegistrationStatus.WAITLISTED:
-        return _WAITING if seat.active else None
+        return _WAITING if ticket.active else None
     if status not in SEATED and status is not RegistrationStatus.CANCELLED:
         return None
-    is_excluded = seat.passed_on is True or (
-        seat.addon is not UNSET and seat.addon.status is not AddOnStatus.GIVEN
+    is_excluded = ticket.passed_on is True or (
+        ticket.addon is not UNSET and ticket.addon.status is not AddOnStatus.GIVEN
     )
     return None if is_excluded else _CANCELLED
 
 
-def _test_money_minor(registration: Registration, seat: Seat) -> int:
+def _test_money_minor(registration: Registration, ticket: Ticket) -> int:
     """The part of a seat's price that was paid with a test key."""
     account = registration.account
     if account is UNSET or not (tests := account.test_payments):
@@ -223,7 +223,7 @@ def _test_money_minor(registration: Registration, seat: Seat) -> int:
     return sum(
         funds.amount_minor
         for funds in account.funds
-        if funds.payment in tests and funds.seat == seat.number and funds.pot is Pot.PRICE
+        if funds.payment in tests and funds.seat == ticket.number and funds.pot is Pot.PRICE
     )
 
 

@@ -10,7 +10,7 @@ from typing import Final
 
 import msgspec
 
-from veltrix.domain.event import Category, Event, Question, QuestionKind, QuestionScope
+from veltrix.domain.events.event import Event, Question, QuestionKind, QuestionScope, TicketType
 from veltrix.domain.money.invoicing import part_prices
 from veltrix.ports.access import Scope
 from veltrix.ports.people_search import Answered, Counts, PeopleSearch, ReportQuery, Sales, Standing
@@ -147,24 +147,24 @@ def included_tax(amount_minor: int, tax_bp: int) -> int:
     return round(amount_minor * tax_bp / (_BASIS_POINTS + tax_bp))
 
 
-def _tax_of(category: Category, amount_minor: int) -> int:
+def _tax_of(ticket_type: TicketType, amount_minor: int) -> int:
     """The tax included in a category's total sales. Parts of its price can have their own tax rates."""
-    parts = part_prices(category, amount_minor)
+    parts = part_prices(ticket_type, amount_minor)
     taxes = [
         included_tax(part_minor, tax_part.rate_bp)
-        for part_minor, tax_part in zip(parts, category.tax_parts, strict=True)
+        for part_minor, tax_part in zip(parts, ticket_type.tax_parts, strict=True)
     ]
-    return sum(taxes) + included_tax(amount_minor - sum(parts), category.tax_bp)
+    return sum(taxes) + included_tax(amount_minor - sum(parts), ticket_type.tax_bp)
 
 
-def _sales_of(category: Category, sales: Sales, language: str) -> TicketSales:
+def _sales_of(ticket_type: TicketType, sales: Sales, language: str) -> TicketSales:
     return TicketSales(
         *_head_counts(sales),
-        category.key,
-        category.title.best(language),
+        ticket_type.key,
+        ticket_type.title.best(language),
         sales.returned,
         sales.amount_minor,
-        _tax_of(category, sales.amount_minor),
+        _tax_of(ticket_type, sales.amount_minor),
     )
 
 

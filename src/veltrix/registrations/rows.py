@@ -10,9 +10,9 @@ from msgspec import UNSET, UnsetType
 
 from veltrix.commands.event_cache import CachedEvent
 from veltrix.domain.credentials import Signer
-from veltrix.domain.event import EventSpec
+from veltrix.domain.events.event import EventSpec
 from veltrix.domain.events.programme import seat_kind
-from veltrix.domain.registration import ACTIVE, Registration, RegistrationStatus, Seat
+from veltrix.domain.orders.registration import ACTIVE, Registration, RegistrationStatus, Ticket
 from veltrix.domain.slots.timetable import find_slot
 from veltrix.encoding.encryption import Answer as FormAnswer
 from veltrix.encoding.encryption import PersonalData
@@ -66,11 +66,11 @@ class SeatRow(msgspec.Struct):
         return seat_kind(self.category, self.slot)
 
 
-def days_attended(spec: EventSpec, seat: Seat) -> dict[str, str]:
+def days_attended(spec: EventSpec, ticket: Ticket) -> dict[str, str]:
     """When a ticket was last checked in on each of the event's days, by their keys."""
     return {
         visits.list_key: format_timestamp(visits.at_ms)
-        for visits in seat.visits or ()
+        for visits in ticket.visits or ()
         if spec.day(visits.list_key) is not None
     }
 
@@ -95,8 +95,8 @@ class RegistrationRows:
         for registration, (row, _) in zip(registrations, rows, strict=True):
             add_payments(row, add_organizer_balance(row, cached_event.event, registration), {})
             if registration.status not in ACTIVE:
-                for seat in row.seats:
-                    seat.status = "cancelled"
+                for ticket in row.seats:
+                    ticket.status = "cancelled"
         return rows
 
     async def build_pages(
@@ -117,11 +117,11 @@ class RegistrationRows:
     ) -> list[SeatRow]:
         contact = row.contact or None
         rows = []
-        for seat, seat_out in zip(registration.seats, row.seats, strict=True):
+        for ticket, seat_out in zip(registration.seats, row.seats, strict=True):
             attendee = seat_out.attendee or None
             ticket_code = None
-            if seat.active and seat.admits and registration.status is RegistrationStatus.CONFIRMED:
-                ticket_code = self._signer.ticket(registration.event, seat.number, seat.holder)
+            if ticket.active and ticket.admits and registration.status is RegistrationStatus.CONFIRMED:
+                ticket_code = self._signer.ticket(registration.event, ticket.number, ticket.holder)
             has_own_holder = (
                 seat_out.number in decrypted.seats
             )  # a guest's or transferred ticket, not the contact's
@@ -148,9 +148,9 @@ class RegistrationRows:
                     seat_out.addon_to or None,
                     row.note or "",
                     row.tags or [],
-                    days_attended(spec, seat) if spec.days else UNSET,
-                    seat.slot,
-                    format_timestamp(slot.starts_ms) if (slot := find_slot(spec, seat.slot)) else UNSET,
+                    days_attended(spec, ticket) if spec.days else UNSET,
+                    ticket.slot,
+                    format_timestamp(slot.starts_ms) if (slot := find_slot(spec, ticket.slot)) else UNSET,
                     seat_out.spot,
                 )
             )

@@ -15,10 +15,10 @@ from typing import Final, TypeVar
 
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
-from veltrix.domain.event import Event
+from veltrix.domain.events.event import Event
 from veltrix.domain.identifiers import REGISTRATION, is_id
 from veltrix.domain.money.payment_reference import read_payment_reference
-from veltrix.domain.registration import SHOWN, UNDECIDED, PaymentState, RegistrationStatus
+from veltrix.domain.orders.registration import SHOWN, UNDECIDED, PaymentState, RegistrationStatus
 from veltrix.formatting.codes import bare_codes, compact_code, find_ticket_code
 from veltrix.ports.people_search import Pending, PeopleQuery, PeopleSearch
 from veltrix.ports.queries import Filter
@@ -171,10 +171,10 @@ def needs_journal_rules(parameters: Mapping[str, str]) -> bool:
 
 def parse_filter(event: Event, parameters: Mapping[str, str]) -> Filter:
     """The conditions of a selection that need no personal data. Raises `Problem` for an invalid parameter."""
-    categories = event.spec.categories
+    ticket_types = event.spec.categories
     allowed = {
-        "category": [category.key for category in categories],
-        "addon": [category.key for category in categories if category.addon_to is not None],
+        "category": [ticket_type.key for ticket_type in ticket_types],
+        "addon": [ticket_type.key for ticket_type in ticket_types if ticket_type.addon_to is not None],
         "checked_in": ["true", "false"],
     }
     for name, values in allowed.items():

@@ -129,10 +129,12 @@ class SummaryOperations:
     )
     async def summary(self, cached_event: CachedEvent) -> EventSummary:
         totals = await self._people.totals(cached_event.event.id)
-        counted, categories = totals.counted, cached_event.event.spec.categories
+        counted, ticket_types = totals.counted, cached_event.event.spec.categories
         tickets = [
-            TicketTotals(category.key, *(counted[name].get(category.key, 0) for name in _TICKET_COUNTERS))
-            for category in categories
+            TicketTotals(
+                ticket_type.key, *(counted[name].get(ticket_type.key, 0) for name in _TICKET_COUNTERS)
+            )
+            for ticket_type in ticket_types
         ]
         payments = None
         if counted["payments"] or counted["money"].keys() & {"priced", "withdrawn"}:
@@ -152,7 +154,7 @@ class SummaryOperations:
                 )
             )
             payments = PaymentTotals(
-                categories[0].currency, paid, due, refund, counted["payments"], counted["received"], *others
+                ticket_types[0].currency, paid, due, refund, counted["payments"], counted["received"], *others
             )
         hours = [
             HourTotal(format_timestamp(hour * HOUR_MS), count, totals.tickets.get(hour, 0))

@@ -8,9 +8,9 @@ from collections.abc import Iterable
 from msgspec import UNSET
 
 from veltrix.domain import limits
-from veltrix.domain.event import EventSpec
+from veltrix.domain.events.event import EventSpec
 from veltrix.domain.money.unpaid import can_be_asked_to_confirm, is_releasable, paid_capacity
-from veltrix.domain.registration import Registration, Source
+from veltrix.domain.orders.registration import Registration, Source
 from veltrix.ports.people_search import SuspiciousGroup
 
 

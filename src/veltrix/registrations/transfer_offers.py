@@ -20,10 +20,10 @@ from veltrix.commands.event_cache import EventCache
 from veltrix.commands.holder_versions import following_holder
 from veltrix.commands.submitter import CommandSubmitter
 from veltrix.domain import limits
-from veltrix.domain.holder_versions import version_before
 from veltrix.domain.identifiers import received_id
+from veltrix.domain.orders.holder_versions import version_before
+from veltrix.domain.orders.registration import ACTIVE, Registration, Ticket
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.registration import ACTIVE, Registration, Seat
 from veltrix.domain.rules.transfers import may_transfer
 from veltrix.ports.access import Scope
 from veltrix.ports.queries import Queries
@@ -32,7 +32,7 @@ from veltrix.ports.vault import Vault
 from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations, TransferBody
 from veltrix.schemas.events import EventOut, event_out
 from veltrix.schemas.personal_data import decrypt_registrations
-from veltrix.schemas.registration_requests import SeatNumber
+from veltrix.schemas.registration_requests import TicketNumber
 from veltrix.schemas.registration_responses import Changed, Price, format_timestamp
 from veltrix.web.authorization import Audience
 from veltrix.web.headers import REPLAYED
@@ -53,7 +53,7 @@ _HOUR_MS: Final = 3_600_000
 class OfferBody(msgspec.Struct, forbid_unknown_fields=True):
     """Offer a ticket to somebody. `seat` is the ticket's number."""
 
-    seat: SeatNumber
+    seat: TicketNumber
 
 
 class OfferMade(msgspec.Struct):
@@ -140,13 +140,13 @@ class TransferOfferOperations:
         registration = subject.registration
         if subject.link is not None and not may_transfer(subject.entry.event.spec, registration, number):
             raise Problem(Refusal.ORGANIZER_MUST_CHANGE.value)
-        seat = transferable_seat(registration, number)
+        ticket = transferable_seat(registration, number)
         if subject.seat not in (None, number):
             raise Problem(Refusal.UNKNOWN_SEAT.value)
         until_h = self._clock.now_ms() // _HOUR_MS + limits.OFFER_DAYS * 24 + 1
         by_contact = subject.link is not None and subject.seat is None
         token = self._links.signer.offer(
-            registration.id, number, (registration.holder, seat.holder), until_h, by_contact=by_contact
+            registration.id, number, (registration.holder, ticket.holder), until_h, by_contact=by_contact
         )
         return OfferMade(token, self._links.offer_page(token), format_timestamp(until_h * _HOUR_MS))
 
@@ -191,45 +191,45 @@ class TransferOfferOperations:
     async def accept(self, request: HttpRequest, offer: str, body: TransferBody) -> JsonResponse[Accepted]:
         request.key = None
         try:
-            subject, seat = await self.resolve_offer(offer)
+            subject, ticket = await self.resolve_offer(offer)
         except Problem:
-            subject, seat = await self._resolve_for_retry(request)
-        body.seat = seat.number
+            subject, ticket = await self._resolve_for_retry(request)
+        body.seat = ticket.number
         response: JsonResponse[Any] = await self._registrations.transfer_to(request, subject, body)
         if response.status != HTTPStatus.OK:
             return response
         changed = msgspec.json.decode(response.body, type=Changed)
         split = any(
-            seat_out.number == seat.number and seat_out.passed_on for seat_out in changed.registration.seats
+            seat_out.number == ticket.number and seat_out.passed_on for seat_out in changed.registration.seats
         )
-        link = await self.new_holder_link(subject.registration, seat, split=split)
+        link = await self.new_holder_link(subject.registration, ticket, split=split)
         accepted = Accepted(link, self._links.page(link), changed.decision, changed.idempotency_key)
         return json_response(accepted, headers=[REPLAYED] if REPLAYED in response.headers else [])
 
-    async def new_holder_link(self, registration: Registration, seat: Seat, *, split: bool) -> str:
+    async def new_holder_link(self, registration: Registration, ticket: Ticket, *, split: bool) -> str:
         """The new holder's link: to their own registration if the ticket was split off, otherwise to the
         single ticket, which stays in the original registration (a waitlisted one, for example)."""
         signer, following = self._links.signer, partial(following_holder, self._queries, registration.event)
         if split:
-            received = received_id(registration.id, seat.number)
+            received = received_id(registration.id, ticket.number)
             return signer.link(received, await following(received, None, 0))
-        holder = await following(registration.id, seat.number, seat.holder)
-        return signer.seat_link(registration.id, seat.number, holder)
+        holder = await following(registration.id, ticket.number, ticket.holder)
+        return signer.seat_link(registration.id, ticket.number, holder)
 
     async def describe_offer(self, token: str, language: str) -> OfferOut:
         """The offer as its recipient sees it. Raises `Problem` offer_over."""
-        subject, seat = await self.resolve_offer(token)
+        subject, ticket = await self.resolve_offer(token)
         registration, spec = subject.registration, subject.entry.event.spec
         (decrypted,) = await decrypt_registrations(self._vault, [registration])
-        offered_by_contact = seat.box is None or subject.as_contact
+        offered_by_contact = ticket.box is None or subject.as_contact
         holder = (
-            decrypted.person if offered_by_contact else decrypted.seats[seat.number]
+            decrypted.person if offered_by_contact else decrypted.seats[ticket.number]
         )  # the same name as in the mail
         offered_seats = []
         for candidate in registration.active_seats():
-            if candidate is seat or (candidate.addon and candidate.addon.ticket == seat.number):
-                category = spec.category(candidate.category)
-                title = candidate.category if category is None else category.title.best(language)
+            if candidate is ticket or (candidate.addon and candidate.addon.ticket == ticket.number):
+                ticket_type = spec.category(candidate.category)
+                title = candidate.category if ticket_type is None else ticket_type.title.best(language)
                 offered_seats.append(
                     OfferedSeat(candidate.category, title, Price(candidate.price_minor, candidate.currency))
                 )
@@ -243,17 +243,17 @@ class TransferOfferOperations:
             format_timestamp(offer.until_h * _HOUR_MS),
         )
 
-    async def _resolve_for_retry(self, request: HttpRequest) -> tuple[RegistrationAccess, Seat]:
+    async def _resolve_for_retry(self, request: HttpRequest) -> tuple[RegistrationAccess, Ticket]:
         """Resolve an already accepted offer for a retry of the accepting request, which must get the same
         response. Raises `Problem` offer_over for any other request."""
-        subject, seat = await self.resolve_offer(request.params["offer"], taken=True)
+        subject, ticket = await self.resolve_offer(request.params["offer"], taken=True)
         request_identity = self._registrations.build_request(request, "POST", "transfer", subject)
         command_id = self._submitter.command_id(request_identity, subject.entry)
         if await self._queries.decision(command_id) is None:
             raise Problem("offer_over")
-        return subject, seat
+        return subject, ticket
 
-    async def resolve_offer(self, token: str, *, taken: bool = False) -> tuple[RegistrationAccess, Seat]:
+    async def resolve_offer(self, token: str, *, taken: bool = False) -> tuple[RegistrationAccess, Ticket]:
         """The registration and ticket of an offer, with the access rights of the holder who made it. Raises
         `Problem` offer_over.
 
@@ -264,18 +264,18 @@ class TransferOfferOperations:
         if offer is None or self._clock.now_ms() >= offer.until_h * _HOUR_MS:
             raise Problem("offer_over")
         registration = await self._reads.find(lambda: self._queries.registration(offer.registration))
-        seat = (
+        ticket = (
             None
             if registration is None
             else next((candidate for candidate in registration.seats if candidate.number == offer.seat), None)
         )
-        if registration is None or seat is None:
+        if registration is None or ticket is None:
             raise Problem("offer_over")
-        if taken and seat.active:  # not split off: the ticket stayed and has its next holder
-            seat = replace(seat, holder=version_before(seat.holder, seat.holder_skips))
-        if not self._links.signer.offer_holds(offer, (registration.holder, seat.holder)):
+        if taken and ticket.active:  # not split off: the ticket stayed and has its next holder
+            ticket = replace(ticket, holder=version_before(ticket.holder, ticket.holder_skips))
+        if not self._links.signer.offer_holds(offer, (registration.holder, ticket.holder)):
             raise Problem("offer_over")
-        if not taken and (not seat.active or registration.status not in ACTIVE):
+        if not taken and (not ticket.active or registration.status not in ACTIVE):
             raise Problem("offer_over")
         link = self._links.signer.link(registration.id, registration.holder)
         cached_event = await self._event_cache.find(registration.event)
@@ -287,14 +287,14 @@ class TransferOfferOperations:
             link,
             location=location,
             as_contact=offer.by_contact,
-        ), seat
+        ), ticket
 
 
-def transferable_seat(registration: Registration, number: int) -> Seat:
+def transferable_seat(registration: Registration, number: int) -> Ticket:
     """The ticket with this number. Raises `Problem` if it is unknown or checked in."""
-    seat = next((ticket for ticket in registration.tickets() if ticket.number == number), None)
-    if seat is None:
+    ticket = next((ticket for ticket in registration.tickets() if ticket.number == number), None)
+    if ticket is None:
         raise Problem(Refusal.UNKNOWN_SEAT.value)
-    if seat.checked_in_ms is not None:
+    if ticket.checked_in_ms is not None:
         raise Problem(Refusal.SEAT_CHECKED_IN.value)
-    return seat
+    return ticket

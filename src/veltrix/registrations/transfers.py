@@ -5,7 +5,7 @@ from __future__ import annotations
 
 from veltrix.domain import limits
 from veltrix.domain.money.orders import transferred_registration_ids
-from veltrix.domain.registration import Registration
+from veltrix.domain.orders.registration import Registration
 from veltrix.ports.queries import Queries
 
 

@@ -6,7 +6,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from veltrix.domain.event import Question, QuestionKind
+from veltrix.domain.events.event import Question, QuestionKind
 from veltrix.domain.events.questions import YES_OR_NO
 from veltrix.encoding.encryption import Answer
 from veltrix.encoding.file_answers import file_name

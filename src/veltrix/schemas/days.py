@@ -13,9 +13,9 @@ import msgspec
 from msgspec import Meta
 
 from veltrix.domain import limits
-from veltrix.domain.event import Day
-from veltrix.domain.event_validation import is_time_zone
+from veltrix.domain.events.event import Day
 from veltrix.domain.events.local_times import existing_times
+from veltrix.domain.events.validation import is_time_zone
 from veltrix.formatting.time_parsing import parse_local_time
 from veltrix.schemas.access_codes import Key
 from veltrix.schemas.recurrence import (

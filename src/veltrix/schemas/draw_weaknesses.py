@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from enum import StrEnum
 
-from veltrix.domain import draw_protocol as protocol
+from veltrix.domain.draws import protocol
 from veltrix.schemas.draw_proof import DrawProof
 from veltrix.schemas.registration_requests import parse_instant
 

@@ -8,7 +8,8 @@ from typing import Annotated, Any
 import msgspec
 from msgspec import Meta
 
-from veltrix.domain import draw_protocol, limits
+from veltrix.domain import limits
+from veltrix.domain.draws import protocol
 from veltrix.domain.draws.model import Draw
 from veltrix.encoding.encryption import KeyedHashes
 from veltrix.schemas.access_codes import Instant, parse_window
@@ -39,7 +40,7 @@ def parse_draw(body: DrawIn | None, hashes: KeyedHashes, faults: list[FieldFault
     window = parse_window("/draw", None, body.closes_at, faults)
     closes_ms = (window and window.closes_ms) or 0
     chain_hash = Draw(closes_ms, body.beacon).chain_hash
-    commitment = draw_protocol.commitment(hashes.draw_secret(), chain_hash)
+    commitment = protocol.commitment(hashes.draw_secret(), chain_hash)
     return Draw(closes_ms, body.beacon, body.payment_days, commitment)
 
 

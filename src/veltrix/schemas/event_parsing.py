@@ -10,31 +10,31 @@ from dataclasses import replace
 from msgspec import UNSET
 
 from veltrix.domain import limits
-from veltrix.domain.event import (
+from veltrix.domain.events.event import (
     SETTINGS,
     AccessCode,
-    CardTerms,
-    Category,
     CheckInList,
     Day,
     EventSpec,
     Form,
     Holds,
+    PassTerms,
     PoolSpec,
     Question,
     RefundStep,
     TaxPart,
     Text,
+    TicketType,
     UnpaidLimit,
     Waitlist,
     WaitlistMode,
     Window,
 )
-from veltrix.domain.event_validation import Fault
 from veltrix.domain.events.programme import ProgrammeItem, SlotRow
 from veltrix.domain.events.questions import Condition
+from veltrix.domain.events.validation import Fault
 from veltrix.domain.languages import best_tag, tag_of
-from veltrix.domain.spots.validation import with_hall_capacities
+from veltrix.domain.seats.validation import with_hall_capacities
 from veltrix.encoding.encryption import KeyedHashes
 from veltrix.formatting.time_zones import resolve_time_zone
 from veltrix.formatting.venues import with_https
@@ -80,8 +80,8 @@ def parse_event_spec(
         ends_local=body.ends_at or "",
         pools=tuple(PoolSpec(pool.key, pool.capacity) for pool in body.pools),
         categories=tuple(
-            _parse_category(f"/categories/{index}", category, body, faults)
-            for index, category in enumerate(body.categories)
+            _parse_category(f"/categories/{index}", ticket_type, body, faults)
+            for index, ticket_type in enumerate(body.categories)
         ),
         description=_parse_optional_text("/description", body.description, faults),
         venue=_parse_optional_text("/venue", body.venue, faults),
@@ -95,7 +95,7 @@ def parse_event_spec(
         access_codes=codes,
         reminders=None if body.reminders is None else tuple(body.reminders),
         codes_by_category=(bool(codes or batches) and not _keeps_legacy_codes(current, codes))
-        or any(category.needs_code for category in body.categories),
+        or any(ticket_type.needs_code for ticket_type in body.categories),
         code_batches=tuple(parse_code_batches(batches, faults)),
         payment=parse_payment_terms(payment, _parse_instructions(body, faults), faults),
         check_in_lists=_parse_check_in_lists(body, faults),
@@ -179,7 +179,7 @@ def faults_in_body(faults: Iterable[Fault], body: EventIn) -> list[FieldFault]:
             parts = ["days", *parts[2:]] if parts[1] == "0" else ["days", "rule"]
         depth, keys = 1, [pool.key for pool in body.pools] if parts[0] == "pools" else []
         if parts[0] == "categories":
-            keys = [category.key for category in body.categories]
+            keys = [ticket_type.key for ticket_type in body.categories]
         elif parts[0] == "code_batches":
             keys = batches
         elif parts[0] == "check_in_lists":
@@ -235,13 +235,13 @@ def _parse_optional_text(pointer: str, text: TextOrString | None, faults: list[F
     return None if text is None else _parse_text(pointer, text, faults)
 
 
-def _parse_category(pointer: str, body: CategoryIn, event: EventIn, faults: list[FieldFault]) -> Category:
+def _parse_category(pointer: str, body: CategoryIn, event: EventIn, faults: list[FieldFault]) -> TicketType:
     pools = tuple(body.pools)
     if not pools and body.admits and len(event.pools) == 1:
         pools = (event.pools[0].key,)
     price = body.price or PriceIn()
     title = body.title if body.title is not None else body.key
-    return Category(
+    return TicketType(
         body.key,
         _parse_text(f"{pointer}/title", title, faults),
         pools,
@@ -265,7 +265,7 @@ def _parse_category(pointer: str, body: CategoryIn, event: EventIn, faults: list
             for index, part in enumerate(body.tax_parts)
         ),
         body.worth_minor,
-        None if body.card is None else CardTerms(body.card.visits, body.card.months, body.card.ticket),
+        None if body.card is None else PassTerms(body.card.visits, body.card.months, body.card.ticket),
         body.needs_approval,
         valid_days=None if body.days is None else tuple(body.days),
         admits=body.admits,

@@ -13,19 +13,19 @@ import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
 from veltrix.domain import limits
-from veltrix.domain.codes import locked_categories
-from veltrix.domain.event import (
+from veltrix.domain.events.change_aspects import ChangeAspect
+from veltrix.domain.events.codes import locked_categories
+from veltrix.domain.events.event import (
     SETTINGS,
-    Category,
     Change,
     Event,
     EventSpec,
     QuestionKind,
     QuestionScope,
     Text,
+    TicketType,
     WaitlistMode,
 )
-from veltrix.domain.events.change_aspects import ChangeAspect
 from veltrix.encoding.encryption import KeyedHashes
 from veltrix.formatting.formats import format_iso_local
 from veltrix.ports.queries import EventView
@@ -589,7 +589,9 @@ def event_out(
         start_time=format_iso_local(spec.starts_ms(), spec.time_zone),
         end_time=format_iso_local(spec.ends_ms(), spec.time_zone),
         pools=[PoolOut(pool.key, pool.capacity) for pool in spec.pools if pool.key not in hidden],
-        categories=[_category_out(category) for category in spec.categories if full or not category.hidden],
+        categories=[
+            _category_out(ticket_type) for ticket_type in spec.categories if full or not ticket_type.hidden
+        ],
         windows=[WindowOut(format_opens_at(window), format_closes_at(window)) for window in spec.windows],
         waitlist=_waitlist_out(spec),
         holds=None if spec.holds is None else HoldsOut(spec.holds.ttl_s, spec.holds.registrant_may_confirm),
@@ -610,7 +612,7 @@ def event_out(
         url=url,
         **{name: getattr(spec, name) for name in SETTINGS},
     )
-    body.quantity_discounts = discounts_out(spec, {category.key for category in body.categories})
+    body.quantity_discounts = discounts_out(spec, {ticket_type.key for ticket_type in body.categories})
     if full and event.changes:
         body.changes = [_change_out(change) for change in event.changes]
     return _with_private_fields(body, spec, codes, hashes) if full else body
@@ -618,8 +620,8 @@ def event_out(
 
 def hidden_pools(spec: EventSpec) -> set[str]:
     """Those that only hidden categories use."""
-    shown = {pool for category in spec.categories if not category.hidden for pool in category.pools}
-    return {pool for category in spec.categories for pool in category.pools} - shown
+    shown = {pool for ticket_type in spec.categories if not ticket_type.hidden for pool in ticket_type.pools}
+    return {pool for ticket_type in spec.categories for pool in ticket_type.pools} - shown
 
 
 def _change_out(change: Change) -> AnnouncedChange:
@@ -643,33 +645,33 @@ def _with_private_fields(
     return body
 
 
-def _category_out(category: Category) -> CategoryOut:
+def _category_out(ticket_type: TicketType) -> CategoryOut:
     return CategoryOut(
-        category.key,
-        _text_out(category.title),
-        list(category.pools),
-        Price(category.price_minor, category.currency),
-        format_opens_at(category.window),
-        format_closes_at(category.window),
-        None if category.summary is None else _text_out(category.summary),
-        None if category.addon_to is None else list(category.addon_to),
-        category.group,
-        category.hidden,
-        category.after,
-        category.tax_bp / 100,
-        category.minimum_minor,
-        category.needs_code,
+        ticket_type.key,
+        _text_out(ticket_type.title),
+        list(ticket_type.pools),
+        Price(ticket_type.price_minor, ticket_type.currency),
+        format_opens_at(ticket_type.window),
+        format_closes_at(ticket_type.window),
+        None if ticket_type.summary is None else _text_out(ticket_type.summary),
+        None if ticket_type.addon_to is None else list(ticket_type.addon_to),
+        ticket_type.group,
+        ticket_type.hidden,
+        ticket_type.after,
+        ticket_type.tax_bp / 100,
+        ticket_type.minimum_minor,
+        ticket_type.needs_code,
         [
             TaxPartOut(_text_out(part.title), part.price_minor, part.rate_bp / 100)
-            for part in category.tax_parts
+            for part in ticket_type.tax_parts
         ],
-        category.worth_minor,
+        ticket_type.worth_minor,
         None
-        if category.card is None
-        else CardBody(category.card.visits, category.card.months, category.card.ticket),
-        category.needs_approval,
-        days=UNSET if category.valid_days is None else list(category.valid_days),
-        admits=category.admits,
+        if ticket_type.card is None
+        else CardBody(ticket_type.card.visits, ticket_type.card.months, ticket_type.card.ticket),
+        ticket_type.needs_approval,
+        days=UNSET if ticket_type.valid_days is None else list(ticket_type.valid_days),
+        admits=ticket_type.admits,
     )
 
 

@@ -10,7 +10,7 @@ import msgspec
 from msgspec import Meta
 
 from veltrix.domain import limits
-from veltrix.domain.event import BankTransfer, EventSpec, FullRefund, OnlinePayment, PaymentTerms, Text
+from veltrix.domain.events.event import BankTransfer, EventSpec, FullRefund, OnlinePayment, PaymentTerms, Text
 from veltrix.domain.events.terms import QuantityDiscount
 from veltrix.formatting.bank_accounts import is_iban, parse_bic, parse_iban
 from veltrix.schemas.registration_requests import parse_instant

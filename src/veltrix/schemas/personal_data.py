@@ -5,7 +5,7 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from veltrix.domain.registration import EncryptedPayload, Registration
+from veltrix.domain.orders.registration import EncryptedPayload, Registration
 from veltrix.encoding.encryption import DecryptionError, Person, PersonalData, decrypt_payload
 from veltrix.observability.logging import get_logger
 from veltrix.ports.vault import Vault
@@ -22,9 +22,9 @@ async def decrypt_registrations(vault: Vault, registrations: Sequence[Registrati
             _decrypt(registration.box, registration.event, keys),
             registration.box.form_version,
             {
-                seat.number: _decrypt(seat.box, registration.event, keys)
-                for seat in registration.seats
-                if seat.box is not None
+                ticket.number: _decrypt(ticket.box, registration.event, keys)
+                for ticket in registration.seats
+                if ticket.box is not None
             },
         )
         for registration in registrations
@@ -41,7 +41,7 @@ async def decrypt_payloads(
 
 
 def _payloads(registration: Registration) -> list[EncryptedPayload]:
-    return [registration.box, *(seat.box for seat in registration.seats if seat.box is not None)]
+    return [registration.box, *(ticket.box for ticket in registration.seats if ticket.box is not None)]
 
 
 def _decrypt(box: EncryptedPayload, event: str, keys: dict[str, bytes]) -> Person | None:

@@ -7,8 +7,8 @@ from collections.abc import Iterator
 from datetime import datetime
 from zoneinfo import ZoneInfo
 
-from veltrix.domain.currencies import MINOR_DIGITS
-from veltrix.domain.event import EventSpec
+from veltrix.domain.events.event import EventSpec
+from veltrix.domain.money.currencies import MINOR_DIGITS
 from veltrix.formatting.venues import Attendance, attendance_of
 from veltrix.web.problems import FieldFault
 
@@ -43,6 +43,6 @@ def _implausible(spec: EventSpec, now_ms: int) -> Iterator[FieldFault]:
     )
     if is_online and spec.payment and spec.payment.at_door and any(item.may_cost for item in spec.categories):
         yield FieldFault("/payment/at_door", "no_door")
-    for index, category in enumerate(spec.categories):
-        if category.currency not in MINOR_DIGITS:
+    for index, ticket_type in enumerate(spec.categories):
+        if ticket_type.currency not in MINOR_DIGITS:
             yield FieldFault(f"/categories/{index}/price/currency", "no_currency")

@@ -20,10 +20,10 @@ from msgspec import UNSET, Meta, UnsetType
 
 from veltrix.domain import limits
 from veltrix.domain.countries import COUNTRIES
-from veltrix.domain.event import EventSpec, Form, Question, QuestionKind, QuestionScope
+from veltrix.domain.events.event import EventSpec, Form, Question, QuestionKind, QuestionScope
 from veltrix.domain.events.questions import CHECKBOXES, YES_OR_NO, is_asked, skipped_questions
 from veltrix.domain.languages import tag_of
-from veltrix.domain.registration import Arrangement, PaymentMethod
+from veltrix.domain.orders.registration import Arrangement, PaymentMethod
 from veltrix.encoding.encryption import Answer, Attendee, Consent, Person
 from veltrix.encoding.file_answers import file_name
 from veltrix.formatting.email_addresses import (
@@ -65,8 +65,8 @@ Metadata = Annotated[
 ]
 Line = Annotated[str, Meta(max_length=limits.INVOICE_LINE_MAX_CHARS)]
 CountryCode = Annotated[str, Meta(max_length=2, examples=["DE"])]
-SpotKey = Annotated[str, Meta(min_length=1, max_length=limits.SPOT_KEY_MAX_CHARS)]
-SeatNumber = Annotated[int, Meta(ge=1, le=4_294_967_295)]
+SeatKey = Annotated[str, Meta(min_length=1, max_length=limits.SPOT_KEY_MAX_CHARS)]
+TicketNumber = Annotated[int, Meta(ge=1, le=4_294_967_295)]
 FormVersion = Annotated[int, Meta(ge=1, le=1_000_000_000)]
 
 
@@ -107,7 +107,7 @@ class SeatIn(msgspec.Struct, forbid_unknown_fields=True):
     timed_addons: (
         Annotated[list[TimedAddOnIn], Meta(max_length=limits.TIMED_ADDONS_PER_TICKET_MAX)] | UnsetType
     ) = UNSET
-    spot: SpotKey | UnsetType = UNSET
+    spot: SeatKey | UnsetType = UNSET
     joins_group: bool | UnsetType = UNSET
 
     def all_addons(self) -> list[tuple[str, str | None]]:
@@ -180,11 +180,11 @@ def check_register(body: RegisterBody, private: Collection[str] = ()) -> tuple[s
         faults.append(email_fault("/contact/email", invalid))
     if contact.locale is not None and tag_of(contact.locale) is None:
         faults.append(FieldFault("/contact/locale", "no_locale"))
-    for index, seat in enumerate(body.seats):
-        if seat.attendee is not None:
-            faults.extend(check_attendee(f"/seats/{index}/attendee", seat.attendee, private))
-        if seat.answers:
-            faults.extend(check_texts(f"/seats/{index}/answers", seat.answers))
+    for index, ticket in enumerate(body.seats):
+        if ticket.attendee is not None:
+            faults.extend(check_attendee(f"/seats/{index}/attendee", ticket.attendee, private))
+        if ticket.answers:
+            faults.extend(check_texts(f"/seats/{index}/answers", ticket.answers))
     if body.answers:
         faults.extend(check_texts("/answers", body.answers))
     if body.metadata:
@@ -428,15 +428,15 @@ def _text_answer_fault(kind: QuestionKind, answer: str) -> str:
 
 def person_of(body: RegisterBody, locale: str) -> Person:
     """The personal data of a registration, ready to be encrypted."""
-    contact, seats = body.contact, body.seats
+    contact, tickets = body.contact, body.seats
     person = Person(
         contact.name.strip(), cleaned_email(contact.email), tag_of(contact.locale or "") or locale
     )
-    for seat in seats:
-        if seat.attendee is not None and not person.attendees:
-            person.attendees = [attendee_of(requested.attendee) for requested in seats]
-        if seat.answers and not person.seat_answers:
-            person.seat_answers = [requested.answers or None for requested in seats]
+    for ticket in tickets:
+        if ticket.attendee is not None and not person.attendees:
+            person.attendees = [attendee_of(requested.attendee) for requested in tickets]
+        if ticket.answers and not person.seat_answers:
+            person.seat_answers = [requested.answers or None for requested in tickets]
     person.answers = body.answers
     person.metadata = body.metadata
     if body.consents:

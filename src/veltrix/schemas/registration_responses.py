@@ -14,19 +14,31 @@ from typing import Final
 import msgspec
 from msgspec import UNSET, UnsetType
 
+from veltrix.domain.accounts.statement import (
+    PaymentLine,
+    Statement,
+    holder_statement,
+    recorded_amounts,
+    statement_of,
+)
 from veltrix.domain.credentials import Signer
-from veltrix.domain.draw_protocol import entry_id
-from veltrix.domain.event import Event, EventSpec, QuestionScope
+from veltrix.domain.draws.protocol import entry_id
+from veltrix.domain.events.event import Event, EventSpec, QuestionScope
 from veltrix.domain.events.questions import is_asked, skipped_questions
 from veltrix.domain.identifiers import split_arrival
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.money.payment_reference import payment_reference
 from veltrix.domain.money.unpaid import needs_mail_code
+from veltrix.domain.orders.passes import cards_of, valid_until_ms, visits_left, visits_of
+from veltrix.domain.orders.registration import (
+    AddOnStatus,
+    Arrangement,
+    Registration,
+    RegistrationStatus,
+    Ticket,
+)
 from veltrix.domain.outcomes import Decision
-from veltrix.domain.passes import cards_of, valid_until_ms, visits_left, visits_of
-from veltrix.domain.registration import AddOnStatus, Arrangement, Registration, RegistrationStatus, Seat
-from veltrix.domain.spots.hall import hall_of
-from veltrix.domain.statement import PaymentLine, Statement, holder_statement, recorded_amounts, statement_of
+from veltrix.domain.seats.hall import hall_of
 from veltrix.encoding.encryption import Answer, Person, PersonalData
 from veltrix.encoding.file_answers import shown_answers
 from veltrix.encoding.wire import rfc3339
@@ -372,7 +384,9 @@ def registration_out(
         event=registration.event,
         status=registration.status,
         arrival=arrival_text(registration.arrival),
-        seats=[_seat_out(registration, seat, signer if confirmed else None) for seat in registration.seats],
+        seats=[
+            _seat_out(registration, ticket, signer if confirmed else None) for ticket in registration.seats
+        ],
         hold_deadline=None if deadline is None else format_timestamp(deadline),
         overdue_since=format_timestamp(missed_ms) if (missed_ms := registration.overdue_since_ms) else UNSET,
         waitlist_ahead=waitlist_ahead,
@@ -386,36 +400,36 @@ def registration_out(
     )
 
 
-def _seat_out(registration: Registration, seat: Seat, signer: Signer | None) -> SeatOut:
+def _seat_out(registration: Registration, ticket: Ticket, signer: Signer | None) -> SeatOut:
     body = SeatOut(
-        seat.number,
-        seat.category,
-        Price(seat.price_minor, seat.currency),
-        _ACTIVE if seat.active else _CANCELLED,
-        slot=seat.slot,
-        part_of=seat.part_of,
-        donation=seat.donation,
+        ticket.number,
+        ticket.category,
+        Price(ticket.price_minor, ticket.currency),
+        _ACTIVE if ticket.active else _CANCELLED,
+        slot=ticket.slot,
+        part_of=ticket.part_of,
+        donation=ticket.donation,
     )
-    if seat.spot is not UNSET and registration.spot_of(seat):
-        body.spot, body.wished_spot = seat.spot, seat.wished_spot
-    if seat.arranged is not UNSET:
-        body.arrangement = seat.arranged.kind
-    if seat.passed_on is not UNSET:
+    if ticket.spot is not UNSET and registration.spot_of(ticket):
+        body.spot, body.wished_spot = ticket.spot, ticket.wished_spot
+    if ticket.arranged is not UNSET:
+        body.arrangement = ticket.arranged.kind
+    if ticket.passed_on is not UNSET:
         body.passed_on = True
-    if seat.addon is not UNSET:
-        body.addon_to = seat.addon.ticket
-        if seat.active:
-            body.status = _ADDON_STATUS.get(seat.addon.status, _ACTIVE)
-    elif signer is not None and seat.active and seat.admits and not seat.is_transferred:
-        body.ticket = signer.ticket(registration.event, seat.number, seat.holder)
+    if ticket.addon is not UNSET:
+        body.addon_to = ticket.addon.ticket
+        if ticket.active:
+            body.status = _ADDON_STATUS.get(ticket.addon.status, _ACTIVE)
+    elif signer is not None and ticket.active and ticket.admits and not ticket.is_transferred:
+        body.ticket = signer.ticket(registration.event, ticket.number, ticket.holder)
     return body
 
 
-def check_ins_out(seat: Seat) -> list[CheckInsOut] | UnsetType:
+def check_ins_out(ticket: Ticket) -> list[CheckInsOut] | UnsetType:
     """The check-ins of a ticket on the event's lists; unset if there are none."""
     check_ins = [
         CheckInsOut(check_in.list_key, check_in.times, format_timestamp(check_in.at_ms))
-        for check_in in seat.visits or ()
+        for check_in in ticket.visits or ()
     ]
     return [check_in for check_in in check_ins if check_in.list] or UNSET
 
@@ -516,8 +530,8 @@ def _money_out(line: PaymentLine, payers: Mapping[str, Person]) -> MoneyOut:
 
 def add_addon_positions(body: RegistrationOut, addons_ahead: Mapping[int, int]) -> None:
     """Add the waitlist position of each waiting add-on; `addons_ahead` is by seat number."""
-    for seat in body.seats if addons_ahead else ():
-        seat.waitlist_ahead = addons_ahead.get(seat.number, UNSET)
+    for ticket in body.seats if addons_ahead else ():
+        ticket.waitlist_ahead = addons_ahead.get(ticket.number, UNSET)
 
 
 def add_details(
@@ -539,9 +553,11 @@ def add_details(
     body.changed_at = format_timestamp(registration.changed_ms)
     body.source = registration.source.value
     body.external_ref = registration.external_ref
-    for seat_body, seat in zip(body.seats, registration.seats, strict=True):
-        seat_body.checked_in_at = None if seat.checked_in_ms is None else format_timestamp(seat.checked_in_ms)
-        seat_body.check_ins = check_ins_out(seat)
+    for seat_body, ticket in zip(body.seats, registration.seats, strict=True):
+        seat_body.checked_in_at = (
+            None if ticket.checked_in_ms is None else format_timestamp(ticket.checked_in_ms)
+        )
+        seat_body.check_ins = check_ins_out(ticket)
     return body
 
 
@@ -568,7 +584,7 @@ def add_attendees(body: RegistrationOut, personal_data: PersonalData) -> None:
 
 def restrict_to_ticket(body: RegistrationOut, number: int) -> None:
     """Leave only this ticket and its add-ons. Payments are between the contact and the organizer."""
-    body.seats = [seat for seat in body.seats if number in (seat.number, seat.addon_to)]
+    body.seats = [ticket for ticket in body.seats if number in (ticket.number, ticket.addon_to)]
     body.payment = UNSET
     if body.external_ref is not UNSET:
         body.external_ref = None
@@ -589,14 +605,14 @@ def restrict_to_attendee(body: RegistrationOut, number: int, personal_data: Pers
 def is_missing_details(registration: Registration, index: int, person: Person, spec: EventSpec) -> bool:
     """Whether a further ticket of the registration lacks an attendee name or an answer that the organizer
     requires."""
-    seat, tickets = registration.seats[index], registration.tickets()
-    if seat.box is not None or not seat.active or not seat.admits or seat is registration.seats[0]:
+    ticket, tickets = registration.seats[index], registration.tickets()
+    if ticket.box is not None or not ticket.active or not ticket.admits or ticket is registration.seats[0]:
         return False
     has_name = index < len(person.attendees) and person.attendees[index] is not None
     if (spec.attendee_names or registration.invitation) and not has_name and len(tickets) > 1:
         return True
     answers = (person.seat_answers[index] if index < len(person.seat_answers) else None) or {}
-    categories = registration.categories_of(seat.number)
+    categories = registration.categories_of(ticket.number)
     skipped = skipped_questions(spec.form.questions, answers)
     return any(
         question.required and question.key not in answers and question.scope is QuestionScope.SEAT
@@ -610,7 +626,7 @@ def hide_other_attendees(
 ) -> None:
     """For requests with the contact's link: hide the answers of attendees who have their own link, and also
     the e-mail address of the new holder of a transferred seat."""
-    transferred = {seat.number for seat in registration.seats if seat.is_transferred}
+    transferred = {ticket.number for ticket in registration.seats if ticket.is_transferred}
     for seat_body in body.seats:
         if seat_body.number in personal_data.seats:
             seat_body.answers = {}
@@ -620,8 +636,8 @@ def hide_other_attendees(
 
 def hide_former_seats(body: RegistrationOut, registration: Registration) -> None:
     """For the present holder: leave out the seats that had ended before they received the registration."""
-    former = {seat.number for seat in registration.seats if seat.is_of_former_holder}
-    body.seats = [seat for seat in body.seats if seat.number not in former]
+    former = {ticket.number for ticket in registration.seats if ticket.is_of_former_holder}
+    body.seats = [ticket for ticket in body.seats if ticket.number not in former]
 
 
 def contact_out(person: Person | None) -> ContactOut | None:

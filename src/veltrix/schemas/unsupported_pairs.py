@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections.abc import Sequence
 from itertools import combinations
 
-from veltrix.domain.event import Category, EventSpec
-from veltrix.domain.spots.hall import hall_of
+from veltrix.domain.events.event import EventSpec, TicketType
+from veltrix.domain.seats.hall import hall_of
 from veltrix.web.problems import FieldFault
 
 
@@ -43,7 +43,7 @@ def _hall_pairs(spec: EventSpec) -> list[FieldFault]:
     ]
 
 
-def _have_separate_days(spec: EventSpec, tickets: Sequence[Category]) -> bool:
+def _have_separate_days(spec: EventSpec, tickets: Sequence[TicketType]) -> bool:
     schedules = {
         frozenset(day.key for day in spec.scheduled_days() if spec.day_admits(day.key, (ticket.key,)))
         for ticket in tickets
@@ -51,7 +51,7 @@ def _have_separate_days(spec: EventSpec, tickets: Sequence[Category]) -> bool:
     return any(first.isdisjoint(second) for first, second in combinations(filter(None, schedules), 2))
 
 
-def _have_several_slots(spec: EventSpec, tickets: Sequence[Category]) -> bool:
+def _have_several_slots(spec: EventSpec, tickets: Sequence[TicketType]) -> bool:
     """A ticket without days is valid only in the slots of its add-ons."""
     counts = (
         row.count

@@ -7,7 +7,7 @@ from dataclasses import replace
 from typing import Any, Final
 
 from veltrix.commands.event_cache import EventCache
-from veltrix.domain.event import EventSpec
+from veltrix.domain.events.event import EventSpec
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.isolation import Isolation
 from veltrix.ports.queries import EventView, Filter, Queries
@@ -105,8 +105,8 @@ class SeriesExportOperations:
 
 def _merge_specs(specs: Sequence[EventSpec]) -> EventSpec:
     """A spec with the categories and questions of all occurrences. The latest occurrence's wording wins."""
-    categories = {category.key: category for spec in specs for category in spec.categories}
+    ticket_types = {ticket_type.key: ticket_type for spec in specs for ticket_type in spec.categories}
     questions = {question.key: question for spec in specs for question in spec.form.questions}
     last = specs[-1]
     form = replace(last.form, questions=tuple(questions.values()))
-    return replace(last, categories=tuple(categories.values()), form=form)
+    return replace(last, categories=tuple(ticket_types.values()), form=form)

@@ -7,10 +7,10 @@ from collections.abc import Iterable, Sequence
 from typing import Final, NamedTuple
 
 from veltrix.domain import limits
-from veltrix.domain.event import Category, EventStatus
+from veltrix.domain.events.event import EventStatus, TicketType
 from veltrix.domain.money.pricing import all_steps, steps_with_room
-from veltrix.domain.seating import counted_pools
 from veltrix.domain.slots.timetable import event_slots
+from veltrix.domain.waitlist.promotion import counted_pools
 from veltrix.ports.queries import EventView
 from veltrix.series.records import Series
 
@@ -27,7 +27,9 @@ def occupancy_of(view: EventView) -> Occupancy:
     """Count an event's ticket seats, without add-ons. Pools that only limit a part of the seats are not
     counted again."""
     tickets = [
-        category for category in view.event.spec.categories if category.addon_to is None and category.admits
+        ticket_type
+        for ticket_type in view.event.spec.categories
+        if ticket_type.addon_to is None and ticket_type.admits
     ]
     pool_keys = set(counted_pools([ticket.pools for ticket in tickets]))
     pools = [pool for pool in view.pools if pool.key in pool_keys]
@@ -35,7 +37,7 @@ def occupancy_of(view: EventView) -> Occupancy:
     return Occupancy(capacity, taken, _limited_by_entry_times(view, tickets, free))
 
 
-def _limited_by_entry_times(view: EventView, tickets: Sequence[Category], free: int) -> int:
+def _limited_by_entry_times(view: EventView, tickets: Sequence[TicketType], free: int) -> int:
     """At most the places left in the entry times of these ticket types, unless one type needs none."""
     keys = {ticket.key for ticket in tickets}
     if keys.difference(*(row.categories for row in view.event.spec.slot_rows)):

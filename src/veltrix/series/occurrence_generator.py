@@ -17,7 +17,7 @@ from zoneinfo import ZoneInfo
 import msgspec
 
 from veltrix.domain import limits
-from veltrix.domain.event import Event, EventStatus, OfSeries, Text
+from veltrix.domain.events.event import Event, EventStatus, OfSeries, Text
 from veltrix.domain.events.local_times import instant_ms
 from veltrix.encoding.change_webhooks import ChangeData, ChangeKind
 from veltrix.events.copies import copy_scheduled_messages, instant_shifter, shift_event

@@ -15,7 +15,7 @@ from veltrix.commands.settings import LiveSettings
 from veltrix.commands.submitter import CommandSubmitter
 from veltrix.domain import limits
 from veltrix.domain.commands import CloseEvent
-from veltrix.domain.event import EventStatus
+from veltrix.domain.events.event import EventStatus
 from veltrix.domain.identifiers import EVENT, SERIES, command_id, is_id
 from veltrix.domain.rules.changes import Since
 from veltrix.encoding.change_webhooks import ChangeKind

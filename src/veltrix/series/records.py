@@ -17,7 +17,7 @@ from msgspec import Meta
 
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
-from veltrix.domain.event import Event, EventSpec, EventStatus, Text
+from veltrix.domain.events.event import Event, EventSpec, EventStatus, Text
 from veltrix.domain.events.local_times import instant_ms
 from veltrix.domain.identifiers import SERIES, is_id
 from veltrix.encoding.change_webhooks import ChangeKind

@@ -10,7 +10,7 @@ import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
 from veltrix.domain import limits
-from veltrix.domain.event import EventStatus
+from veltrix.domain.events.event import EventStatus
 from veltrix.ports.queries import EventView
 from veltrix.records.store import Record
 from veltrix.schemas.payment_methods import TextOut

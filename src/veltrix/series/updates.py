@@ -29,10 +29,10 @@ from veltrix.commands.event_cache import EventCache
 from veltrix.commands.submitter import CommandSubmitter
 from veltrix.domain import limits
 from veltrix.domain.commands import ReturnMoney
-from veltrix.domain.event import Event, EventSpec, EventStatus, OfSeries, Told
+from veltrix.domain.events.event import Event, EventSpec, EventStatus, OfSeries, Told
 from veltrix.domain.money.orders import buyer_link
 from veltrix.domain.notices import paying_previous_holders
-from veltrix.domain.registration import ACTIVE, Registration, RegistrationStatus
+from veltrix.domain.orders.registration import ACTIVE, Registration, RegistrationStatus
 from veltrix.domain.slots.spanning import spanning
 from veltrix.encoding.encryption import KeyedHashes, Person, PersonalData
 from veltrix.events.copies import copy_request_body, shift_event
@@ -619,14 +619,14 @@ class SeriesUpdates:
                     booked._replace(link=link, holds_pass=has_pass, calendar_entry=entry(None)),
                 )
             )
-        for seat in registration.active_seats():
-            if (guest := decrypted.seats.get(seat.number)) is not None:
-                link = page(signer.seat_link(registration.id, seat.number, seat.holder))
+        for ticket in registration.active_seats():
+            if (guest := decrypted.seats.get(ticket.number)) is not None:
+                link = page(signer.seat_link(registration.id, ticket.number, ticket.holder))
                 people.append(
                     (
                         guest,
                         booked._replace(
-                            link=link, guest=True, refunds=False, calendar_entry=entry(seat.number)
+                            link=link, guest=True, refunds=False, calendar_entry=entry(ticket.number)
                         ),
                     )
                 )

@@ -19,9 +19,9 @@ from typing import Any, Final
 import msgspec
 
 from veltrix.domain.circuit_breakers import TargetState
-from veltrix.domain.event import EventStatus
+from veltrix.domain.events.event import EventStatus
+from veltrix.domain.orders.registration import SHOWN, RegistrationStatus, Source
 from veltrix.domain.outcomes import Outcome
-from veltrix.domain.registration import SHOWN, RegistrationStatus, Source
 from veltrix.ports.notification.channel import Sent
 from veltrix.ports.notification.notices import NoticeStatus
 from veltrix.ports.notification.settings import OnUnknown, Reason, Scheme

@@ -9,7 +9,7 @@ from typing import Any, Final, Literal
 
 import msgspec
 
-from veltrix.domain.registration import Arrangement
+from veltrix.domain.orders.registration import Arrangement
 
 ORDER_KEY: Final = "order_elsewhere"
 AMOUNT_KEY: Final = "paid_elsewhere"

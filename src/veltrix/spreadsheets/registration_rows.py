@@ -9,7 +9,7 @@ from decimal import Decimal
 from typing import Any, Final, NamedTuple
 
 from veltrix.domain import limits
-from veltrix.domain.registration import Arrangement
+from veltrix.domain.orders.registration import Arrangement
 from veltrix.formatting.date_parsing import DayMonth
 from veltrix.spreadsheets.answer_cells import (
     AmbiguousCell,

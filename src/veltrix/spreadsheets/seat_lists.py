@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 from unicodedata import normalize
 
 from veltrix.domain import limits
-from veltrix.domain.spots.hall import TABLE_MARK
+from veltrix.domain.seats.hall import TABLE_MARK
 from veltrix.formatting.number_parsing import parse_decimal, whole_number
 from veltrix.formatting.pasted_text import plain_text
 from veltrix.spreadsheets.answer_cells import unescape_cell

@@ -5,7 +5,7 @@ from __future__ import annotations
 import re
 from typing import Final
 
-from veltrix.domain.spots.hall import TABLE_MARK
+from veltrix.domain.seats.hall import TABLE_MARK
 from veltrix.spreadsheets.layouts import layout_key
 
 _HEADINGS: Final = {

@@ -9,7 +9,7 @@ from decimal import Decimal
 from typing import Final
 
 from veltrix.domain import limits
-from veltrix.domain.registration import Arrangement
+from veltrix.domain.orders.registration import Arrangement
 from veltrix.formatting.number_parsing import parse_count, parse_number
 from veltrix.spreadsheets.layouts import Layout, Meaning, has_cue, layout_key, ordinary_layout, status_meaning
 from veltrix.spreadsheets.reader_protocol import ChosenStatus, Guess, ReaderFault, ReadOptions

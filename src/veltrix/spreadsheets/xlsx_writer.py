@@ -12,7 +12,7 @@ from zoneinfo import ZoneInfo
 import msgspec
 import xlsxwriter
 
-from veltrix.domain.currencies import MINOR_DIGITS
+from veltrix.domain.money.currencies import MINOR_DIGITS
 from veltrix.formatting.number_parsing import answer_number
 
 _WIDTHS: Final = {

@@ -8,7 +8,7 @@ from zoneinfo import ZoneInfo
 import msgspec
 
 from veltrix.domain import limits
-from veltrix.domain.seating import counted_pools
+from veltrix.domain.waitlist.promotion import counted_pools
 from veltrix.ports.queries import EventView
 from veltrix.tasks.kinds import Notify, Task
 from veltrix.tasks.task_list import Listing
@@ -78,8 +78,10 @@ class Heard(msgspec.Struct):
 
 def occupancy(view: EventView) -> tuple[int, int]:
     """The seats for tickets that are taken, and all of them."""
-    categories = view.event.spec.categories
-    keys = set(counted_pools(category.pools for category in categories if category.addon_to is None))
+    ticket_types = view.event.spec.categories
+    keys = set(
+        counted_pools(ticket_type.pools for ticket_type in ticket_types if ticket_type.addon_to is None)
+    )
     pools = [pool for pool in view.pools if pool.key in keys]
     return sum(pool.taken for pool in pools), sum(pool.capacity for pool in pools)
 

@@ -9,9 +9,9 @@ import msgspec
 
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
-from veltrix.domain.event import Event
+from veltrix.domain.events.event import Event
 from veltrix.domain.identifiers import EVENT, is_id
-from veltrix.domain.registration import RegistrationStatus
+from veltrix.domain.orders.registration import RegistrationStatus
 from veltrix.encoding.change_webhooks import PublicTask
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.name_matching import search_words

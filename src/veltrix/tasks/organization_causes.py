@@ -12,7 +12,7 @@ import msgspec
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.circuit_breakers import TargetState
-from veltrix.domain.event import Event, EventStatus
+from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.money.transfer_calendar import offers_transfer
 from veltrix.invoices.issuer import InvoiceDetailsOperations
 from veltrix.jobs.runner import JobRunner
@@ -23,9 +23,9 @@ from veltrix.messaging.mail_state import MailStates
 from veltrix.messaging.unsent_mails import UnsentMails
 from veltrix.payments.bank.unmatched_payments import Reason, UnmatchedPaymentStore, one_for_each_payment
 from veltrix.payments.online.lifecycle import OnlinePayments
-from veltrix.payments.online.practice_provider import PRACTICE
 from veltrix.payments.online.provider_limits import refused_price
 from veltrix.payments.online.records import DISPUTE, LOST_DISPUTE
+from veltrix.payments.online.test_mode_provider import PRACTICE
 from veltrix.payments.online.unaccounted import UnaccountedStore
 from veltrix.payments.online.webhook_monitor import organizers_with_refused_webhooks
 from veltrix.ports.notification.accounts import MailState
@@ -233,16 +233,16 @@ class OrganizationCauses:
 
 
 def costs_money(event: Event) -> bool:
-    return any(category.may_cost for category in event.spec.categories)
+    return any(ticket_type.may_cost for ticket_type in event.spec.categories)
 
 
 def _has_vat(event: Event) -> bool:
-    return any(category.tax_rates_bp for category in event.spec.categories if category.price_minor)
+    return any(ticket_type.tax_rates_bp for ticket_type in event.spec.categories if ticket_type.price_minor)
 
 
 def _payable_prices(event: Event) -> Iterator[tuple[int, str]]:
     """An add-on is paid alone only with a free ticket."""
-    tickets = [category for category in event.spec.categories if category.addon_to is None]
-    for category in tickets if all(ticket.price_minor for ticket in tickets) else event.spec.categories:
-        if category.price_minor:
-            yield category.minimum_minor or category.price_minor, category.currency
+    tickets = [ticket_type for ticket_type in event.spec.categories if ticket_type.addon_to is None]
+    for ticket_type in tickets if all(ticket.price_minor for ticket in tickets) else event.spec.categories:
+        if ticket_type.price_minor:
+            yield ticket_type.minimum_minor or ticket_type.price_minor, ticket_type.currency

@@ -17,7 +17,7 @@ import msgspec
 
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
-from veltrix.domain.event import EventStatus
+from veltrix.domain.events.event import EventStatus
 from veltrix.domain.facts import NumberedFact
 from veltrix.ports.errors import PortError
 from veltrix.ports.paging import all_events

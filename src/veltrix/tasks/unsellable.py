@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from veltrix.domain.event import Category, EventSpec
+from veltrix.domain.events.event import EventSpec, TicketType
+from veltrix.domain.seats.hall import hall_of
 from veltrix.domain.slots.timetable import event_slots
-from veltrix.domain.spots.hall import hall_of
 
 
 def unsellable_seats(spec: EventSpec) -> int:
@@ -25,19 +25,23 @@ def unsellable_slot_places(spec: EventSpec) -> int:
     if not keys:
         return 0
     places = sum(slot.capacity for slot in event_slots(spec))
-    limit = _ticket_limit(spec, [category for category in spec.categories if category.key in keys])
-    tickets = [category for category in spec.categories if category.addon_to is None and category.pools]
+    limit = _ticket_limit(spec, [ticket_type for ticket_type in spec.categories if ticket_type.key in keys])
+    tickets = [
+        ticket_type for ticket_type in spec.categories if ticket_type.addon_to is None and ticket_type.pools
+    ]
     if all(ticket.valid_days == () and ticket.key not in keys for ticket in tickets):
         limit = min(limit, _ticket_limit(spec, tickets))
     return max(0, places - limit)
 
 
-def _ticket_limit(spec: EventSpec, categories: Sequence[Category]) -> int:
+def _ticket_limit(spec: EventSpec, ticket_types: Sequence[TicketType]) -> int:
     """An upper bound for the sales of these categories together: each sale takes a place in the smallest pool
     of its category, and in every pool that all of them share."""
     capacities = {pool.key: pool.capacity for pool in spec.pools}
-    smallest = {min(category.pools, key=capacities.__getitem__) for category in categories}
+    smallest = {min(ticket_type.pools, key=capacities.__getitem__) for ticket_type in ticket_types}
     shared = (
-        size for key, size in capacities.items() if all(key in category.pools for category in categories)
+        size
+        for key, size in capacities.items()
+        if all(key in ticket_type.pools for ticket_type in ticket_types)
     )
     return min([sum(capacities[key] for key in smallest), *shared])

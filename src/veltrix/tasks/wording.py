@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from veltrix.domain.event import Event
+from veltrix.domain.events.event import Event
 from veltrix.encoding.change_webhooks import PublicTask
 from veltrix.formatting.formatter import Formatter
 from veltrix.ports.queries import EventView

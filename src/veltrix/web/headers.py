@@ -11,7 +11,7 @@ from operator import itemgetter
 from typing import Final, NamedTuple
 
 from veltrix.domain import limits
-from veltrix.domain.event import Text
+from veltrix.domain.events.event import Text
 from veltrix.domain.languages import TAG_MAX_CHARS, best_tag, tag_of
 from veltrix.formatting.formats import language_of
 from veltrix.texts import CONSOLE_LANGUAGES, STANDARD_LANGUAGES

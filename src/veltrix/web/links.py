@@ -13,8 +13,8 @@ from typing import Final, NamedTuple
 from urllib.parse import quote
 
 from veltrix.domain.credentials import Link, Receipt, Signer, read_short_event, ticket_url
-from veltrix.domain.event import Event
-from veltrix.domain.registration import Registration
+from veltrix.domain.events.event import Event
+from veltrix.domain.orders.registration import Registration
 from veltrix.encoding.encryption import KeyedHashes
 from veltrix.formatting.codes import find_ticket_code
 from veltrix.formatting.pasted_text import plain_text

@@ -10,7 +10,7 @@ from typing import Any, Final, NamedTuple
 import msgspec
 from msgspec import UNSET, UnsetType
 
-from veltrix.domain.event import Event, UnpaidLimit
+from veltrix.domain.events.event import Event, UnpaidLimit
 from veltrix.domain.money.unpaid import mailbox_allowance
 from veltrix.formatting.formats import amount, format_local_datetime
 from veltrix.web.headers import HeaderFault

@@ -18,9 +18,9 @@ import msgspec
 from starlette.types import Message, Receive, Scope, Send
 
 from veltrix.domain import limits
-from veltrix.domain.event import EventSpec, OfSeries
+from veltrix.domain.events.event import EventSpec, OfSeries
 from veltrix.domain.money.refunds import Course
-from veltrix.domain.registration import Registration
+from veltrix.domain.orders.registration import Registration
 from veltrix.formatting.sanitizing import has_encoding_error, sanitize_line, sanitize_multiline
 from veltrix.ports.access import ApiKey
 from veltrix.ports.branding import NO_BRANDING

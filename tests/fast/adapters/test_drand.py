@@ -8,7 +8,7 @@ from tests.support.drand import PUBLIC_KEY, REAL_ROUNDS, Fault, drand_double, si
 from veltrix.adapters.drand import signatures
 from veltrix.adapters.drand.relays import DrandRelays
 from veltrix.adapters.drand.signatures import is_valid_signature
-from veltrix.domain.draw_protocol import QUICKNET
+from veltrix.domain.draws.protocol import QUICKNET
 from veltrix.ports.errors import Unavailable
 
 FIELD_PRIME = int(

@@ -9,13 +9,13 @@ from tests.support.house import a_house, person, until
 from veltrix.commands.waitlist_positions import WaitlistPositions
 from veltrix.domain.facts import Fact, FactKind, NumberedFact
 from veltrix.domain.identifiers import EVENT, REGISTRATION, entity_id
-from veltrix.domain.registration import (
+from veltrix.domain.orders.registration import (
     AddOn,
     AddOnStatus,
     EncryptedPayload,
     Registration,
     RegistrationStatus,
-    Seat,
+    Ticket,
 )
 
 EVENT_ID = entity_id(EVENT, 0, 0, "x")
@@ -90,7 +90,7 @@ def with_addons(arrival, *asked, status=CONFIRMED):
     """A registration with add-ons: (seat number, category, arrival number of the request, status)."""
     made = waiting(arrival, status)
     made.seats = tuple(
-        Seat(number, category, 0, "EUR", addon=AddOn(1, asked_at, AddOnStatus(state)))
+        Ticket(number, category, 0, "EUR", addon=AddOn(1, asked_at, AddOnStatus(state)))
         for number, category, asked_at, state in asked
     )
     return made

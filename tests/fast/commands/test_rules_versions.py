@@ -8,7 +8,7 @@ import pytest
 
 from tests.support.house import EVENT, a_house
 from veltrix.domain import limits
-from veltrix.domain.account import MoneySource
+from veltrix.domain.accounts.account import MoneySource
 from veltrix.domain.commands import (
     Actor,
     Envelope,

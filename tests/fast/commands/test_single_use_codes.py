@@ -1,7 +1,7 @@
 """Single-use codes: computed, never stored, and recognized however people type them."""
 
 from veltrix.commands.single_use_codes import NUMBERS_MAX, derive_batch_codes, find_code
-from veltrix.domain.event import AccessCode, CodeBatch
+from veltrix.domain.events.event import AccessCode, CodeBatch
 from veltrix.encoding.encryption import KeyedHashes
 
 HASHES = KeyedHashes(b"k" * 32)

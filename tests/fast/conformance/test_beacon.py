@@ -8,7 +8,7 @@ from tests.support.drand import PUBLIC_KEY, Fault, drand_double
 from tests.support.manual_clock import ManualClock
 from veltrix.adapters.drand.relays import DrandRelays
 from veltrix.adapters.memory import MemoryBeacon
-from veltrix.domain.draw_protocol import round_time_ms
+from veltrix.domain.draws.protocol import round_time_ms
 from veltrix.ports.errors import Unavailable
 
 ROUND = 40_000_000

@@ -8,7 +8,7 @@ from tests.payment_doubles import mollie, stripe
 from tests.payment_doubles.double import Fault
 from tests.support.conformance.at_providers import AtDouble
 from tests.support.conformance.payment_examples import ORDER, opening, paid
-from veltrix.domain.currencies import MINOR_DIGITS
+from veltrix.domain.money.currencies import MINOR_DIGITS
 from veltrix.ports.errors import OutcomeUnknown, Rejected, Unavailable
 from veltrix.ports.payment_provider import ProviderAccount, ProviderPaymentState
 

@@ -7,10 +7,10 @@ import pytest
 from tests.support.docs import pages
 from tests.support.docs.meanings import meanings_of
 from veltrix.domain.commands import KINDS
-from veltrix.domain.event import EventStatus
+from veltrix.domain.events.event import EventStatus
 from veltrix.domain.facts import FactKind
+from veltrix.domain.orders.registration import RegistrationStatus
 from veltrix.domain.outcomes import Outcome
-from veltrix.domain.registration import RegistrationStatus
 from veltrix.encoding.change_webhooks import ChangeKind
 from veltrix.ports.notification.notices import NoticeStatus
 

@@ -13,9 +13,11 @@ from random import Random
 import pytest
 
 from tests.support.domain.partition import category, event_spec, sealed, text, under_rules
-from veltrix.domain import commands, draw_protocol, limits
+from veltrix.domain import commands, limits
+from veltrix.domain.accounts.statement import if_moved, statement_of
 from veltrix.domain.commands import Actor, ChosenAddOn
-from veltrix.domain.event import (
+from veltrix.domain.draws import protocol
+from veltrix.domain.events.event import (
     AccessCode,
     BankTransfer,
     Day,
@@ -28,10 +30,9 @@ from veltrix.domain.event import (
 )
 from veltrix.domain.events.programme import ProgrammeItem, SlotRow
 from veltrix.domain.events.terms import QuantityDiscount
-from veltrix.domain.lapses import Lapses
-from veltrix.domain.registration import SEATED, Arrangement
-from veltrix.domain.statement import if_moved, statement_of
-from veltrix.lab.invariants.usable_seats import unusable_seats
+from veltrix.domain.orders.lapses import Lapses
+from veltrix.domain.orders.registration import SEATED, Arrangement
+from veltrix.lab.invariants.usable_tickets import unusable_seats
 
 DAYS = [
     Day(f"day-{n}", f"2027-05-{day:02}T10:00", f"2027-05-{day:02}T18:00")
@@ -45,7 +46,7 @@ def noon_ms(day):
     return int(datetime.fromisoformat(f"2027-{day}T12:00Z").timestamp() * 1000)
 
 
-DRAW = Draw(closes_ms=noon_ms("04-28"), commitment=draw_protocol.commitment(SECRET, None), beacon=False)
+DRAW = Draw(closes_ms=noon_ms("04-28"), commitment=protocol.commitment(SECRET, None), beacon=False)
 
 
 class Festival:

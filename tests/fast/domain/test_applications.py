@@ -11,13 +11,26 @@ from tests.support.domain.partition import category, event_spec, kinds, sealed, 
 from veltrix.domain import commands as ask
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor
-from veltrix.domain.event import BankTransfer, OfSeries, OnlinePayment, PaymentTerms, PoolSpec, Waitlist
-from veltrix.domain.event_validation import check_spec
+from veltrix.domain.events.event import (
+    BankTransfer,
+    OfSeries,
+    OnlinePayment,
+    PaymentTerms,
+    PoolSpec,
+    Waitlist,
+)
+from veltrix.domain.events.validation import check_spec
 from veltrix.domain.facts import FactKind
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.notices import addressees, fan_out, payment_reminder_ms
+from veltrix.domain.orders.registration import (
+    SEATED,
+    AddOnStatus,
+    InvoiceWish,
+    PaymentMethod,
+    RegistrationStatus,
+)
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.registration import SEATED, AddOnStatus, InvoiceWish, PaymentMethod, RegistrationStatus
 from veltrix.domain.rules.bridge.versions import oldest_rules_for
 
 ONLINE = PaymentTerms(online=OnlinePayment())

@@ -6,7 +6,7 @@ import pytest
 
 from tests.support.domain.partition import event_spec, kinds, under_rules
 from veltrix.domain import commands as ask
-from veltrix.domain.event import EventStatus
+from veltrix.domain.events.event import EventStatus
 from veltrix.domain.facts import FactKind
 from veltrix.domain.notices import fan_out
 from veltrix.domain.outcomes import Refusal

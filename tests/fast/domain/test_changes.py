@@ -9,7 +9,7 @@ import pytest
 
 from tests.support.domain.partition import event_spec, under_rules
 from veltrix.domain import commands as ask
-from veltrix.domain.event import Category
+from veltrix.domain.events.event import TicketType
 from veltrix.domain.rules.bridge.versions import oldest_rules_for
 from veltrix.domain.rules.changes import NEW_COMMANDS, NEW_FIELDS
 from veltrix.domain.rules.table import rules_of
@@ -36,7 +36,7 @@ def test_a_new_field_of_a_command_is_ignored_before_its_version(monkeypatch, ver
 @pytest.mark.parametrize("version", [10, 11, 12])
 def test_a_new_field_within_an_event_is_ignored_before_its_version(monkeypatch, version):
     """Only an event that uses the field needs the version."""
-    monkeypatch.setitem(NEW_FIELDS, Category, {"tax_bp": 12})
+    monkeypatch.setitem(NEW_FIELDS, TicketType, {"tax_bp": 12})
     plain, partition = event_spec(), under_rules(version)
     taxed = replace(plain, categories=tuple(replace(category, tax_bp=700) for category in plain.categories))
     assert partition.event(partition.create(taxed)).spec == (taxed if version == 12 else plain)

@@ -12,7 +12,7 @@ import hmac
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from veltrix.domain.credentials import LINK_PREFIX, RECEIPT_PREFIX, TICKET_PREFIX, Link, Signer, Ticket
+from veltrix.domain.credentials import LINK_PREFIX, RECEIPT_PREFIX, TICKET_PREFIX, Link, Signer, TicketCode
 from veltrix.domain.identifiers import COMMAND, EVENT, REGISTRATION, command_id, entity_id
 
 secrets = st.binary(min_size=32, max_size=100)
@@ -78,7 +78,9 @@ def test_tag_is_invalid_for_another_registration_event_or_ticket(
     assert ticket is not None
     assert SIGNER.link_holds(Link(other, link.tag), 1) == (registration == other)
     assert SIGNER.ticket_holds(ticket, other_event, 1) == (event == other_event)
-    assert not SIGNER.ticket_holds(Ticket(seat % (2**32 - 1) + 1, ticket.tag), event, 1) or seat == 2**32 - 1
+    assert (
+        not SIGNER.ticket_holds(TicketCode(seat % (2**32 - 1) + 1, ticket.tag), event, 1) or seat == 2**32 - 1
+    )
 
 
 @given(secrets, secrets)

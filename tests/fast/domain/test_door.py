@@ -9,10 +9,10 @@ from msgspec import UNSET
 
 from tests.support.domain.partition import NOW_MS, Partition, category, event_spec, kinds, text, under_rules
 from veltrix.domain import commands as ask
-from veltrix.domain.event import CheckInList, PoolSpec, Window
+from veltrix.domain.events.event import CheckInList, PoolSpec, Window
 from veltrix.domain.facts import FactKind
+from veltrix.domain.orders.registration import Visits
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.registration import Visits
 
 LISTS = (
     CheckInList("day-1", text("Day 1")),

@@ -5,7 +5,7 @@ from collections import Counter
 import pytest
 
 from tests.support.draw_vectors import ENTRIES, LINES, PROOF, ROUNDS, VALUES, file_of
-from veltrix.domain import draw_protocol as protocol
+from veltrix.domain.draws import protocol
 from veltrix.schemas.registration_requests import parse_instant
 
 

@@ -13,18 +13,19 @@ from tests.support.domain.partition import NOW_MS, category, sealed, with_capaci
 from tests.support.draws import OPEN_FOR_MS, SECRET, SIGNATURE, PartitionDraw
 from tests.support.wire.examples import BODIES, WITHOUT_EVENT
 from veltrix.domain import commands as ask
-from veltrix.domain import draw_protocol, limits
+from veltrix.domain import limits
 from veltrix.domain.commands import Actor
 from veltrix.domain.decider import judge
+from veltrix.domain.draws import protocol
 from veltrix.domain.draws.files import result_lines
-from veltrix.domain.event import Day, PoolSpec, Waitlist, Window
+from veltrix.domain.events.event import Day, PoolSpec, Waitlist, Window
 from veltrix.domain.facts import DRAWN, NumberedFact
+from veltrix.domain.orders.registration import listed_among
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.registration import listed_among
 from veltrix.domain.state import PartitionState
 from veltrix.events.draw_files import draw_proof
+from veltrix.lab.invariants.capacity import check_seats
 from veltrix.lab.invariants.draws import check_draws, check_winners, fixed_lists
-from veltrix.lab.invariants.seats import check_seats
 from veltrix.ops.draw_verification import verify
 from veltrix.schemas.draw_weaknesses import Weakness, weaknesses_of
 
@@ -58,7 +59,7 @@ def replayed(draw):
 def complaints(draw):
     """Finish the draw and return all violations of the simulator's invariants."""
     event, facts = replayed(draw)
-    results = draw_protocol.list_file(result_lines(listed_among(event.registrations.values()))).decode()
+    results = protocol.list_file(result_lines(listed_among(event.registrations.values()))).decode()
     return [
         *check_winners(facts, fixed_lists(facts)[draw.event], event.event.draw, results),
         *check_draws(facts, lambda _, signature: signature == SIGNATURE),
@@ -164,8 +165,8 @@ def test_beacon_round_is_fixed_once_and_later_than_both_local_and_relay_time(rel
     draw.ask(ask.CloseDraw())
     assert draw.ask(ask.RevealDraw(SECRET, SIGNATURE)).decision.refusal is Refusal.DRAW_NOT_DUE
     now_ms = draw.partition.now_ms
-    (fixed,) = draw.ask(ask.FixRound(draw_protocol.round_at(now_ms + relay_ahead_ms))).facts
-    round_ms = draw_protocol.round_time_ms(fixed.event_after.draw.round)
+    (fixed,) = draw.ask(ask.FixRound(protocol.round_at(now_ms + relay_ahead_ms))).facts
+    round_ms = protocol.round_time_ms(fixed.event_after.draw.round)
     assert 30_000 <= round_ms - now_ms - max(0, relay_ahead_ms) <= 33_000
     assert draw.ask(ask.FixRound(1)).facts == []
 
@@ -184,7 +185,7 @@ def test_proof_discloses_a_list_published_after_its_beacon_round(outage_s, weakn
 
 def test_draw_begun_under_rules_11_keeps_protocol_1_after_an_upgrade():
     draw = PartitionDraw(rules=11, beacon=False)
-    ids = sorted(draw_protocol.entry_id(draw.enter()) for _ in range(5))
+    ids = sorted(protocol.entry_id(draw.enter()) for _ in range(5))
     draw.partition.ask(ask.AdoptRules(limits.NEWEST_RULES))
     draw.close()
     event = draw.partition.event(draw.event)
@@ -192,7 +193,7 @@ def test_draw_begun_under_rules_11_keeps_protocol_1_after_an_upgrade():
     *results, finished = draw.finish()
     proof = draw_proof(finished.event_after, 0, "")
     assert (proof.protocol, proof.results_hash) == ("veltrix-draw-1", None)
-    assert verify(proof, ids).order == [draw_protocol.entry_id(fact.registration.id) for fact in results]
+    assert verify(proof, ids).order == [protocol.entry_id(fact.registration.id) for fact in results]
 
 
 @pytest.mark.parametrize("phase", [1, 2, 3], ids=["due", "closed", "drawing"])
@@ -226,8 +227,8 @@ def test_draw_begun_under_rules_12_keeps_protocol_2_after_an_upgrade():
     assert draw.ask(ask.Cancel(late), Actor.REGISTRANT).facts[0].kind == "registration.cancelled"
     proof = draw_proof(draw.finish()[-1].event_after, 0, "")
     assert (proof.protocol, proof.removals) == ("veltrix-draw-2", None)
-    file = f"seats 4\noutside 0\n{draw_protocol.entry_id(late)} 1\n"
-    assert proof.list_hash == draw_protocol.list_hash(file.encode())
+    file = f"seats 4\noutside 0\n{protocol.entry_id(late)} 1\n"
+    assert proof.list_hash == protocol.list_hash(file.encode())
 
 
 def test_the_audit_accepts_a_winner_whose_day_was_cancelled():

@@ -16,9 +16,10 @@ from tests.support.domain.partition import NOW_MS, category, kinds, sealed, with
 from tests.support.draws import SECRET, SIGNATURE, PartitionDraw, draw_spec
 from veltrix.adapters.memory import MemoryLedger
 from veltrix.domain import commands as ask
-from veltrix.domain import draw_protocol, limits
+from veltrix.domain import limits
 from veltrix.domain.commands import Actor
-from veltrix.domain.event import (
+from veltrix.domain.draws import protocol
+from veltrix.domain.events.event import (
     AccessCode,
     DrawPhase,
     OnlinePayment,
@@ -31,11 +32,11 @@ from veltrix.domain.event import (
 )
 from veltrix.domain.facts import DRAWN, FactKind
 from veltrix.domain.notices import addressees
+from veltrix.domain.orders.registration import Origin
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.registration import Origin
 from veltrix.domain.rules.bridge.versions import oldest_rules_for
+from veltrix.lab.invariants.capacity import check_seats
 from veltrix.lab.invariants.draws import check_draws, expected_order
-from veltrix.lab.invariants.seats import check_seats
 
 PAID = {"categories": (category("std", price_minor=5_000),), "payment": PaymentTerms(online=OnlinePayment())}
 BOX = sealed("cmd_" + "0" * 32)
@@ -43,7 +44,7 @@ BOX = sealed("cmd_" + "0" * 32)
 
 def published_order(entries, signature=SIGNATURE, seats=3, requests=None, erased=0):
     """Compute the drawn order from the published files. By default, each entry asks for one seat."""
-    lines = sorted(f"{draw_protocol.entry_id(entry)} {(requests or {}).get(entry, 1)}\n" for entry in entries)
+    lines = sorted(f"{protocol.entry_id(entry)} {(requests or {}).get(entry, 1)}\n" for entry in entries)
     return expected_order(
         entries, f"removed 0,0,{erased},0\nseats {seats}\noutside 0\n{''.join(lines)}", SECRET, signature
     )
@@ -276,7 +277,7 @@ def test_reveal_needs_a_closed_draw_the_committed_secret_and_a_signature():
     for early in ask.CloseDraw(), ask.RevealDraw(SECRET, SIGNATURE):
         assert draw.ask(early).decision.refusal is Refusal.DRAW_NOT_DUE
     closed = draw.close().facts[0].event_after.draw
-    assert closed.round == draw_protocol.round_after(draw.partition.now_ms)
+    assert closed.round == protocol.round_after(draw.partition.now_ms)
     for secret, signature in ("00" * 32, SIGNATURE), ("no hex", SIGNATURE), (SECRET, None), (SECRET, "xy"):
         assert draw.ask(ask.RevealDraw(secret, signature)).decision.refusal is Refusal.INVALID_CHANGE
     assert kinds(draw.reveal()) == [FactKind.DRAW_REVEALED]
@@ -312,7 +313,7 @@ def test_the_terms_are_fixed_by_the_first_entry():
 
 def test_giving_up_is_not_allowed_before_verifiers_accept_it():
     """The limit may only be stricter than the protocol."""
-    assert limits.BEACON_GIVE_UP_AFTER_MS >= draw_protocol.GIVE_UP_DELAY_MS
+    assert limits.BEACON_GIVE_UP_AFTER_MS >= protocol.GIVE_UP_DELAY_MS
 
 
 def test_finished_draw_cannot_be_removed_or_postponed():

@@ -14,11 +14,11 @@ import pytest
 
 from tests.support.domain.partition import category, event_spec, text
 from tests.support.wire.examples import SPEC
-from veltrix.domain import event_validation, limits
-from veltrix.domain.event import (
+from veltrix.domain import limits
+from veltrix.domain.events import validation
+from veltrix.domain.events.event import (
     AccessCode,
     BankTransfer,
-    CardTerms,
     CheckInList,
     CodeBatch,
     Day,
@@ -31,6 +31,7 @@ from veltrix.domain.event import (
     Holds,
     OfSeries,
     OnlinePayment,
+    PassTerms,
     PaymentTerms,
     PoolSpec,
     Question,
@@ -43,7 +44,11 @@ from veltrix.domain.event import (
     Waitlist,
     Window,
 )
-from veltrix.domain.event_validation import (
+from veltrix.domain.events.programme import ProgrammeItem, SlotRow
+from veltrix.domain.events.questions import Condition
+from veltrix.domain.events.recorded_faults import recorded
+from veltrix.domain.events.terms import QuantityDiscount
+from veltrix.domain.events.validation import (
     Fault,
     check_booked_slots,
     check_change,
@@ -51,10 +56,6 @@ from veltrix.domain.event_validation import (
     check_sold_days,
     check_spec,
 )
-from veltrix.domain.events.programme import ProgrammeItem, SlotRow
-from veltrix.domain.events.questions import Condition
-from veltrix.domain.events.terms import QuantityDiscount
-from veltrix.domain.recorded_faults import recorded
 
 SOUND = event_spec(form=Form(2, 1, (Question("meal", text("Meal")),)))
 LONG = "x" * (limits.TEXT_MAX_CHARS + 1)
@@ -226,13 +227,13 @@ UNSOUND += [
         "addon",
     ),
     (
-        {"categories": (STD, replace(DINNER, card=CardTerms(10, 12, "std")))},
+        {"categories": (STD, replace(DINNER, card=PassTerms(10, 12, "std")))},
         "categories.dinner.card",
         "no_card_addon",
     ),
-    (of_category(card=CardTerms(0, 12, "std")), "categories.std.card.visits", "0"),
-    (of_category(card=CardTerms(10, 61, "std")), "categories.std.card.months", "61"),
-    (of_category(card=CardTerms(10, 12, "A B")), "categories.std.card.ticket", "A B"),
+    (of_category(card=PassTerms(0, 12, "std")), "categories.std.card.visits", "0"),
+    (of_category(card=PassTerms(10, 61, "std")), "categories.std.card.months", "61"),
+    (of_category(card=PassTerms(10, 12, "A B")), "categories.std.card.ticket", "A B"),
     (
         {"categories": (STD, DINNER, replace(DINNER, key="wine", addon_to=("dinner",)))},
         "categories.wine.addon_to",
@@ -456,7 +457,7 @@ CHANGES: list[tuple[dict[str, Any], bool, str, str]] = [
         "are fixed once published",
     ),
     (of_category(currency="CHF"), True, "categories.std.currency", "is fixed once published"),
-    (of_category(card=CardTerms(10, 12, "std")), True, "categories.std.card", "is fixed once published"),
+    (of_category(card=PassTerms(10, 12, "std")), True, "categories.std.card", "is fixed once published"),
     (
         {"categories": (replace(STD, addon_to=()), category("vip"))},
         True,
@@ -507,7 +508,7 @@ def test_examples_cover_every_fault_in_the_source(monkeypatch: pytest.MonkeyPatc
         reached.add(sys._getframe(1).f_lineno)
         return Fault(*parts)
 
-    monkeypatch.setattr(event_validation, "Fault", record_call_site)
+    monkeypatch.setattr(validation, "Fault", record_call_site)
     entered = Event("evt_1", "org_1", replace(SOUND, draw=DRAW), "key", 0, 0)
     proving = replace(SOUND, draw=replace(DRAW, proves_winners=True))
     checks: list[Callable[[], object]] = [
@@ -530,7 +531,7 @@ def test_examples_cover_every_fault_in_the_source(monkeypatch: pytest.MonkeyPatc
     ]
     for check in checks:
         check()
-    tree = ast.parse(inspect.getsource(event_validation))
+    tree = ast.parse(inspect.getsource(validation))
     call_sites = {
         (node.lineno, node.end_lineno)
         for node in ast.walk(tree)
@@ -549,6 +550,6 @@ def test_os_error_is_not_reported_as_an_unknown_time_zone(monkeypatch: pytest.Mo
     def raise_too_many_open_files(name: str) -> None:
         raise OSError(errno.EMFILE, "Too many open files")
 
-    monkeypatch.setattr(event_validation, "ZoneInfo", raise_too_many_open_files)
+    monkeypatch.setattr(validation, "ZoneInfo", raise_too_many_open_files)
     with pytest.raises(OSError, match="Too many open files"):
         check_spec(SOUND)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from tests.support.domain.partition import category, event_spec, sealed, under_rules
-from veltrix.domain.account import MoneySource
+from veltrix.domain.accounts.account import MoneySource
 from veltrix.domain.commands import (
     Actor,
     Cancel,
@@ -16,8 +16,8 @@ from veltrix.domain.commands import (
     Register,
     Transfer,
 )
-from veltrix.domain.event import OfSeries, OnlinePayment, PaymentTerms, Waitlist
-from veltrix.domain.event_validation import check_spec
+from veltrix.domain.events.event import OfSeries, OnlinePayment, PaymentTerms, Waitlist
+from veltrix.domain.events.validation import check_spec
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.rules.bridge.versions import oldest_rules_for
 

@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from veltrix.domain.event import Text
+from veltrix.domain.events.event import Text
 from veltrix.domain.languages import best_tag, spelled, tag_of
 
 TAGS = st.from_regex(r"[A-Za-z]{2,3}(-[A-Za-z]{4})?(-[A-Za-z]{2}|-[0-9]{3})?", fullmatch=True)

@@ -9,16 +9,16 @@ from tests.support.domain.conference import by_contact, of_decision
 from tests.support.domain.partition import Partition, category, event_spec, under_rules
 from veltrix.domain import commands as ask
 from veltrix.domain import limits
+from veltrix.domain.accounts.statement import if_withdrawn, statement_of
 from veltrix.domain.commands import Actor
 from veltrix.domain.decider import NEWEST_RULES
-from veltrix.domain.event import CardTerms, PaymentTerms, RefundStep, Waitlist
+from veltrix.domain.events.event import PassTerms, PaymentTerms, RefundStep, Waitlist
 from veltrix.domain.facts import WITHDRAWN, FactKind
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.notices import addressees
+from veltrix.domain.orders.passes import has_visit, pass_ids, valid_until_ms, visits_left, withdrawal_ends_ms
+from veltrix.domain.orders.registration import MoneySource, PassVisit, PaymentState, RegistrationStatus
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.passes import has_visit, pass_ids, valid_until_ms, visits_left, withdrawal_ends_ms
-from veltrix.domain.registration import CardVisit, MoneySource, PaymentState, RegistrationStatus
-from veltrix.domain.statement import if_withdrawn, statement_of
 
 DAY_S = 24 * 3600
 SALE = event_spec(
@@ -26,7 +26,7 @@ SALE = event_spec(
     slug="card",
     seats_per_registration=2,
     ends_local="2037-05-01T18:00",
-    categories=(category("card", price_minor=9_000, card=CardTerms(10, 12, "std")),),
+    categories=(category("card", price_minor=9_000, card=PassTerms(10, 12, "std")),),
     payment=PaymentTerms(at_door=True),
     returning=False,
 )
@@ -58,7 +58,7 @@ def paid(partition, registration, amount_minor=9_000):
 def use(partition, card, *visits, starts_ms=0):
     """Use the pass for each visit, and return the last judgement."""
     judged = [
-        partition.ask(ask.UseCard(card.id, visit, "evt_1", starts_ms), card.event, actor=Actor.SYSTEM)
+        partition.ask(ask.UsePass(card.id, visit, "evt_1", starts_ms), card.event, actor=Actor.SYSTEM)
         for visit in visits
     ]
     return judged[-1]
@@ -99,7 +99,7 @@ def test_pass_is_valid_only_for_visits_that_start_before_it_expires(partition: P
 
 def test_held_pass_cannot_be_used(partition: Partition):
     spec = replace(
-        SALE, payment=None, holds=None, categories=(category("card", card=CardTerms(3, 1, "std")),)
+        SALE, payment=None, holds=None, categories=(category("card", card=PassTerms(3, 1, "std")),)
     )
     held = of_decision(partition.register(partition.create(spec), "card", booking="bok_1"))
     assert held.status is RegistrationStatus.HELD
@@ -114,12 +114,12 @@ def test_pass_payable_at_the_door_is_usable_only_after_payment(partition: Partit
 
 
 def test_only_the_organizer_can_correct_visits_and_expiry(partition: Partition, card):
-    correction = ask.CorrectCard(card.id, 2, 1_900_000_000_000)
+    correction = ask.CorrectPass(card.id, 2, 1_900_000_000_000)
     assert by_contact(partition, card, correction).decision.refusal is Refusal.ORGANIZER_MUST_CHANGE
     partition.ask(correction, card.event)
     assert visits_left(SALE, now(partition, card)) == 12
     assert valid_until_ms(SALE, now(partition, card)) == 1_900_000_000_000
-    partition.ask(ask.CorrectCard(card.id, -10), card.event)
+    partition.ask(ask.CorrectPass(card.id, -10), card.event)
     assert use(partition, card, "v1").decision.refusal is Refusal.CARD_USED_UP
 
 
@@ -172,11 +172,11 @@ def test_holder_cannot_cancel_a_pass_even_if_the_event_allows_returns(partition:
 def test_ticket_booked_with_a_pass_is_free_and_never_waitlisted(partition: Partition):
     event = partition.create(DATE)
     orders = [
-        of_decision(partition.register(event, visit=CardVisit(f"v{number}", "reg_1"))) for number in "12"
+        of_decision(partition.register(event, visit=PassVisit(f"v{number}", "reg_1"))) for number in "12"
     ]
     assert {order.status for order in orders} == {RegistrationStatus.CONFIRMED}
     assert {order.total_minor() for order in orders} == {0}
-    refused = partition.register(event, visit=CardVisit("v3", "reg_1"))
+    refused = partition.register(event, visit=PassVisit("v3", "reg_1"))
     assert refused.decision.refusal is Refusal.FULL
     assert [fact.kind for fact in refused.facts] == [FactKind.REGISTRATION_REFUSED]
 
@@ -185,7 +185,7 @@ def test_cancelling_returns_the_visit_only_within_the_refund_period(partition: P
     spec = replace(DATE, refund_steps=(RefundStep(24, 100),))
     event = partition.create(spec)
     early, late = [
-        of_decision(partition.register(event, visit=CardVisit(f"v{number}", "reg_1"))) for number in "12"
+        of_decision(partition.register(event, visit=PassVisit(f"v{number}", "reg_1"))) for number in "12"
     ]
     assert has_visit(early)
     assert not has_visit(of_decision(by_contact(partition, early, ask.Cancel(early.id))))
@@ -195,7 +195,7 @@ def test_cancelling_returns_the_visit_only_within_the_refund_period(partition: P
 
 def test_visit_stays_used_after_its_ticket_is_transferred(partition: Partition):
     event = partition.create(DATE)
-    registration = of_decision(partition.register(event, visit=CardVisit("v", "reg_1")))
+    registration = of_decision(partition.register(event, visit=PassVisit("v", "reg_1")))
     box = replace(registration.box, key_id="key_2")
     judged = by_contact(
         partition, registration, ask.Transfer(registration.id, "bo", box, registration.seats[0].number)
@@ -216,14 +216,14 @@ def transfer_pass(partition, registration):
 def test_a_transferred_pass_keeps_its_visits_and_its_age(partition: Partition, card):
     """Validity and the withdrawal period count from the purchase, also after a second transfer."""
     use(partition, card, "v1", "v2")
-    partition.ask(ask.CorrectCard(card.id, -1), card.event)
+    partition.ask(ask.CorrectPass(card.id, -1), card.event)
     partition.later(100 * DAY_S)
     previous, second = transfer_pass(partition, card)
     _, third = transfer_pass(partition, second)
     assert (previous.card.uses, visits_left(SALE, third)) == ((), 7)
     assert valid_until_ms(SALE, third) == valid_until_ms(SALE, card)
     assert pass_ids(third) == (third.id, second.id, card.id)
-    partition.ask(ask.CorrectCard(third.id, 0), card.event)
+    partition.ask(ask.CorrectPass(third.id, 0), card.event)
     refusal = by_contact(partition, third, ask.Withdraw(third.id)).decision.refusal
     assert refusal is Refusal.ORGANIZER_MUST_CHANGE
     assert visits_left(SALE, of_decision(back(partition, third, "v1"))) == 9
@@ -235,7 +235,7 @@ def test_a_transferred_pass_keeps_its_visits_and_its_age(partition: Partition, c
 def test_splitting_two_passes_preserves_the_total_visits(partition: Partition, used, correction, left):
     """Used visits and corrections are charged first to the pass that is kept."""
     both = paid(partition, of_decision(partition.register(partition.create(SALE), "card", "card")), 18_000)
-    partition.ask(ask.CorrectCard(both.id, correction), both.event)
+    partition.ask(ask.CorrectPass(both.id, correction), both.event)
     use(partition, both, *(f"v{number}" for number in range(used)))
     assert visits_left(SALE, now(partition, both)) == sum(left)
     assert [visits_left(SALE, half) for half in transfer_pass(partition, both)] == left

@@ -10,11 +10,11 @@ from tests.support.domain.online_payments import TRY, opened, paid
 from tests.support.domain.partition import Partition, kinds, under_rules
 from veltrix.domain import commands as ask
 from veltrix.domain.commands import Actor
-from veltrix.domain.event import OnlinePayment, PaymentTerms
+from veltrix.domain.events.event import OnlinePayment, PaymentTerms
 from veltrix.domain.facts import FactKind
 from veltrix.domain.notices import addressees
+from veltrix.domain.orders.registration import MoneySource, PaymentMethod, RegistrationStatus
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.registration import MoneySource, PaymentMethod, RegistrationStatus
 
 
 @pytest.fixture
@@ -43,7 +43,7 @@ def practised(partition, registration, amount_minor=30_000, payment=TRY):
 
 
 def ended(partition, registration):
-    return partition.ask(ask.EndPractice(registration.id), registration.event, actor=Actor.SYSTEM)
+    return partition.ask(ask.EndTestMode(registration.id), registration.event, actor=Actor.SYSTEM)
 
 
 def buyer(partition, event, *tickets):
@@ -97,7 +97,7 @@ def test_ending_test_mode_silently_deletes_test_tickets_and_frees_their_seats(
     assert kinds(judgement) == [FactKind.REGISTRATION_DELETED, FactKind.REGISTRATION_PROMOTED]
     assert addressees(judgement.facts[0]) == []
     assert partition.registration(waitlisted.id).status is RegistrationStatus.CONFIRMED
-    for body in (ask.Cancel(registration.id), ask.EndPractice(registration.id)):
+    for body in (ask.Cancel(registration.id), ask.EndTestMode(registration.id)):
         assert partition.ask(body, event).decision.refusal is Refusal.UNKNOWN_REGISTRATION
     assert practised(partition, registration).decision.refusal is Refusal.UNKNOWN_REGISTRATION
 

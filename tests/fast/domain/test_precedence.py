@@ -26,18 +26,18 @@ from tests.support.domain.partition import (
 )
 from tests.support.draws import PartitionDraw
 from veltrix.domain import commands as ask
-from veltrix.domain.account import MoneySource
+from veltrix.domain.accounts.account import MoneySource
 from veltrix.domain.commands import Actor
 from veltrix.domain.decider import Judgement
-from veltrix.domain.event import (
+from veltrix.domain.events.event import (
     AccessCode,
     BankTransfer,
-    CardTerms,
     CheckInList,
     EventSpec,
     Form,
     Holds,
     OnlinePayment,
+    PassTerms,
     PaymentTerms,
     UnpaidLimit,
     Waitlist,
@@ -45,8 +45,8 @@ from veltrix.domain.event import (
 )
 from veltrix.domain.events.programme import ProgrammeItem, SlotRow
 from veltrix.domain.limits import NEWEST_RULES
+from veltrix.domain.orders.registration import Origin, PaymentMethod
 from veltrix.domain.outcomes import Refusal as R  # noqa: N817 - the tables below read better
-from veltrix.domain.registration import Origin, PaymentMethod
 
 PRECEDENCE = list(R)
 CLOSED = Window(None, 1)
@@ -228,7 +228,7 @@ class Subject:
         spec = replace(SPEC, holds=holds, passing_on=may_leave, returning=may_leave)
         if card:
             cards = tuple(
-                replace(ticket_type, card=CardTerms(1, 1, "std")) for ticket_type in spec.categories[:1]
+                replace(ticket_type, card=PassTerms(1, 1, "std")) for ticket_type in spec.categories[:1]
             )
             spec = replace(spec, categories=(*cards, *spec.categories[1:]))
         if R.PAYMENT_REFUSED in reasons:
@@ -381,7 +381,7 @@ def change_spots(reasons: Reasons) -> Judgement:
     event = partition.create(event_spec(5, hall="[main]\nA: 1-5"))
     order = partition.registered(event, "std", "std", "std")
     spots = "/A/3" if R.SPOT_TAKEN in reasons else "/A/4", "/A/9" if R.SPOT_NOT_OFFERED in reasons else "/A/5"
-    return partition.ask(ask.ChangeSpots(order, (1, 7 if R.UNKNOWN_SEAT in reasons else 2), spots), event)
+    return partition.ask(ask.ChangeSeats(order, (1, 7 if R.UNKNOWN_SEAT in reasons else 2), spots), event)
 
 
 def cancel(reasons: Reasons) -> Judgement:
@@ -471,7 +471,7 @@ def check_in_on_list(reasons: Reasons) -> Judgement:
 def use_card(reasons: Reasons) -> Judgement:
     subject = Subject(reasons, card=R.CARD_USED_UP not in reasons)
     subject.by_registrant = False
-    return subject.asked(lambda registration, _: ask.UseCard(registration, "vis_1", "evt_1", 0))
+    return subject.asked(lambda registration, _: ask.UsePass(registration, "vis_1", "evt_1", 0))
 
 
 def delete(reasons: Reasons) -> Judgement:

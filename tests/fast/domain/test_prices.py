@@ -12,7 +12,7 @@ from tests.support.rules_versions import CHOSEN_PRICES
 from veltrix.domain import commands as ask
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor
-from veltrix.domain.event import AccessCode, Discount, DiscountKind, EventSpec, PaymentTerms
+from veltrix.domain.events.event import AccessCode, Discount, DiscountKind, EventSpec, PaymentTerms
 from veltrix.domain.outcomes import Refusal
 
 HALF = AccessCode("half", discount=Discount(DiscountKind.PERCENT, 5_000), locks=False)

@@ -14,13 +14,13 @@ from tests.support.domain.partition import NOW_MS, Partition, event_spec, kinds
 from veltrix.domain import commands as ask
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, Command
-from veltrix.domain.event import EventSpec, EventStatus
-from veltrix.domain.event_validation import check_spec
+from veltrix.domain.events.event import EventSpec, EventStatus
+from veltrix.domain.events.validation import check_spec
 from veltrix.domain.facts import FactKind
 from veltrix.domain.mail.kinds import spec_of
 from veltrix.domain.notices import expires_ms, fan_out
+from veltrix.domain.orders.registration import RegistrationStatus
 from veltrix.domain.outcomes import Outcome, Refusal
-from veltrix.domain.registration import RegistrationStatus
 from veltrix.domain.rules.changes import Since
 from veltrix.domain.state import evolve
 

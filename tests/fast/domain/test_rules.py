@@ -25,7 +25,7 @@ from veltrix.domain import commands as ask
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, Envelope
 from veltrix.domain.decider import Judgement, RulesUnknown, judge, refuse_record
-from veltrix.domain.event import (
+from veltrix.domain.events.event import (
     AccessCode,
     EventStatus,
     Holds,
@@ -36,8 +36,8 @@ from veltrix.domain.event import (
 )
 from veltrix.domain.facts import FactKind
 from veltrix.domain.notices import addressees
+from veltrix.domain.orders.registration import RegistrationStatus
 from veltrix.domain.outcomes import Outcome, Refusal
-from veltrix.domain.registration import RegistrationStatus
 from veltrix.domain.rules.legacy import limits as legacy_limits
 
 

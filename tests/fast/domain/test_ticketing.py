@@ -33,7 +33,7 @@ from tests.support.rules_versions import TICKETING
 from veltrix.domain import commands as ask
 from veltrix.domain.commands import Actor
 from veltrix.domain.decider import Judgement
-from veltrix.domain.event import (
+from veltrix.domain.events.event import (
     AccessCode,
     CodeBatch,
     Discount,
@@ -46,15 +46,15 @@ from veltrix.domain.event import (
     Window,
 )
 from veltrix.domain.facts import LATE_PAYMENT, FactKind
-from veltrix.domain.outcomes import Refusal
-from veltrix.domain.registration import (
+from veltrix.domain.orders.registration import (
     AddOnStatus,
     Payment,
     PaymentMethod,
     Registration,
     RegistrationStatus,
-    Seat,
+    Ticket,
 )
+from veltrix.domain.outcomes import Refusal
 
 
 @pytest.fixture
@@ -63,7 +63,7 @@ def partition() -> Partition:
     return under_rules()
 
 
-def seat_of(registration: Registration, key: str) -> Seat:
+def seat_of(registration: Registration, key: str) -> Ticket:
     return next(seat for seat in registration.seats if seat.category == key)
 
 

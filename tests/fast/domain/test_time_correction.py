@@ -16,12 +16,12 @@ from veltrix.domain import commands as ask
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor
 from veltrix.domain.decider import corrected_time
-from veltrix.domain.event import EventStatus, Holds, Waitlist, Window
+from veltrix.domain.events.event import EventStatus, Holds, Waitlist, Window
 from veltrix.domain.facts import Fact, FactKind, NumberedFact
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.notices import addressees, had_part
+from veltrix.domain.orders.registration import RegistrationStatus
 from veltrix.domain.outcomes import Outcome, Refusal
-from veltrix.domain.registration import RegistrationStatus
 from veltrix.domain.rules.changes import Since
 from veltrix.domain.state import PartitionState
 

@@ -13,7 +13,7 @@ from tests.support.invoices.business import SELLER, invoiced
 from tests.support.restores import paused
 from tests.support.site.conference import ACCOUNT
 from tests.support.slots import item
-from veltrix.domain.account import MoneySource
+from veltrix.domain.accounts.account import MoneySource
 from veltrix.domain.commands import RecordPayment
 from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.rules.bridge.versions import required_rules

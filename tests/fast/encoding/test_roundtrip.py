@@ -18,7 +18,7 @@ from tests.support.domain.asking import Asker, any_intent, any_spec
 from tests.support.domain.partition import Partition
 from veltrix.domain.commands import KINDS, CreateEvent, Envelope, OpenEvent
 from veltrix.domain.decider import NEWEST_RULES
-from veltrix.domain.event import EventSpec, Text
+from veltrix.domain.events.event import EventSpec, Text
 from veltrix.domain.facts import Fact, FactKind, NumberedFact
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.state import PartitionState

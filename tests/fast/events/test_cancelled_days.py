@@ -10,7 +10,7 @@ from tests.support.house import a_house, notices_of, person
 from tests.support.payments.shop import eventually
 from tests.support.slots import EVENING
 from veltrix.domain.commands import Actor, CancelDay, ExpireHold, RecordPayment
-from veltrix.domain.event import BankTransfer, Day, PaymentTerms
+from veltrix.domain.events.event import BankTransfer, Day, PaymentTerms
 from veltrix.domain.mail.kinds import NoticeKind
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")

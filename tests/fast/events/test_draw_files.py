@@ -12,7 +12,8 @@ from tests.support.drand import PUBLIC_KEY, Fault, drand_double
 from tests.support.draws import draw_body, open_draw
 from tests.support.house import EVENT, a_house, person, quick
 from veltrix.adapters.drand.relays import DrandRelays
-from veltrix.domain import draw_protocol, limits
+from veltrix.domain import limits
+from veltrix.domain.draws import protocol
 from veltrix.ops import draw_verification
 from veltrix.ops.draw_verification import Check, Weakness
 from veltrix.ports.errors import Unavailable
@@ -24,7 +25,7 @@ def known(proof):
     return {name for name, value in proof.items() if value is not None}
 
 
-async def verified(house, event, directory, public_key=draw_protocol.QUICKNET.public_key):
+async def verified(house, event, directory, public_key=protocol.QUICKNET.public_key):
     """Download the draw's files and verify them as `veltrix draw verify` does."""
     proof, entries = directory / "proof", directory / "entries"
     proof.write_bytes((await house.public.get(f"/v1/events/{event}/draw")).content)
@@ -117,7 +118,7 @@ async def test_published_files_reproduce_the_drawn_order(tmp_path):
             as_quicknet = await verified(house, draw.event, tmp_path)
 
     assert (result.passed, result.weaknesses) == (list(Check), [Weakness.TEST_BEACON])
-    assert result.order == [draw_protocol.entry_id(registration.id) for registration in stored]
+    assert result.order == [protocol.entry_id(registration.id) for registration in stored]
     assert list(as_quicknet.failures) == [Check.SIGNATURE]
 
 
@@ -157,7 +158,7 @@ async def test_files_disclose_removed_entries_and_seats_given_outside_the_draw(t
         result = await verified(house, draw.event, tmp_path)
     assert (result.failures, result.seats, result.outside) == ({}, (2,), (1,))
     assert result.outcomes[ada["registration"]["entry"]["id"]] == "withdrawn_by_entrant"
-    assert sorted(result.outcomes.values()) == sorted([*draw_protocol.SKIPPED, "won"])
+    assert sorted(result.outcomes.values()) == sorted([*protocol.SKIPPED, "won"])
     assert Weakness.INTERVENED in result.weaknesses
 
 
@@ -211,7 +212,7 @@ async def test_concurrent_requests_share_one_build_of_the_list():
         again = await house.public.get(path, headers={"if-none-match": responses[0].headers["etag"]})
     assert (len(reads), again.status_code) == (1, 304)
     assert [response.headers.get("content-encoding", "identity") for response in responses] == codings
-    assert {draw_protocol.list_hash(response.content) for response in responses} == {event.draw.list_hash}
+    assert {protocol.list_hash(response.content) for response in responses} == {event.draw.list_hash}
     assert responses[0].headers["cache-control"] == "public, max-age=86400, immutable"
 
 
@@ -264,7 +265,7 @@ async def test_removals_before_closing_are_published_at_once_and_weaken_the_proo
             await house.organizer.post(f"{path}/erasures", json={"email": email})
         await house.organizer.patch(dan, json={"contact": {"name": "Flo", "email": "flo@example.org"}})
         removals = (await house.public.get(f"{path}/draw")).json()["removals"]
-        assert [removals[removal] for removal in draw_protocol.Removal] == [1, 1, 1, 2]
+        assert [removals[removal] for removal in protocol.Removal] == [1, 1, 1, 2]
         assert (
             "The organizer cancelled your entry" in (await house.public.get(f"/r/{others[0]['link']}")).text
         )

@@ -9,7 +9,8 @@ import pytest
 
 from tests.support.draws import draw_body, open_draw
 from tests.support.house import EVENT, POLL_S, a_house, until
-from veltrix.domain import draw_protocol, limits
+from veltrix.domain import limits
+from veltrix.domain.draws import protocol
 from veltrix.encoding.public_facts import encode_public_fact
 from veltrix.events.copies import copy_request_body, shift_event
 from veltrix.ops.audit import audit
@@ -39,8 +40,8 @@ async def test_draw_runs_automatically_and_views_exports_webhooks_and_audit_agre
             [await view_of(house, entry) for entry in entries], key=lambda view: view["entry"]["place"]
         )
         ids = [view["entry"]["id"] for view in views]
-        seed = draw_protocol.seed(progress.secret, progress.list_hash, progress.signature)
-        assert ids == draw_protocol.drawn_order(seed, ids)
+        seed = protocol.seed(progress.secret, progress.list_hash, progress.signature)
+        assert ids == protocol.drawn_order(seed, ids)
         assert [view["waitlist_ahead"] for view in views] == [None, None, None, 0, 1, 2, 3, 4]
         export = await house.organizer.get(f"/v1/events/{draw.event}/export", params={"format": "csv"})
         rows = csv.DictReader(io.StringIO(export.text))
@@ -138,10 +139,10 @@ async def test_erasing_an_entrant_cancels_the_entry_but_keeps_the_fixed_list():
         assert (await draw.stored(entry)).status == "cancelled"
         house.beacon.is_down = False
         progress = (await draw.finish()).draw
-        listed = draw_protocol.list_file(
+        listed = protocol.list_file(
             [entry["registration"]["entry"]["id"] + " 1"], ["removed 0,0,0,0", "seats 3", "outside 0"]
         )
-        assert progress.list_hash == draw_protocol.list_hash(listed)
+        assert progress.list_hash == protocol.list_hash(listed)
 
 
 async def test_an_unverified_entry_is_exported_and_erased():

@@ -4,7 +4,7 @@ import random
 
 import pytest
 
-from veltrix.domain.currencies import MINOR_DIGITS
+from veltrix.domain.money.currencies import MINOR_DIGITS
 from veltrix.formatting.formats import amount, format_amount_input, format_percent
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.number_parsing import (

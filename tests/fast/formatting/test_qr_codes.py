@@ -22,7 +22,7 @@ from PIL import Image
 
 from tests.support.house import a_house, person, quick
 from veltrix.domain.credentials import Signer, ticket_url
-from veltrix.domain.event import BankTransfer
+from veltrix.domain.events.event import BankTransfer
 from veltrix.domain.money.payment_reference import transfer_code
 from veltrix.formatting.qr_codes import (
     ERROR,

@@ -16,7 +16,7 @@ from tests.support.money_stories.in_process import run_in_process
 from tests.support.money_stories.player import PRICES, Player, Setup
 from tests.support.notification.mails import CONFIRMED, event, mail_text, registration
 from veltrix.domain.mail.kinds import NoticeKind
-from veltrix.domain.registration import Arranged, Arrangement
+from veltrix.domain.orders.registration import Arranged, Arrangement
 
 
 async def imported(transport, kind, query):

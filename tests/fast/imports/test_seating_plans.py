@@ -12,7 +12,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from tests.support.house import a_house
-from veltrix.domain.spots.hall import parse_hall
+from veltrix.domain.seats.hall import parse_hall
 from veltrix.spreadsheets.seat_order import FileSeat, around_table, in_order
 
 

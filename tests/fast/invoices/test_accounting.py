@@ -11,7 +11,7 @@ from tests.support.invoices.business import ADDRESS, SELLER, TAXED, sheets_of_mo
 from tests.support.payments.shop import eventually
 from tests.support.series.bookings import book, booking
 from veltrix.domain import limits
-from veltrix.domain.event import EventStatus
+from veltrix.domain.events.event import EventStatus
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.rules.billing import open_invoice
 from veltrix.invoices.content import owed_minor

@@ -18,7 +18,7 @@ from tests.support.invoices.electronic import (
     rule_set,
 )
 from tests.support.invoices.random_invoices import any_invoice
-from veltrix.domain.registration import InvoiceLine
+from veltrix.domain.orders.registration import InvoiceLine
 from veltrix.invoices.content import InvoiceParty
 from veltrix.invoices.layout import electronic_of
 

@@ -41,7 +41,7 @@ from veltrix.formatting.formats import format_day
 from veltrix.invoices import number_prefixes
 from veltrix.invoices.content import read_wish
 from veltrix.invoices.layout import sheet_of
-from veltrix.notification.mail.seat_lines import balance_of
+from veltrix.notification.mail.ticket_lines import balance_of
 
 
 async def test_company_invoice_is_available_as_pdf_and_xml():

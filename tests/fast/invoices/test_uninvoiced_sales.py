@@ -3,8 +3,8 @@
 Charges record what is owed, and entries move money between pots such as a ticket's price or fee.
 """
 
-from veltrix.domain.account import MoneySource, Pot
-from veltrix.domain.journal import Charge, Entry, EntryKind
+from veltrix.domain.accounts.account import MoneySource, Pot
+from veltrix.domain.accounts.journal import Charge, Entry, EntryKind
 from veltrix.invoices.uninvoiced_sales import SalesFold
 
 DAY = "2031-03-04"

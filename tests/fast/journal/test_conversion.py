@@ -11,8 +11,8 @@ from tests.support.domain.partition import sealed
 from tests.support.journal import FactList, Sale, audit_problems
 from tests.support.released.rules_replay import path_of, read_recording, recorded_versions
 from veltrix.domain import commands as ask
-from veltrix.domain.account import Pot
-from veltrix.domain.journal import Charge, Entry, EntryKind
+from veltrix.domain.accounts.account import Pot
+from veltrix.domain.accounts.journal import Charge, Entry, EntryKind
 from veltrix.encoding.wire import decode_fact
 
 DAY_S = 86_400

@@ -9,7 +9,7 @@ from tests.support.journal import house_problems
 from tests.support.payments.transfers import TERMS
 from tests.support.series.date_changes import a_course, registration, take
 from veltrix.domain import limits
-from veltrix.domain.account import MoneySource
+from veltrix.domain.accounts.account import MoneySource
 from veltrix.domain.commands import RecordPayment
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")

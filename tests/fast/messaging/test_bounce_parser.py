@@ -18,8 +18,8 @@ from hypothesis import strategies as st
 
 from tests.support.messaging.bounces import NOTICE, arf, dsn, failed
 from veltrix.domain import limits
-from veltrix.domain.bounces import may_be_report
 from veltrix.domain.credentials import Signer
+from veltrix.domain.mail.bounces import may_be_report
 from veltrix.messaging.bounce_parser import (
     BounceReport,
     ReportFault,

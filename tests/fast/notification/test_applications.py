@@ -16,7 +16,7 @@ from veltrix.domain.commands import (
     ExpireHold,
     RecordPayment,
 )
-from veltrix.domain.event import BankTransfer, OnlinePayment, PaymentTerms
+from veltrix.domain.events.event import BankTransfer, OnlinePayment, PaymentTerms
 from veltrix.encoding.encryption import Person
 
 ACCOUNT = BankTransfer("Friends of Autumn", "DE02120300000000202051", 14)

@@ -16,6 +16,7 @@ import icalendar
 import pytest
 
 from tests.support.notification.stage import NOW_MS, Stage, event_spec, person_of, text
+from veltrix.domain.accounts.statement import statement_of
 from veltrix.domain.commands import (
     Actor,
     AdoptRules,
@@ -33,20 +34,19 @@ from veltrix.domain.commands import (
     Remind,
     ReturnMoney,
 )
-from veltrix.domain.event import (
+from veltrix.domain.events.event import (
     BankTransfer,
-    Category,
     CheckInList,
     Day,
     OnlinePayment,
     PaymentTerms,
     PoolSpec,
     RefundStep,
+    TicketType,
     Waitlist,
 )
 from veltrix.domain.events.programme import ProgrammeItem, SlotRow
 from veltrix.domain.limits import NEWEST_RULES
-from veltrix.domain.statement import statement_of
 from veltrix.encoding.public_facts import is_public
 from veltrix.formatting.formatter import Formatter
 from veltrix.site.common.payment_view import describe_cancellation, preview_cancellation
@@ -67,9 +67,9 @@ async def a_course(offsets=(10, 17, 24, 31), **changes):
     stage = await Stage().begin()
     await stage.ask(AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
     categories = (
-        Category("std", text("Course"), ("all",), 10_000),
-        Category("free", text("Guest"), ("all",)),
-        Category("cheap", text("Reduced"), ("all",), 6_000),
+        TicketType("std", text("Course"), ("all",), 10_000),
+        TicketType("free", text("Guest"), ("all",)),
+        TicketType("cheap", text("Reduced"), ("all",), 6_000),
     )
     spec = event_spec(time_zone="UTC", pools=(PoolSpec("all", 9),), categories=categories, **changes)
     days = [Day(f"day-{number}", *times(offset)) for number, offset in enumerate(offsets, 1)]
@@ -428,8 +428,8 @@ async def test_volunteer_gets_mails_and_calendar_updates_only_for_their_shift():
     stage, event = await a_course()
     spec = (await stage.ledger.event(event)).event.spec
     kinds = (
-        Category("crew", text("Crew"), ("all",), valid_days=()),
-        Category("shift", text("Shift"), ("all",), addon_to=()),
+        TicketType("crew", text("Crew"), ("all",), valid_days=()),
+        TicketType("shift", text("Shift"), ("all",), addon_to=()),
     )
 
     async def set_programme(time="18:00", **row):
@@ -468,7 +468,7 @@ async def test_the_mail_about_a_moved_slot_names_the_slot_and_a_new_overlap():
     """Bo's slots belong to different tickets, so they do not count as overlapping."""
     stage, event = await a_course((10, 17))
     spec = (await stage.view(event)).spec
-    categories = (*spec.categories, Category("talk", text("Talk"), ("all",), addon_to=()))
+    categories = (*spec.categories, TicketType("talk", text("Talk"), ("all",), addon_to=()))
 
     async def set_programme(**times):
         items = tuple(
@@ -496,7 +496,7 @@ async def test_a_ticket_for_a_cancelled_day_is_not_invited_to_the_other_days():
     """The confirmation mail is rendered after the day was cancelled."""
     stage = await Stage().begin()
     await stage.ask(AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
-    ticket = Category("std", text("Day ticket"), ("all",), valid_days=("day-2",))
+    ticket = TicketType("std", text("Day ticket"), ("all",), valid_days=("day-2",))
     spec = event_spec(time_zone="UTC", pools=(PoolSpec("all", 9),), categories=(ticket,))
     event = await stage.event(spec.with_days([Day("day-1", *times(10)), Day("day-2", *times(11))]))
     await stage.register(event)
@@ -510,7 +510,7 @@ async def test_mail_explains_why_an_unpaid_order_for_a_cancelled_day_is_cancelle
     """The refund leaves nothing to pay, but must not confirm the order."""
     stage = await Stage().begin()
     await stage.ask(AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
-    ticket = Category("std", text("Day ticket"), ("all",), 3_000, valid_days=("day-2",))
+    ticket = TicketType("std", text("Day ticket"), ("all",), 3_000, valid_days=("day-2",))
     spec = event_spec(time_zone="UTC", pools=(PoolSpec("all", 9),), categories=(ticket,), payment=TRANSFER)
     event = await stage.event(spec.with_days([Day("day-1", *times(10)), Day("day-2", *times(11))]))
     ada = await stage.register(event)
@@ -526,7 +526,7 @@ async def test_mail_explains_why_an_unpaid_order_for_a_cancelled_day_is_cancelle
 async def test_a_lapsed_waiting_order_gets_one_mail_that_names_only_its_own_day():
     stage = await Stage().begin()
     await stage.ask(AdoptRules(NEWEST_RULES), actor=Actor.SYSTEM)
-    tickets = (Category("std", text("Day ticket"), ("all",), valid_days=("day-1",)),)
+    tickets = (TicketType("std", text("Day ticket"), ("all",), valid_days=("day-1",)),)
     spec = event_spec(time_zone="UTC", pools=(PoolSpec("all", 1),), categories=tickets, waitlist=Waitlist(5))
     event = await stage.event(spec.with_days(Day(f"day-{week}", *times(7 * week)) for week in (1, 2, 3)))
     for name in ("Ada", "Bo"):

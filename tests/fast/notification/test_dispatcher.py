@@ -19,7 +19,7 @@ from tests.support.notification.stage import Dice, Stage, event_spec
 from veltrix.adapters.memory import MemoryMailbox, MemoryNotices
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, Cancel, CancelEvent, ChangeEvent, ExpireHold, Move
-from veltrix.domain.event import Holds, PoolSpec
+from veltrix.domain.events.event import Holds, PoolSpec
 from veltrix.notification.retry import delay_ms
 from veltrix.notification.shared_clock import SharedClock
 from veltrix.observability.logging import captured

@@ -16,7 +16,7 @@ from tests.support.notification.stage import (
     person_of,
     stores_of,
 )
-from veltrix.domain import draw_protocol, limits
+from veltrix.domain import limits
 from veltrix.domain.commands import (
     Actor,
     AdoptRules,
@@ -30,14 +30,23 @@ from veltrix.domain.commands import (
     Transfer,
     VerifyEntry,
 )
-from veltrix.domain.event import BankTransfer, Draw, OnlinePayment, PaymentTerms, PoolSpec, Text, Waitlist
+from veltrix.domain.draws import protocol
+from veltrix.domain.events.event import (
+    BankTransfer,
+    Draw,
+    OnlinePayment,
+    PaymentTerms,
+    PoolSpec,
+    Text,
+    Waitlist,
+)
 from veltrix.domain.mail.kinds import NoticeKind
-from veltrix.domain.registration import Entry, RegistrationStatus
+from veltrix.domain.orders.registration import Entry, RegistrationStatus
 from veltrix.encoding.encryption import AddressHashes, Person
 from veltrix.ports.notification.settings import Reason, Suppression
 
 SECRET = "5e" * 32
-DRAW = Draw(NOW_MS + 3_600_000, beacon=False, commitment=draw_protocol.commitment(SECRET, None))
+DRAW = Draw(NOW_MS + 3_600_000, beacon=False, commitment=protocol.commitment(SECRET, None))
 ONLINE = PaymentTerms(online=OnlinePayment(30))
 TRANSFER = PaymentTerms(transfer=BankTransfer("Friends of Autumn", "DE02120300000000202051", 14))
 
@@ -111,9 +120,9 @@ async def test_a_corrected_address_is_asked_to_confirm_and_a_confirmed_former_on
 
 async def test_the_receipt_has_entry_id_and_commitment():
     stage, event_id = await a_draw(payment=TRANSFER)
-    entry_id = draw_protocol.entry_id((await enter(stage, event_id, "Ada")).id)
+    entry_id = protocol.entry_id((await enter(stage, event_id, "Ada")).id)
     _, receipt = await new_mails(stage)
-    assert all(part in receipt for part in (entry_id, draw_protocol.short_entry(entry_id), DRAW.commitment))
+    assert all(part in receipt for part in (entry_id, protocol.short_entry(entry_id), DRAW.commitment))
     assert "DE02" not in receipt and "To pay" not in receipt
 
 
@@ -190,12 +199,12 @@ async def test_cancellation_mail_to_entrants_mentions_no_refund():
 def test_templates_for_ticket_holders_are_not_sent_to_entrants(kind, is_used):
     entry = registration(RegistrationStatus.ENTERED, entry=Entry("mailbox", 1, listed=True))
     text = mail_text(kind, entry, event(draw=DRAW), NOW_MS, "Ours: {{ commitment }} {{ entry_id }}")
-    assert (text == f"Ours: {DRAW.commitment} {draw_protocol.entry_id(entry.id)}") is is_used
+    assert (text == f"Ours: {DRAW.commitment} {protocol.entry_id(entry.id)}") is is_used
 
 
 async def test_results_say_that_the_beacon_was_given_up():
     """The beacon is the draw's public source of randomness. Cy enters late, so only two mails mention it."""
-    commitment = draw_protocol.commitment(SECRET, draw_protocol.QUICKNET.chain_hash)
+    commitment = protocol.commitment(SECRET, protocol.QUICKNET.chain_hash)
     stage, event_id = await a_draw(draw=replace(DRAW, beacon=True, commitment=commitment))
     for name in ("Ada", "Bob"):
         await enter(stage, event_id, name)

@@ -31,10 +31,10 @@ from tests.support.notification.mails import (
 )
 from tests.support.notification.stage import HOLDS, NOW_MS, SENDER, SIGNER, TEXTS, attendees, text
 from veltrix.domain.colours import shades_of
-from veltrix.domain.event import BankTransfer, CardTerms, Category, Holds, OfSeries, PaymentTerms
+from veltrix.domain.events.event import BankTransfer, Holds, OfSeries, PassTerms, PaymentTerms, TicketType
 from veltrix.domain.facts import FactKind
 from veltrix.domain.mail.kinds import TEMPLATED, NoticeKind, spec_of
-from veltrix.domain.registration import CardVisit, Payment, PaymentMethod, RegistrationStatus, Seat
+from veltrix.domain.orders.registration import PassVisit, Payment, PaymentMethod, RegistrationStatus, Ticket
 from veltrix.encoding.encryption import AddressHashes, DateBefore, Person
 from veltrix.formatting.qr_codes import ticket_qr_code
 from veltrix.notification.mail.branding import MailBrandings
@@ -268,7 +268,7 @@ def test_mail_identifies_a_moved_series_date_by_its_previous_time(language):
     ],
 )
 def test_cancelled_date_mail_says_that_the_visit_returns_to_the_pass(language, expected, unexpected):
-    order = registration(visit=CardVisit("vis_1", "reg_card"))
+    order = registration(visit=PassVisit("vis_1", "reg_card"))
     reader, mail_event = Person("Ada", "ada@example.org", language), event(series=OfSeries("srs_1"))
     body = " ".join(
         rendered(notice_data(NoticeKind.EVENT_CANCELLED, reader, order, of=mail_event)).text.split()
@@ -284,7 +284,7 @@ def said(kind, about=None, person=ADA, **changes):
 
 def test_mails_about_a_pass_visit_mention_the_pass_instead_of_money():
     """The visit is returned only if the date was cancelled in time."""
-    visit, return_text = CardVisit("vis_1", "reg_card"), "visit returns to your pass"
+    visit, return_text = PassVisit("vis_1", "reg_card"), "visit returns to your pass"
     assert "If you’ve paid" not in said(NoticeKind.EVENT_CANCELLED, registration(visit=visit))
     assert "with your pass" in said(NoticeKind.EVENT_CHANGED, registration(visit=visit))
     cancelled = [
@@ -297,7 +297,7 @@ def test_mails_about_a_pass_visit_mention_the_pass_instead_of_money():
 @pytest.mark.parametrize("kind", [NoticeKind.CANCELLED, NoticeKind.EVENT_CANCELLED, NoticeKind.EVENT_CHANGED])
 def test_mails_do_not_mention_a_pass_that_was_transferred(kind):
     status = RegistrationStatus.CANCELLED if kind is NoticeKind.CANCELLED else RegistrationStatus.CONFIRMED
-    order = registration(status, visit=CardVisit("vis_1", "reg_card"))
+    order = registration(status, visit=PassVisit("vis_1", "reg_card"))
     data = notice_data(kind, ADA, order, of=event(series=OfSeries("srs_1")))
     mails = [rendered(replace(data, pass_is_gone=is_gone)).text for is_gone in (False, True)]
     assert ["your pass" in " ".join(mail.split()) for mail in mails] == [True, False]
@@ -343,9 +343,9 @@ def test_cancellation_mail_in_a_booking_says_that_it_covers_only_one_date():
 
 
 def test_cancelled_pass_sale_has_no_date_in_the_subject():
-    card = Category("ten", text("Ten visits"), ("main",), 9000, card=CardTerms(10, 12, "std"))
+    card = TicketType("ten", text("Ten visits"), ("main",), 9000, card=PassTerms(10, 12, "std"))
     mail_event = event(series=OfSeries("srs_1"), categories=(card,))
-    order = registration(seats=(Seat(1, "ten", 9000, "EUR"),))
+    order = registration(seats=(Ticket(1, "ten", 9000, "EUR"),))
     parsed = rendered(notice_data(NoticeKind.EVENT_CANCELLED, about=order, of=mail_event))
     assert parsed.message["subject"] == "Cancelled: Autumn Conference & Fair"
 
@@ -392,8 +392,8 @@ def test_existing_hold_can_be_confirmed_after_the_event_disables_holds():
 
 
 def test_free_tickets_show_no_price_or_total():
-    mail_event = event(categories=(Category("std", text("Standard"), ("main",)),))
-    seats = (Seat(1, "std", 0, "EUR"), Seat(2, "std", 0, "EUR"))
+    mail_event = event(categories=(TicketType("std", text("Standard"), ("main",)),))
+    seats = (Ticket(1, "std", 0, "EUR"), Ticket(2, "std", 0, "EUR"))
     parsed = rendered(notice_data(NoticeKind.CONFIRMED, about=registration(seats=seats), of=mail_event))
     assert "€" not in parsed.text
     assert "Total" not in parsed.text

@@ -19,8 +19,8 @@ from veltrix.domain.commands import (
     Register,
     ReleaseHold,
 )
-from veltrix.domain.event import BankTransfer, OnlinePayment, PaymentTerms
-from veltrix.domain.registration import MoneySource, PaymentMethod
+from veltrix.domain.events.event import BankTransfer, OnlinePayment, PaymentTerms
+from veltrix.domain.orders.registration import MoneySource, PaymentMethod
 from veltrix.encoding.encryption import Person
 from veltrix.lab.invariants.notices import NoticeState, unfinished_notices, wrong_notice_counts
 

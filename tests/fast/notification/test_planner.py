@@ -36,7 +36,7 @@ from veltrix.domain.commands import (
     RemoveAttendee,
 )
 from veltrix.domain.decider import NEWEST_RULES
-from veltrix.domain.event import PoolSpec
+from veltrix.domain.events.event import PoolSpec
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.notices import addressees
 from veltrix.encoding.encryption import Person

@@ -10,11 +10,11 @@ from dataclasses import replace
 import pytest
 
 from tests.support.notification.stage import event_spec
-from veltrix.domain.event import Event, EventStatus, OfSeries, Told
+from veltrix.domain.events.event import Event, EventStatus, OfSeries, Told
 from veltrix.domain.facts import Fact, FactKind
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.notices import addressees, erased, everyone, fan_out
-from veltrix.domain.registration import (
+from veltrix.domain.orders.registration import (
     AddOn,
     AddOnStatus,
     EncryptedPayload,
@@ -22,7 +22,7 @@ from veltrix.domain.registration import (
     PaymentMethod,
     Registration,
     RegistrationStatus,
-    Seat,
+    Ticket,
 )
 
 EVENT = "evt_" + "0" * 32
@@ -34,7 +34,7 @@ def box(key_id: str) -> EncryptedPayload:
     return EncryptedPayload(key_id, "cmd_" + "1" * 32, 1, b"")
 
 
-def registration(status: RegistrationStatus = RegistrationStatus.CONFIRMED, *seats: Seat) -> Registration:
+def registration(status: RegistrationStatus = RegistrationStatus.CONFIRMED, *seats: Ticket) -> Registration:
     """Return a registration with these tickets, by default a single one."""
     return Registration(
         "reg_" + "a" * 32,
@@ -43,7 +43,7 @@ def registration(status: RegistrationStatus = RegistrationStatus.CONFIRMED, *sea
         status,
         "contact",
         box("key_contact"),
-        seats or (Seat(1, "std", 0, "EUR"),),
+        seats or (Ticket(1, "std", 0, "EUR"),),
         0,
         0,
     )
@@ -113,13 +113,13 @@ def test_transfer_to_oneself_gives_one_notice():
     assert told(source_fact) == [("received", "key_new", "contact")]
 
 
-SINGLE = Seat(2, "std", 0, "EUR", holder=2, box=box("key_guest"))
+SINGLE = Ticket(2, "std", 0, "EUR", holder=2, box=box("key_guest"))
 
 
 def test_ticket_transfer_notifies_guest_and_contact():
     source_fact = fact(
         FactKind.REGISTRATION_TRANSFERRED,
-        registration(RegistrationStatus.CONFIRMED, Seat(1, "std", 0, "EUR"), SINGLE),
+        registration(RegistrationStatus.CONFIRMED, Ticket(1, "std", 0, "EUR"), SINGLE),
         seat=2,
         person="guest",
     )
@@ -127,7 +127,7 @@ def test_ticket_transfer_notifies_guest_and_contact():
 
 
 def test_second_ticket_transfer_also_notifies_the_former_guest():
-    before = registration(RegistrationStatus.CONFIRMED, Seat(1, "std", 0, "EUR"), SINGLE)
+    before = registration(RegistrationStatus.CONFIRMED, Ticket(1, "std", 0, "EUR"), SINGLE)
     after = replace(before, seats=(before.seats[0], replace(SINGLE, holder=3, box=box("key_second"))))
     source_fact = fact(FactKind.REGISTRATION_TRANSFERRED, after, seat=2, person="second", previous=before)
     assert told(source_fact) == [
@@ -153,15 +153,15 @@ def test_second_ticket_transfer_also_notifies_the_former_guest():
     ],
 )
 def test_holder_of_a_transferred_ticket_is_notified_only_about_that_ticket(kind, seat, expected_kind):
-    order = registration(RegistrationStatus.CONFIRMED, Seat(1, "std", 0, "EUR"), SINGLE)
+    order = registration(RegistrationStatus.CONFIRMED, Ticket(1, "std", 0, "EUR"), SINGLE)
     guest_notices = [
         addressee for addressee in told(fact(kind, order, seat=seat)) if addressee[1] != "key_contact"
     ]
     assert guest_notices == ([] if expected_kind is None else [(expected_kind, "key_guest", None)])
 
 
-GUEST = Seat(2, "std", 0, "EUR", box=box("key_guest"), person="guest")
-WORKSHOP = Seat(3, "workshop", 0, "EUR", addon=AddOn(2, 7, AddOnStatus.GIVEN))
+GUEST = Ticket(2, "std", 0, "EUR", box=box("key_guest"), person="guest")
+WORKSHOP = Ticket(3, "workshop", 0, "EUR", addon=AddOn(2, 7, AddOnStatus.GIVEN))
 
 
 @pytest.mark.parametrize(
@@ -181,7 +181,7 @@ WORKSHOP = Seat(3, "workshop", 0, "EUR", addon=AddOn(2, 7, AddOnStatus.GIVEN))
     ],
 )
 def test_guest_is_notified_only_about_their_ticket_and_its_addons(kind, seat, expected_kind):
-    order = registration(RegistrationStatus.CONFIRMED, Seat(1, "std", 0, "EUR"), GUEST, WORKSHOP)
+    order = registration(RegistrationStatus.CONFIRMED, Ticket(1, "std", 0, "EUR"), GUEST, WORKSHOP)
     guest_notices = [
         addressee for addressee in told(fact(kind, order, seat=seat)) if addressee[1] != "key_contact"
     ]
@@ -191,7 +191,7 @@ def test_guest_is_notified_only_about_their_ticket_and_its_addons(kind, seat, ex
 @pytest.mark.parametrize("kind", [FactKind.REGISTRATION_HELD, FactKind.REGISTRATION_EXPIRED])
 def test_guest_is_notified_only_of_holds_that_await_a_bank_transfer(kind):
     status = RegistrationStatus.HELD if kind is FactKind.REGISTRATION_HELD else RegistrationStatus.EXPIRED
-    short_hold = registration(status, Seat(1, "std", 0, "EUR"), GUEST)
+    short_hold = registration(status, Ticket(1, "std", 0, "EUR"), GUEST)
     assert len(told(fact(kind, short_hold))) == 1
     long_hold = replace(short_hold, payment=Payment(PaymentMethod.TRANSFER))
     assert [recipient for _, _, recipient in told(fact(kind, long_hold))] == ["contact", "guest"]
@@ -200,7 +200,7 @@ def test_guest_is_notified_only_of_holds_that_await_a_bank_transfer(kind):
 def test_expired_addon_notifies_only_the_contact_and_its_attendee():
     lost = replace(WORKSHOP, active=False, addon=AddOn(2, 7, AddOnStatus.EXPIRED))
     other = replace(GUEST, number=4, box=box("key_other"), person="other")
-    order = registration(RegistrationStatus.CONFIRMED, Seat(1, "std", 0, "EUR"), GUEST, lost, other)
+    order = registration(RegistrationStatus.CONFIRMED, Ticket(1, "std", 0, "EUR"), GUEST, lost, other)
     assert told(fact(FactKind.ADDON_EXPIRED, order)) == [
         ("addon_expired", *CONTACT),
         ("addon_expired", "key_guest", "guest"),
@@ -208,7 +208,7 @@ def test_expired_addon_notifies_only_the_contact_and_its_attendee():
 
 
 def test_guest_changing_their_own_data_is_the_only_one_notified():
-    order = registration(RegistrationStatus.CONFIRMED, Seat(1, "std", 0, "EUR"), GUEST)
+    order = registration(RegistrationStatus.CONFIRMED, Ticket(1, "std", 0, "EUR"), GUEST)
     assert told(fact(FactKind.REGISTRATION_CHANGED, order, seat=2)) == [("changed", "key_guest", "guest")]
 
 
@@ -261,7 +261,7 @@ def test_change_announced_by_the_series_is_not_announced_again(announced, change
 
 def test_fan_out_reaches_the_contact_and_holders_of_active_tickets():
     cancelled_ticket = replace(SINGLE, number=3, active=False, box=box("key_gone"))
-    order = registration(RegistrationStatus.CONFIRMED, Seat(1, "std", 0, "EUR"), SINGLE, cancelled_ticket)
+    order = registration(RegistrationStatus.CONFIRMED, Ticket(1, "std", 0, "EUR"), SINGLE, cancelled_ticket)
     recipients = [
         (addressee.key_id, addressee.recipient) for addressee in everyone(order, NoticeKind.EVENT_CANCELLED)
     ]
@@ -276,6 +276,8 @@ def test_only_person_erased_facts_count_as_erasures():
 @pytest.mark.parametrize("method", [PaymentMethod.ONLINE, PaymentMethod.TRANSFER])
 def test_a_companion_gets_no_mail_while_the_contact_pays_online(method):
     """A bank transfer takes days, so the companion is notified of that reservation."""
-    order = registration(RegistrationStatus.HELD, Seat(1, "std", 900, "EUR"), replace(SINGLE, person="guest"))
+    order = registration(
+        RegistrationStatus.HELD, Ticket(1, "std", 900, "EUR"), replace(SINGLE, person="guest")
+    )
     notices = told(fact(FactKind.REGISTRATION_HELD, replace(order, payment=Payment(method))))
     assert (("ticket", "key_guest", "guest") in notices) == (method is PaymentMethod.TRANSFER)

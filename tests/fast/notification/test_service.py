@@ -13,7 +13,7 @@ from veltrix.adapters.memory import MemoryMailbox
 from veltrix.adapters.sqlite import SqliteNotices
 from veltrix.domain import limits
 from veltrix.domain.commands import CancelEvent
-from veltrix.domain.event import PoolSpec
+from veltrix.domain.events.event import PoolSpec
 from veltrix.notification.service import NotificationService
 from veltrix.ports.notification.channel import Attempt, Mail
 

@@ -26,8 +26,7 @@ from tests.support.notification.stage import (
 )
 from tests.support.rules_versions import TICKETING, VERSION_7, VERSION_8
 from veltrix.adapters.memory import MemoryNotificationSettings
-from veltrix.domain.account import RefundStatus
-from veltrix.domain.codes import find_code
+from veltrix.domain.accounts.account import RefundStatus
 from veltrix.domain.commands import (
     Actor,
     AdoptRules,
@@ -50,22 +49,23 @@ from veltrix.domain.commands import (
     Transfer,
 )
 from veltrix.domain.decider import NEWEST_RULES
-from veltrix.domain.event import (
+from veltrix.domain.events.codes import find_code
+from veltrix.domain.events.event import (
     AccessCode,
     BankTransfer,
-    Category,
     Discount,
     DiscountKind,
     OnlinePayment,
     PaymentTerms,
     PoolSpec,
     RefundStep,
+    TicketType,
     Waitlist,
 )
 from veltrix.domain.identifiers import received_id
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.money.payment_reference import payment_reference, transfer_code
-from veltrix.domain.registration import MoneySource, PaymentMethod, Registration
+from veltrix.domain.orders.registration import MoneySource, PaymentMethod, Registration
 from veltrix.encoding.encryption import Person
 from veltrix.formatting.qr_codes import qr_code
 from veltrix.notification.admin_actions import AdminActionRunner
@@ -82,9 +82,9 @@ ACCOUNT = BankTransfer(
 SPEC = event_spec(
     pools=(PoolSpec("main", 10), PoolSpec("rust", 1), PoolSpec("dinner", 10)),
     categories=(
-        Category("std", text("Conference", "Tagung"), ("main",), 4900, tax_bp=1900),
-        Category("rust", text("Workshop Rust"), ("rust",), 2000, addon_to=(), tax_bp=750),
-        Category("dinner", text("Dinner", "Abendessen"), ("dinner",), addon_to=()),
+        TicketType("std", text("Conference", "Tagung"), ("main",), 4900, tax_bp=1900),
+        TicketType("rust", text("Workshop Rust"), ("rust",), 2000, addon_to=(), tax_bp=750),
+        TicketType("dinner", text("Dinner", "Abendessen"), ("dinner",), addon_to=()),
     ),
     waitlist=Waitlist(50),
     payment=PaymentTerms(at_door=True, transfer=ACCOUNT),

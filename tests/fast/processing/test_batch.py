@@ -19,11 +19,11 @@ from tests.support.processing.replaying import LOG, TERM, Replay, any_log, recor
 from veltrix.domain import commands as ask
 from veltrix.domain import decider, limits
 from veltrix.domain.commands import Actor, Envelope
-from veltrix.domain.event import Waitlist
+from veltrix.domain.events.event import Waitlist
 from veltrix.domain.facts import FactKind
 from veltrix.domain.identifiers import command_id
+from veltrix.domain.orders.registration import RegistrationStatus
 from veltrix.domain.outcomes import Outcome, Refusal
-from veltrix.domain.registration import RegistrationStatus
 from veltrix.ports.log import LogRecord
 from veltrix.processing.batch import Poisoned, decide_batch, merge, needs_of, read_entries
 
@@ -143,7 +143,7 @@ def poison(monkeypatch: pytest.MonkeyPatch, person: str) -> None:
 
     def step(context: Any, body: Any) -> Any:
         if body.person == person:
-            context.event.pools["main"].taken += 1
+            context.event_state.pools["main"].taken += 1
             raise ZeroDivisionError("a defect")
         return original_step(context, body)
 

@@ -24,7 +24,7 @@ from veltrix.domain import commands as ask
 from veltrix.domain import decider, limits
 from veltrix.domain.commands import Actor
 from veltrix.domain.decider import RulesUnknown
-from veltrix.domain.event import Waitlist
+from veltrix.domain.events.event import Waitlist
 from veltrix.domain.facts import FactKind
 from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.encoding.wire import decode_command

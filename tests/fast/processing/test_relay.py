@@ -21,7 +21,7 @@ from tests.support.rules_versions import TICKETING
 from veltrix.domain import commands as ask
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor
-from veltrix.domain.registration import EncryptedPayload
+from veltrix.domain.orders.registration import EncryptedPayload
 from veltrix.ports.errors import Fenced, OutcomeUnknown, Unavailable
 from veltrix.ports.ledger import Term
 from veltrix.processing.processor import Processor

@@ -19,8 +19,8 @@ from tests.support.processing.ticker import decide, status
 from veltrix.domain import commands as ask
 from veltrix.domain import limits
 from veltrix.domain.decider import NEWEST_RULES
-from veltrix.domain.event import BankTransfer, EventStatus, Holds, PaymentTerms, PoolSpec, Waitlist
-from veltrix.domain.registration import AddOnStatus, RegistrationStatus
+from veltrix.domain.events.event import BankTransfer, EventStatus, Holds, PaymentTerms, PoolSpec, Waitlist
+from veltrix.domain.orders.registration import AddOnStatus, RegistrationStatus
 from veltrix.encoding.wire import decode_command
 from veltrix.ports.errors import OutcomeUnknown, Rejected, Unavailable
 from veltrix.ports.ledger import Due

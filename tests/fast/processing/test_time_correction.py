@@ -13,8 +13,8 @@ from tests.support.processing.ticker import decide, status
 from veltrix.domain import commands as ask
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor
-from veltrix.domain.event import Holds
-from veltrix.domain.registration import RegistrationStatus
+from veltrix.domain.events.event import Holds
+from veltrix.domain.orders.registration import RegistrationStatus
 from veltrix.domain.rules.changes import Since
 from veltrix.encoding.wire import decode_command
 from veltrix.processing.ticker import Ticker

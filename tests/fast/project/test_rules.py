@@ -33,7 +33,7 @@ def at(path: str) -> PurePosixPath:
     ],
 )
 @pytest.mark.parametrize(
-    "path", ["domain/event.py", "encoding/wire.py", "processing/processor.py", "new_feature/api.py"]
+    "path", ["domain/events/event.py", "encoding/wire.py", "processing/processor.py", "new_feature/api.py"]
 )
 def test_direct_use_of_clocks_randomness_threads_environment_or_files_is_reported(path, source):
     assert len(list(rules.outside_world_findings(source, at(path)))) == 1
@@ -47,7 +47,7 @@ def test_direct_use_of_clocks_randomness_threads_environment_or_files_is_reporte
         ("processing/ticker.py", "async def tick(clock):\n    return clock.now()"),
         ("registration/api.py", "from datetime import UTC, datetime\ndatetime.fromtimestamp(0, UTC)"),
         ("registration/api.py", "import os.path\nos.path.join('a', 'b')"),
-        ("domain/event.py", "from datetime import time\ntime(12, 0)"),
+        ("domain/events/event.py", "from datetime import time\ntime(12, 0)"),
         ("processing/processor.py", "import asyncio\nasync def f():\n    await asyncio.sleep(0)"),
     ],
 )
@@ -59,7 +59,7 @@ def test_allowed_uses_pass(path, source):
 @pytest.mark.parametrize("source", ["hash('a')", "id(object())"])
 def test_hash_and_id_are_reported_only_in_the_domain(source):
     """Their results differ between processes, but a replay must be deterministic."""
-    assert len(list(rules.outside_world_findings(source, at("domain/event.py")))) == 1
+    assert len(list(rules.outside_world_findings(source, at("domain/events/event.py")))) == 1
     assert list(rules.outside_world_findings(source, at("processing/processor.py"))) == []
 
 

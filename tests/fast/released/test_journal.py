@@ -16,8 +16,8 @@ from veltrix.adapters.sqlite import DocumentsFile, JournalFile, SqliteLedger
 from veltrix.adapters.system import SystemEntropy
 from veltrix.app.data_directory import signer_of
 from veltrix.domain import limits
-from veltrix.domain.account import Pot
-from veltrix.domain.journal import Charge
+from veltrix.domain.accounts.account import Pot
+from veltrix.domain.accounts.journal import Charge
 from veltrix.journal.balance import BalanceCheck
 from veltrix.journal.rebookings_legacy import LegacyRebookings
 from veltrix.observability.metrics import Metrics

@@ -6,8 +6,8 @@ import pytest
 
 from tests.support.domain.partition import category, event_spec, sealed, text, under_rules, with_capacity
 from veltrix.domain.commands import CancelDay, ChangeEvent, CreateEvent, Move
-from veltrix.domain.event import CheckInList, Day, PaymentTerms, PoolSpec
-from veltrix.domain.registration import InvoiceWish
+from veltrix.domain.events.event import CheckInList, Day, PaymentTerms, PoolSpec
+from veltrix.domain.orders.registration import InvoiceWish
 
 both_versions = pytest.mark.parametrize("version", [11, 12])
 

@@ -13,8 +13,8 @@ import msgspec
 from tests.support.house import House, a_house
 from tests.support.paths import GOLDEN
 from veltrix.adapters.memory import MemoryMembers
-from veltrix.domain.event import EventStatus
-from veltrix.domain.registration import SHOWN
+from veltrix.domain.events.event import EventStatus
+from veltrix.domain.orders.registration import SHOWN
 from veltrix.ports.registration import ConsolePorts
 from veltrix.server.openapi_examples import MISSING_EXAMPLE_PREFIX
 from veltrix.server.openapi_schemas import FIELD_ENUMS, field_descriptions

@@ -10,7 +10,7 @@ import xlsxwriter
 from tests.support.house import a_house
 from tests.support.imports.files import people, send
 from tests.support.imports.sheets import ODS, XLSX, delimited, ods
-from veltrix.domain.event import QuestionKind
+from veltrix.domain.events.event import QuestionKind
 from veltrix.formatting.date_parsing import AmbiguousDate, DateColumn
 from veltrix.spreadsheets.registration_rows import last_names_first
 

@@ -12,7 +12,7 @@ from tests.support.notification.mails import HOLDS, event, notice_data, rendered
 from tests.support.notification.stage import NOW_MS, SENDER, SIGNER, event_spec, text
 from veltrix.console.access.low_booking_alerts import LowBookingsMail
 from veltrix.console.access.sign_in_mails import InvitationMail, SignInMail
-from veltrix.domain.event import BankTransfer
+from veltrix.domain.events.event import BankTransfer
 from veltrix.domain.mail.kinds import TEMPLATED, NoticeKind
 from veltrix.encoding.change_webhooks import PublicTask
 from veltrix.encoding.encryption import Person

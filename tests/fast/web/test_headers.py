@@ -6,7 +6,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from veltrix.domain.event import Text
+from veltrix.domain.events.event import Text
 from veltrix.texts import CONSOLE_LANGUAGES
 from veltrix.web import headers
 from veltrix.web.headers import HeaderFault, Preference

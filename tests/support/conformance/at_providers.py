@@ -13,7 +13,7 @@ from tests.support.house import House
 from veltrix.adapters.payment_providers.mollie import Mollie
 from veltrix.adapters.payment_providers.stripe import Stripe
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
-from veltrix.payments.online.practice_provider import PracticeProvider
+from veltrix.payments.online.test_mode_provider import BuiltInTestProvider
 from veltrix.ports.payment_provider import PaymentProvider, ProviderAccount, ProviderPaymentState
 
 
@@ -84,7 +84,7 @@ class AtDouble(AtProvider):
 class AtPractice(AtProvider):
     """The harness for the test mode provider, which never fails."""
 
-    it: PracticeProvider
+    it: BuiltInTestProvider
     fails = False
 
     @classmethod

@@ -10,10 +10,10 @@ from tests.support.conformance.adapters import WholeLedger
 from tests.support.domain.partition import NOW_MS, ORGANIZER, event_spec, sealed
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, Command, CreateEvent, Envelope, OpenEvent, Register
-from veltrix.domain.event import EventSpec
+from veltrix.domain.events.event import EventSpec
 from veltrix.domain.identifiers import command_id
+from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import Decision
-from veltrix.domain.registration import Registration
 from veltrix.domain.state import PartitionState
 from veltrix.encoding.wire import encode_command
 from veltrix.ports.ledger import Changes, Head, Term

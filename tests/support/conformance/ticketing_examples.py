@@ -15,8 +15,8 @@ from veltrix.domain.commands import (
     Envelope,
     Guest,
 )
-from veltrix.domain.event import EventSpec, PoolSpec, Waitlist
-from veltrix.domain.registration import Registration
+from veltrix.domain.events.event import EventSpec, PoolSpec, Waitlist
+from veltrix.domain.orders.registration import Registration
 
 
 def conference(**changes: Any) -> EventSpec:

@@ -6,9 +6,9 @@ from collections import defaultdict
 from collections.abc import Iterable, Mapping
 
 from tests.support.docs.meanings import meanings_of
-from veltrix.domain.event import EventStatus
+from veltrix.domain.events.event import EventStatus
 from veltrix.domain.facts import FactKind
-from veltrix.domain.registration import RegistrationStatus
+from veltrix.domain.orders.registration import RegistrationStatus
 from veltrix.encoding.change_webhooks import ChangeKind
 from veltrix.encoding.public_facts import PUBLIC_KINDS
 from veltrix.ports.notification.notices import NoticeStatus

@@ -10,9 +10,9 @@ from copy import copy
 
 from msgspec import UNSET
 
-from veltrix.domain.account import Account, Pot, RefundStatus
-from veltrix.domain.event import EventStatus
-from veltrix.domain.journal import charges_between, entries_between
+from veltrix.domain.accounts.account import Account, Pot, RefundStatus
+from veltrix.domain.accounts.journal import charges_between, entries_between
+from veltrix.domain.events.event import EventStatus
 from veltrix.domain.money.allocation import rates_of, settle
 from veltrix.domain.rules.bridge.accounts import _full_account, account_of
 

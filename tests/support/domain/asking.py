@@ -18,7 +18,7 @@ from tests.support.domain.partition import NOW_MS, Partition, category, event_sp
 from tests.support.rules_versions import APPROVAL, CHOSEN_PRICES, TICKETING
 from veltrix.domain import commands as ask
 from veltrix.domain.commands import Actor, Command, Envelope
-from veltrix.domain.event import (
+from veltrix.domain.events.event import (
     AccessCode,
     BankTransfer,
     CodeBatch,
@@ -33,7 +33,7 @@ from veltrix.domain.event import (
     WaitlistMode,
     Window,
 )
-from veltrix.domain.registration import ACTIVE, PaymentMethod, Registration, RegistrationStatus
+from veltrix.domain.orders.registration import ACTIVE, PaymentMethod, Registration, RegistrationStatus
 
 CATEGORIES: dict[str, tuple[str, ...]] = {
     "std": ("main",),

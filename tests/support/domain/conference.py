@@ -14,16 +14,16 @@ from tests.support.domain.partition import (
 from veltrix.domain import commands as ask
 from veltrix.domain.commands import Actor
 from veltrix.domain.decider import Judgement
-from veltrix.domain.event import (
+from veltrix.domain.events.event import (
     BankTransfer,
     EventSpec,
     PoolSpec,
     Waitlist,
 )
-from veltrix.domain.registration import (
+from veltrix.domain.orders.registration import (
     AddOnStatus,
     Registration,
-    Seat,
+    Ticket,
 )
 
 DAY_S = 24 * 3600
@@ -73,7 +73,7 @@ def by_contact(partition: Partition, registration: Registration, body: ask.Comma
     return partition.ask(body, registration.event, actor=Actor.REGISTRANT, holder=holder)
 
 
-def by_ticket(partition: Partition, registration: Registration, seat: Seat, body: ask.Command) -> Judgement:
+def by_ticket(partition: Partition, registration: Registration, seat: Ticket, body: ask.Command) -> Judgement:
     """Decide a command that an attendee sends with their ticket's link."""
     return partition.ask(
         body, registration.event, actor=Actor.REGISTRANT, holder=seat.holder, seat=seat.number

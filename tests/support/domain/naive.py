@@ -15,10 +15,10 @@ from zoneinfo import ZoneInfo
 
 from veltrix.domain import commands as ask
 from veltrix.domain.commands import Actor, Envelope
-from veltrix.domain.event import EventSpec, EventStatus, WaitlistMode
+from veltrix.domain.events.event import EventSpec, EventStatus, WaitlistMode
 from veltrix.domain.facts import FactKind
+from veltrix.domain.orders.registration import RegistrationStatus as Status
 from veltrix.domain.outcomes import Outcome, Refusal
-from veltrix.domain.registration import RegistrationStatus as Status
 
 PRECEDENCE = list(Refusal)
 SEATED = (Status.HELD, Status.CONFIRMED)

@@ -33,10 +33,10 @@ from tests.support.domain.naive import (
 )
 from veltrix.domain import commands as ask
 from veltrix.domain.commands import Actor, Envelope
-from veltrix.domain.event import AccessCode, EventStatus
+from veltrix.domain.events.event import AccessCode, EventStatus
 from veltrix.domain.facts import FactKind
+from veltrix.domain.orders.registration import RegistrationStatus as Status
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.registration import RegistrationStatus as Status
 
 
 @dataclass

@@ -3,7 +3,7 @@
 from tests.support.domain.conference import by_contact
 from veltrix.domain import commands as ask
 from veltrix.domain.commands import Actor
-from veltrix.domain.registration import MoneySource
+from veltrix.domain.orders.registration import MoneySource
 
 TRY, NEXT_TRY = "pay_" + "1" * 32, "pay_" + "2" * 32
 

@@ -23,14 +23,14 @@ from veltrix.domain.commands import (
     Register,
 )
 from veltrix.domain.decider import NEWEST_RULES, Judgement, judge
-from veltrix.domain.event import Category, Event, EventSpec, PoolSpec, Text
+from veltrix.domain.events.event import Event, EventSpec, PoolSpec, Text, TicketType
 from veltrix.domain.facts import FactKind
 from veltrix.domain.identifiers import command_id
-from veltrix.domain.registration import (
-    CardVisit,
+from veltrix.domain.orders.registration import (
     EncryptedPayload,
     InvoiceWish,
     Origin,
+    PassVisit,
     PaymentMethod,
     Registration,
 )
@@ -46,9 +46,9 @@ def text(words: str) -> Text:
     return Text("en", {"en": words})
 
 
-def category(key: str, *pools: str, **options: Any) -> Category:
+def category(key: str, *pools: str, **options: Any) -> TicketType:
     """Return a ticket type that takes seats from these pools, by default `main`."""
-    return Category(key, text(key.title()), pools or ("main",), **options)
+    return TicketType(key, text(key.title()), pools or ("main",), **options)
 
 
 def event_spec(capacity: int = 10, **changes: Any) -> EventSpec:
@@ -142,7 +142,7 @@ class Partition:
         prices: tuple[int | None, ...] | UnsetType = UNSET,
         invoice: InvoiceWish | UnsetType = UNSET,
         booking: str | UnsetType = UNSET,
-        visit: CardVisit | UnsetType = UNSET,
+        visit: PassVisit | UnsetType = UNSET,
         invitation: Invited | UnsetType = UNSET,
         origin: Origin | UnsetType = UNSET,
         verifiable: bool | UnsetType = UNSET,

@@ -23,10 +23,10 @@ from tests.support.domain.partition import NOW_MS, Partition, category, event_sp
 from veltrix.domain import commands as ask
 from veltrix.domain.commands import Actor, Command
 from veltrix.domain.decider import Judgement
-from veltrix.domain.event import AccessCode, EventSpec, Holds, PoolSpec, Waitlist, WaitlistMode
+from veltrix.domain.events.event import AccessCode, EventSpec, Holds, PoolSpec, Waitlist, WaitlistMode
 from veltrix.domain.facts import Fact, FactKind
+from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import Outcome
-from veltrix.domain.registration import Registration
 
 RULE = "----"
 SWITCHES = {"one_per_email", "promote_after_close"}

@@ -15,7 +15,7 @@ import httpx
 
 from tests.support.drand import sign
 from tests.support.e2e.running import START_TIMEOUT_S, key_of, person, until
-from veltrix.domain.draw_protocol import entry_id
+from veltrix.domain.draws.protocol import entry_id
 from veltrix.encoding.wire import rfc3339
 from veltrix.lab.invariants.draws import expected_order
 

@@ -9,9 +9,9 @@ from typing import Any
 from tests.support.domain.partition import category, event_spec, under_rules
 from tests.support.rules_versions import MONEY_SOURCES
 from veltrix.domain import commands as ask
-from veltrix.domain.event import BankTransfer, PaymentTerms
+from veltrix.domain.events.event import BankTransfer, PaymentTerms
 from veltrix.domain.facts import Fact, FactKind, NumberedFact
-from veltrix.domain.registration import MoneySource, Registration
+from veltrix.domain.orders.registration import MoneySource, Registration
 from veltrix.lab.invariants.money import check_money
 
 

@@ -2,7 +2,7 @@
 
 from msgspec import UNSET
 
-from veltrix.domain.registration import Invoice, InvoiceLine
+from veltrix.domain.orders.registration import Invoice, InvoiceLine
 from veltrix.invoices.content import InvoiceBankAccount, InvoiceParty, InvoiceTexts
 
 RATES = [(0,), (1_900,), (700, 1_900), (0, 700, 1_900), (250, 810)]

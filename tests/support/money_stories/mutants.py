@@ -46,7 +46,7 @@ MUTANTS = (
         Law.PREVIEWS,
         48,
         Patch(
-            "veltrix.domain.statement",
+            "veltrix.domain.accounts.statement",
             "fees(event, registration, after, charged,",
             "fees(event, registration, after, set(),",
         ),
@@ -130,7 +130,7 @@ MUTANTS = (
         Law.ACCOUNTS,
         240,
         Patch(
-            "veltrix.domain.journal",
+            "veltrix.domain.accounts.journal",
             "sides[_TRANSIT] -= sides.total()",
             "sides[_TRANSIT] -= min(0, sides.total())",
         ),
@@ -208,7 +208,7 @@ MUTANTS = (
         Law.PLACES,
         1013,
         Patch(
-            "veltrix.domain.rules.spots.assigning",
+            "veltrix.domain.rules.seats.assigning",
             "if occupancy and tickets:",
             "if occupancy and tickets and not before:",
         ),
@@ -217,7 +217,7 @@ MUTANTS = (
         "a rebooking frees its code",
         Law.CODES,
         1338,
-        Patch("veltrix.domain.codes", "if seat.rebooked]", "if False]"),
+        Patch("veltrix.domain.events.codes", "if seat.rebooked]", "if False]"),
     ),
 )
 

@@ -13,10 +13,10 @@ from typing import Any
 import icalendar
 
 from tests.support.notification.stage import HOLDS, NOW_MS, SENDER, SIGNER, TEXTS, event_spec
-from veltrix.domain.event import Event, EventStatus
+from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.facts import Fact, FactKind
 from veltrix.domain.mail.kinds import NoticeKind
-from veltrix.domain.registration import EncryptedPayload, Registration, RegistrationStatus, Seat
+from veltrix.domain.orders.registration import EncryptedPayload, Registration, RegistrationStatus, Ticket
 from veltrix.encoding.encryption import Person
 from veltrix.notification.mail.custom_texts import CustomText
 from veltrix.notification.mail.renderer import Renderer
@@ -26,7 +26,7 @@ from veltrix.ports.notification.previews import Draft
 
 EVENT = "evt_0000000000000000" + "0" * 16
 REGISTRATION = "reg_" + "ab" * 16
-SEATS = (Seat(17, "std", 4900, "EUR"), Seat(18, "stu", 1950, "EUR"))
+SEATS = (Ticket(17, "std", 4900, "EUR"), Ticket(18, "stu", 1950, "EUR"))
 GUEST_SEAT = replace(SEATS[1], holder=2, box=EncryptedPayload("key_guest", "cmd_" + "2" * 32, 1, b""))
 HELD, CONFIRMED, WAITLISTED = (
     RegistrationStatus.HELD,

@@ -9,7 +9,7 @@ from tests.support.notification.stage import NoPoster, Stage, event_spec
 from veltrix.adapters.memory import MemoryMailbox, MemoryNotices
 from veltrix.adapters.memory.notification_settings import MemoryNotificationSettings
 from veltrix.adapters.smtp.answers import Answer, refusal
-from veltrix.domain.event import PoolSpec
+from veltrix.domain.events.event import PoolSpec
 from veltrix.notification.stores import NotificationStores
 from veltrix.ports.notification.channel import Attempt, Mail
 

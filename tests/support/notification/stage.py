@@ -24,11 +24,11 @@ from veltrix.adapters.memory import (
 )
 from veltrix.domain.commands import Actor, Command, CreateEvent, Envelope, OpenEvent, Register, Transfer
 from veltrix.domain.credentials import Signer
-from veltrix.domain.event import Category, Event, EventSpec, Holds, PoolSpec, Text, Waitlist
+from veltrix.domain.events.event import Event, EventSpec, Holds, PoolSpec, Text, TicketType, Waitlist
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.mail.budget import UNLIMITED
-from veltrix.domain.registration import EncryptedPayload, Registration
+from veltrix.domain.orders.registration import EncryptedPayload, Registration
 from veltrix.domain.state import PartitionState
 from veltrix.encoding.encryption import Attendee, KeyedHashes, Person, encrypt_person
 from veltrix.encoding.wire import encode_command
@@ -85,8 +85,8 @@ def event_spec(**changes: Any) -> EventSpec:
         ends_local="2027-10-01T18:00",
         pools=(PoolSpec("main", 10),),
         categories=(
-            Category("std", text("Standard", "Normal"), ("main",), 4900),
-            Category("stu", text("Student", "Studierende"), ("main",), 1950),
+            TicketType("std", text("Standard", "Normal"), ("main",), 4900),
+            TicketType("stu", text("Student", "Studierende"), ("main",), 1950),
         ),
         waitlist=Waitlist(50),
     )

@@ -9,7 +9,7 @@ from typing import Any
 from tests.support.notification.stage import Parts, Stage, event_spec
 from veltrix.adapters.memory import MemoryNotices, MemoryNotificationSettings
 from veltrix.domain.circuit_breakers import TargetState
-from veltrix.domain.event import PoolSpec
+from veltrix.domain.events.event import PoolSpec
 from veltrix.domain.facts import FactKind
 from veltrix.encoding.encryption import encrypt_secret
 from veltrix.notification.stores import NotificationStores

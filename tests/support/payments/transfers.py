@@ -1,7 +1,7 @@
 """Registrations that are paid by bank transfer."""
 
 from tests.support.house import person, strong_key
-from veltrix.domain.account import MoneySource
+from veltrix.domain.accounts.account import MoneySource
 from veltrix.domain.commands import Actor, BeginRefund, Envelope
 from veltrix.domain.identifiers import command_id, partition_of
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from tests.support.processing.bench import Bench
-from veltrix.domain.registration import RegistrationStatus
+from veltrix.domain.orders.registration import RegistrationStatus
 
 
 async def decide(bench: Bench, upto: int) -> None:

@@ -12,10 +12,9 @@ from typing import Any
 from tests.support.domain.partition import NOW_MS, Partition, category, event_spec, text
 from tests.support.draws import draw_spec
 from veltrix.domain import commands, limits
-from veltrix.domain.event import (
+from veltrix.domain.events.event import (
     AccessCode,
     BankTransfer,
-    CardTerms,
     CheckInList,
     CodeBatch,
     Day,
@@ -23,6 +22,7 @@ from veltrix.domain.event import (
     Form,
     Holds,
     OfSeries,
+    PassTerms,
     PaymentTerms,
     PoolSpec,
     ProgrammeItem,
@@ -37,7 +37,7 @@ from veltrix.domain.event import (
 
 Changes = dict[str, Any]
 TITLE, LONG = text("Title"), "x" * (limits.TEXT_MAX_CHARS + 1)
-SERIES, PASS, CODE = OfSeries("series-1"), CardTerms(5, 12, "std"), AccessCode("hash")
+SERIES, PASS, CODE = OfSeries("series-1"), PassTerms(5, 12, "std"), AccessCode("hash")
 DAY = Day("day-1", "2027-05-01T10:00", "2027-05-01T18:00")
 POOLS = (PoolSpec("main", 10), PoolSpec("side", 10))
 

@@ -15,10 +15,10 @@ from tests.support.domain.partition import Partition, category, event_spec, seal
 from tests.support.draws import draw_spec
 from tests.support.released.invalid_events import PASS, invalid_changes, invalid_creations
 from veltrix.domain import commands, limits
-from veltrix.domain.account import MoneySource, RefundStatus
+from veltrix.domain.accounts.account import MoneySource, RefundStatus
 from veltrix.domain.commands import Actor, ChosenAddOn, Guest
 from veltrix.domain.decider import Judgement
-from veltrix.domain.event import (
+from veltrix.domain.events.event import (
     AccessCode,
     BankTransfer,
     Day,
@@ -33,12 +33,12 @@ from veltrix.domain.event import (
     Window,
 )
 from veltrix.domain.money.payment_reference import payment_reference
-from veltrix.domain.registration import (
+from veltrix.domain.orders.registration import (
     Arrangement,
-    CardVisit,
     InvoiceLine,
     InvoiceWish,
     Origin,
+    PassVisit,
     PaymentMethod,
     Registration,
     Source,
@@ -168,7 +168,7 @@ def ticket_changes(partition: Partition) -> None:
     sale = Sale(partition)
     for order in (
         sale.order(addons=(ChosenAddOn(0, "meal"),)),
-        sale.order(visit=CardVisit("visit-1", "pass-1")),
+        sale.order(visit=PassVisit("visit-1", "pass-1")),
     ):
         sale.ask(commands.Move(order, sale.seat(order), "free"), **HOLDER)
     order = sale.paid_order("vip")
@@ -240,7 +240,7 @@ def rare_payments(partition: Partition) -> None:
     sale = Sale(partition, categories=(replace(STD, card=PASS),))
     order = sale.order(payment=PaymentMethod.ONLINE)
     sale.pay(order, 4000, TRY, PROVIDER, practice=True)
-    sale.ask(commands.UseCard(order, "visit-1", sale.event, partition.now_ms))
+    sale.ask(commands.UsePass(order, "visit-1", sale.event, partition.now_ms))
 
 
 def rare_invoices(partition: Partition) -> None:

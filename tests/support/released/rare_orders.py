@@ -12,9 +12,9 @@ from tests.support.domain.partition import Partition, event_spec, text
 from tests.support.released.invalid_events import PASS, TITLE, refuse_creations
 from tests.support.released.rare_decisions import AT_DOOR, DAYS, HOLDER, PROVIDER, STD, Sale
 from veltrix.domain import commands, limits
-from veltrix.domain.account import MoneySource
+from veltrix.domain.accounts.account import MoneySource
 from veltrix.domain.commands import Actor
-from veltrix.domain.event import AccessCode, Form, Question, QuestionKind, QuestionScope, RefundStep
+from veltrix.domain.events.event import AccessCode, Form, Question, QuestionKind, QuestionScope, RefundStep
 from veltrix.domain.events.questions import Condition
 from veltrix.domain.events.terms import QuantityDiscount
 from veltrix.domain.money.payment_reference import payment_reference

@@ -17,9 +17,9 @@ from tests.support.released.invalid_events import refuse_creations
 from tests.support.released.rare_decisions import AT_DOOR, DAYS, HOLDER, MEAL, STD, VIP, Sale
 from veltrix.domain import commands, limits
 from veltrix.domain.commands import Actor, ChosenAddOn
-from veltrix.domain.event import PoolSpec
+from veltrix.domain.events.event import PoolSpec
 from veltrix.domain.events.programme import ProgrammeItem, SlotRow
-from veltrix.domain.spots.hall import parse_hall
+from veltrix.domain.seats.hall import parse_hall
 
 HALL = """\N{BYTE ORDER MARK}= Empty
 
@@ -79,7 +79,7 @@ def changed_spots(partition: Partition) -> None:
         sale.change(**_plan(HALL.replace(old, new)))
     sale.ask(commands.CheckIn(sale.seat(order), 1, "scan-1"))
     for spot in ("Stalls/A/1", "Stalls/A/3"):
-        sale.ask(commands.ChangeSpots(order, (sale.seat(order),), (spot,)), **HOLDER)
+        sale.ask(commands.ChangeSeats(order, (sale.seat(order),), (spot,)), **HOLDER)
     for key in ("box", "standing"):
         sale.ask(commands.Move(order, sale.seat(order, 1), key))
 

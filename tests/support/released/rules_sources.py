@@ -31,7 +31,7 @@ from veltrix.adapters.memory import MemoryLog
 from veltrix.domain import commands, limits
 from veltrix.domain.commands import Actor, Envelope
 from veltrix.domain.decider import RULES
-from veltrix.domain.event import Waitlist, WaitlistMode
+from veltrix.domain.events.event import Waitlist, WaitlistMode
 from veltrix.domain.identifiers import command_id
 from veltrix.encoding.wire import WireError, decode_command, encode_command
 from veltrix.lab.simulator import explore
@@ -336,9 +336,9 @@ def _command_about(registration: str, envelope: Envelope, random: Random) -> com
             commands.Cancel(registration, random.choice([None, seat])),
             commands.ChangeAnswers(registration, person, box, 1),
             commands.ConfirmHold(registration),
-            commands.CorrectCard(registration, random.choice([-1, 1])),
+            commands.CorrectPass(registration, random.choice([-1, 1])),
             commands.Decline(registration, person),
-            commands.EndPractice(registration),
+            commands.EndTestMode(registration),
             commands.ExpireHold(registration, random.randint(1, 2)),
             commands.ExtendHold(registration, 600),
             commands.IssueInvoice(registration, "INV", "en", box),

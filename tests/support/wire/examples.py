@@ -8,7 +8,7 @@ from typing import Any
 from msgspec import UNSET
 
 from veltrix.domain import commands as ask
-from veltrix.domain.account import (
+from veltrix.domain.accounts.account import (
     Buyer,
     Funds,
     Handover,
@@ -16,13 +16,12 @@ from veltrix.domain.account import (
     Pot,
     ReceivedPayment,
     RefundStatus,
-    SeatCharge,
+    TicketCharge,
 )
 from veltrix.domain.commands import KINDS, Actor, Command, Envelope
 from veltrix.domain.draws.model import Draw, DrawnPool, DrawProgress, Entry
-from veltrix.domain.event import (
+from veltrix.domain.events.event import (
     AccessCode,
-    Category,
     Day,
     DayRefund,
     Event,
@@ -35,13 +34,13 @@ from veltrix.domain.event import (
     QuestionKind,
     QuestionScope,
     Text,
+    TicketType,
     Waitlist,
     WaitlistMode,
     Window,
 )
 from veltrix.domain.facts import Fact, FactKind, NumberedFact, Skipped
-from veltrix.domain.outcomes import Refusal
-from veltrix.domain.registration import (
+from veltrix.domain.orders.registration import (
     AddOn,
     AddOnStatus,
     EncryptedPayload,
@@ -49,9 +48,10 @@ from veltrix.domain.registration import (
     PaymentMethod,
     Registration,
     RegistrationStatus,
-    Seat,
     Source,
+    Ticket,
 )
+from veltrix.domain.outcomes import Refusal
 
 MS = 1_800_000_000_123
 ORGANIZER = "org_acme"
@@ -71,8 +71,8 @@ SPEC = EventSpec(
     ends_local="2027-10-02T17:30",
     pools=(PoolSpec("main", 300), PoolSpec("dinner", 40)),
     categories=(
-        Category("std", Text("en", {"en": "Standard"}), ("main",), 12_000, "CHF"),
-        Category(
+        TicketType("std", Text("en", {"en": "Standard"}), ("main",), 12_000, "CHF"),
+        TicketType(
             "dinner",
             Text("en", {"en": "With dinner"}),
             ("main", "dinner"),
@@ -111,7 +111,7 @@ ORDER, PAYMENT = "ord_" + "0d" * 16, "pay_" + "0e" * 16
 HANDOVER = Handover(
     REGISTRATION,
     (12_000,),
-    (SeatCharge(1, ORDER, Pot.PRICE, 12_000, "std", ((810, 1),)),),
+    (TicketCharge(1, ORDER, Pot.PRICE, 12_000, "std", ((810, 1),)),),
     (Funds(PAYMENT, Pot.PRICE, 1, ORDER, "", 12_000),),
     (ReceivedPayment(PAYMENT, ORDER, MoneySource.PROVIDER, PAYMENT, MS, "", 0),),
     (Buyer(ORDER, "reg_" + "0c" * 16, 1),),
@@ -151,7 +151,7 @@ BODIES: dict[str, Command] = {
     "verify_entry": ask.VerifyEntry(REGISTRATION, ANN, "3b" * 16),
     "close_draw": ask.CloseDraw(),
     "fix_round": ask.FixRound(35_732_211),
-    "change_spots": ask.ChangeSpots(REGISTRATION, (1,), ("Stalls/C/1",)),
+    "change_spots": ask.ChangeSeats(REGISTRATION, (1,), ("Stalls/C/1",)),
     "confirm_publication": ask.ConfirmPublication(),
     "give_up_beacon": ask.GiveUpBeacon(),
     "reveal_draw": ask.RevealDraw("5e" * 32, "51" * 48),
@@ -159,10 +159,10 @@ BODIES: dict[str, Command] = {
     "delete_event": ask.DeleteEvent(),
     "return_money": ask.ReturnMoney(REGISTRATION),
     "issue_invoice": ask.IssueInvoice(REGISTRATION, "HC27-", "en", BOX),
-    "end_practice": ask.EndPractice(REGISTRATION),
-    "use_card": ask.UseCard(REGISTRATION, "vis_" + "0f" * 16, EVENT, 1_800_000_000_000),
+    "end_practice": ask.EndTestMode(REGISTRATION),
+    "use_card": ask.UsePass(REGISTRATION, "vis_" + "0f" * 16, EVENT, 1_800_000_000_000),
     "return_visit": ask.ReturnVisit(REGISTRATION, "vis_" + "0f" * 16),
-    "correct_card": ask.CorrectCard(REGISTRATION, 2),
+    "correct_card": ask.CorrectPass(REGISTRATION, 2),
     "withdraw": ask.Withdraw(REGISTRATION),
     "reverse_payment": ask.ReversePayment(REGISTRATION, ANN, 12_000, MoneySource.AT_DOOR),
     "record_refund": ask.RecordRefund(REGISTRATION, ANN, 12_000, MoneySource.BY_HAND, day="2027-01-14"),
@@ -223,7 +223,7 @@ def envelope(kind: str) -> Envelope:
 
 ENVELOPES = {kind: envelope(kind) for kind in KINDS}
 
-SEATS = (Seat(7, "std", 12_000, "CHF"), Seat(8, "dinner", 19_500, "CHF"))
+SEATS = (Ticket(7, "std", 12_000, "CHF"), Ticket(8, "dinner", 19_500, "CHF"))
 STATUSES = {
     FactKind.REGISTRATION_HELD: RegistrationStatus.HELD,
     FactKind.REGISTRATION_HOLD_EXTENDED: RegistrationStatus.HELD,
@@ -283,7 +283,7 @@ def registration(kind: FactKind) -> Registration:
     if kind is FactKind.REGISTRATION_TRANSFERRED:
         seats = (replace(SEATS[0], holder=2, box=BOX), SEATS[1])
     if kind in ADDONS:
-        seats = (*SEATS, Seat(9, "workshop", 5_000, "CHF", addon=AddOn(7, (1 << 48) | 1042, ADDONS[kind])))
+        seats = (*SEATS, Ticket(9, "workshop", 5_000, "CHF", addon=AddOn(7, (1 << 48) | 1042, ADDONS[kind])))
     return Registration(
         id=REGISTRATION,
         event=EVENT,

@@ -13,7 +13,7 @@ import pytest
 from tests.support.notification.mail_faults import in_time, mailing
 from tests.support.notification.mail_server import MailServer
 from tests.support.notification.stage import Stage, event_spec
-from veltrix.domain.event import PoolSpec
+from veltrix.domain.events.event import PoolSpec
 from veltrix.ports.notification.notices import NoticeStatus
 
 

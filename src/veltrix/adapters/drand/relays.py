@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Annotated, Literal
 import msgspec
 
 from veltrix.domain import limits
-from veltrix.domain.draw_protocol import QUICKNET
+from veltrix.domain.draws.protocol import QUICKNET
 from veltrix.outbound.route import DIRECT, Route, default_tls
 from veltrix.ports.errors import Unavailable
 

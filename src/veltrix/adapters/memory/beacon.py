@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from hashlib import sha384
 
-from veltrix.domain.draw_protocol import round_at, round_time_ms
+from veltrix.domain.draws.protocol import round_at, round_time_ms
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.system import Clock
 

@@ -9,7 +9,7 @@ from itertools import islice
 from operator import attrgetter
 from typing import Final
 
-from veltrix.domain.journal import Entry, Totals, moves_cash, totals_of
+from veltrix.domain.accounts.journal import Entry, Totals, moves_cash, totals_of
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.journal import (
     CashPosition,

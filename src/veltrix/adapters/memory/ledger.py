@@ -9,10 +9,10 @@ from veltrix.adapters.memory.clock import WallClock
 from veltrix.adapters.memory.queries import MemoryQueries
 from veltrix.adapters.memory.tables import Partition
 from veltrix.domain.commands import KIND_OF, ErasePerson
-from veltrix.domain.event import EventStatus
+from veltrix.domain.events.event import EventStatus
 from veltrix.domain.identifiers import first_offset
+from veltrix.domain.orders.registration import ACTIVE
 from veltrix.domain.outcomes import Decision, Outcome, split_keys
-from veltrix.domain.registration import ACTIVE
 from veltrix.domain.state import EventState, Needs, Person, Pool
 from veltrix.ports.errors import Fenced, Mismatch, Rejected
 from veltrix.ports.ledger import Changes, Due, Head, Loaded, Term

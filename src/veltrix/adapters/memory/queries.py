@@ -10,10 +10,10 @@ from collections.abc import AsyncGenerator, Iterator, Sequence
 import msgspec
 
 from veltrix.adapters.memory.tables import Tables
-from veltrix.domain.event import Event, EventStatus
+from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.facts import NumberedFact
+from veltrix.domain.orders.registration import ACTIVE, Entry, Registration, RegistrationStatus, listed_among
 from veltrix.domain.outcomes import Decision, Outcome
-from veltrix.domain.registration import ACTIVE, Entry, Registration, RegistrationStatus, listed_among
 from veltrix.encoding.wire import encode_fact, encode_stored_spec
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.ledger import ADDON_WAITING, EventRow, Head, seat_status
@@ -211,10 +211,10 @@ class MemoryQueries:
     def _waiting_addons(self, event: str) -> dict[str, int]:
         registrations = self._tables.registrations
         return Counter(
-            seat.category
+            ticket.category
             for registration_id in self._tables.waiting_for_addons.get(event, ())
-            for seat in registrations[registration_id].seats
-            if seat_status(registrations[registration_id], seat) == ADDON_WAITING
+            for ticket in registrations[registration_id].seats
+            if seat_status(registrations[registration_id], ticket) == ADDON_WAITING
         )
 
 
@@ -244,8 +244,8 @@ def canonical_rows(tables: Tables) -> Iterator[tuple[str, tuple[object, ...]]]:
             _registration_row(tables.registration_partition[registration.id], registration),
         )
     yield from _seat_rows(tables)
-    for event_id, spots in sorted(tables.spots.items()):
-        for spot, seat in sorted(spots.items()):
+    for event_id, seats in sorted(tables.spots.items()):
+        for spot, seat in sorted(seats.items()):
             yield "spots", (event_id, spot, seat)
     for _, partition in sorted(tables.partitions.items()):
         for decision in partition.decisions:
@@ -291,8 +291,8 @@ def _registration_row(partition: int, registration: Registration) -> tuple[objec
 
 
 def _seat_rows(tables: Tables) -> Iterator[tuple[str, tuple[object, ...]]]:
-    for (event_id, number), (owner, seat) in sorted(tables.seats.items(), key=lambda item: item[0]):
-        status = seat_status(tables.registrations[owner], seat)
+    for (event_id, number), (owner, ticket) in sorted(tables.seats.items(), key=lambda item: item[0]):
+        status = seat_status(tables.registrations[owner], ticket)
         yield (
             "seats",
             (
@@ -300,11 +300,11 @@ def _seat_rows(tables: Tables) -> Iterator[tuple[str, tuple[object, ...]]]:
                 number,
                 owner,
                 status,
-                seat.category,
-                seat.price_minor,
-                seat.currency,
-                seat.holder,
-                seat.checked_in_ms,
+                ticket.category,
+                ticket.price_minor,
+                ticket.currency,
+                ticket.holder,
+                ticket.checked_in_ms,
             ),
         )
 

@@ -6,10 +6,10 @@ from bisect import bisect_left, insort
 from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 
-from veltrix.domain.event import Event
+from veltrix.domain.events.event import Event
 from veltrix.domain.facts import NumberedFact
+from veltrix.domain.orders.registration import ACTIVE, UNDECIDED, Registration, RegistrationStatus, Ticket
 from veltrix.domain.outcomes import Decision
-from veltrix.domain.registration import ACTIVE, UNDECIDED, Registration, RegistrationStatus, Seat
 from veltrix.domain.slots.timetable import pool_capacities
 from veltrix.ports.errors import Fenced, Rejected
 from veltrix.ports.ledger import Changes, EventRow, Head, guests_of, spots_of
@@ -49,7 +49,7 @@ class Staged:
     events: dict[str, EventRow] = field(default_factory=dict)
     pools: dict[tuple[str, str], PoolRecord | None] = field(default_factory=dict)
     registrations: dict[str, Registration] = field(default_factory=dict)
-    seats: dict[tuple[str, int], tuple[str, Seat]] = field(default_factory=dict)
+    seats: dict[tuple[str, int], tuple[str, Ticket]] = field(default_factory=dict)
     exclusive: dict[str, bool] = field(default_factory=dict)
     spots: dict[str, dict[str, int]] = field(default_factory=dict)
 
@@ -65,7 +65,7 @@ class Tables:
     pools: dict[tuple[str, str], PoolRecord] = field(default_factory=dict)
     registrations: dict[str, Registration] = field(default_factory=dict)
     registration_partition: dict[str, int] = field(default_factory=dict)
-    seats: dict[tuple[str, int], tuple[str, Seat]] = field(default_factory=dict)
+    seats: dict[tuple[str, int], tuple[str, Ticket]] = field(default_factory=dict)
     commands: dict[str, Decision] = field(default_factory=dict)
     arrivals: dict[str, list[tuple[int, str]]] = field(default_factory=dict)
     waiting: dict[str, list[tuple[int, str]]] = field(default_factory=dict)
@@ -235,14 +235,14 @@ class Tables:
                 raise Rejected(f"spot {spot!r} of {event} has two tickets")
 
     def _stage_seats(self, staged: Staged, registration: Registration) -> None:
-        if len({seat.number for seat in registration.seats}) != len(registration.seats):
+        if len({ticket.number for ticket in registration.seats}) != len(registration.seats):
             raise Rejected(f"registration {registration.id} has a seat number twice")
-        for seat in registration.seats:
-            key = registration.event, seat.number
+        for ticket in registration.seats:
+            key = registration.event, ticket.number
             owner = staged.seats.get(key) or self.seats.get(key)
             if owner is not None and owner[0] != registration.id:
-                raise Rejected(f"seat {seat.number} of {registration.event} belongs to {owner[0]}")
-            staged.seats[key] = registration.id, seat
+                raise Rejected(f"seat {ticket.number} of {registration.event} belongs to {owner[0]}")
+            staged.seats[key] = registration.id, ticket
 
     def _one_per_email(self, event: str, staged: Staged, changes: Changes) -> bool:
         """Whether the event allowed only one registration for each e-mail address during the whole batch."""

@@ -12,7 +12,7 @@ from urllib.parse import urlencode
 import msgspec
 
 from veltrix.adapters.payment_providers.transport import Transport
-from veltrix.domain.currencies import MINOR_DIGITS
+from veltrix.domain.money.currencies import MINOR_DIGITS
 from veltrix.outbound.route import Route
 from veltrix.ports.errors import OutcomeUnknown, Rejected, Unavailable
 from veltrix.ports.payment_provider import NotPermitted, Opening, RefundOrder, TooManyRequests

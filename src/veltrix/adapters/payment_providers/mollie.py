@@ -24,8 +24,8 @@ from veltrix.adapters.payment_providers.http import (
     refund_key,
 )
 from veltrix.adapters.payment_providers.methods import open_with_methods
-from veltrix.domain.currencies import MINOR_DIGITS
 from veltrix.domain.languages import best_tag
+from veltrix.domain.money.currencies import MINOR_DIGITS
 from veltrix.outbound.route import DIRECT, Route
 from veltrix.ports.errors import Rejected
 from veltrix.ports.payment_books import KnownPayment, Page, Payout, PayoutState

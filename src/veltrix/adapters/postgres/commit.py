@@ -12,8 +12,8 @@ from veltrix.adapters.postgres.rows import (
     registration_row,
     seat_rows,
 )
-from veltrix.domain.event import Event
-from veltrix.domain.registration import Registration
+from veltrix.domain.events.event import Event
+from veltrix.domain.orders.registration import Registration
 from veltrix.encoding.wire import encode_fact
 from veltrix.ports.ledger import Changes
 

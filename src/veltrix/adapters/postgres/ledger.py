@@ -20,7 +20,7 @@ from veltrix.adapters.postgres.rows import (
 )
 from veltrix.adapters.postgres.server import Postgres
 from veltrix.domain import limits
-from veltrix.domain.event import Event
+from veltrix.domain.events.event import Event
 from veltrix.domain.identifiers import first_offset
 from veltrix.domain.outcomes import Decision, split_keys
 from veltrix.domain.state import Needs
@@ -151,9 +151,9 @@ class PostgresLedger(PostgresQueries):
         statement = COMMIT_WITH_GUESTS if guests else COMMIT
         if guests:
             parameters += columns(guests, 3)
-        if spots := spots_of(changes):
+        if seats := spots_of(changes):
             statement = with_spots(statement, len(parameters))
-            parameters += columns(spots, 3)
+            parameters += columns(seats, 3)
         await self._postgres.write(lambda connection: connection.fetchval(statement, *parameters))
         self._remember(changes)
 

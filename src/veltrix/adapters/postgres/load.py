@@ -21,7 +21,7 @@ from veltrix.adapters.postgres.rows import (
     decode_uses,
     event_of,
 )
-from veltrix.domain.registration import Registration
+from veltrix.domain.orders.registration import Registration
 from veltrix.domain.slots.timetable import pool_capacities
 from veltrix.domain.state import EventState, Needs, Person, Pool
 from veltrix.ports.ledger import ADDON_WAITING, Loaded
@@ -122,7 +122,7 @@ async def _load_events(connection: Connection, wanted: list[str], loaded: Loaded
         state = EventState(event, ordered, row[11], decode_uses(row[12]))
         loaded.events[event.id] = state
         if event.spec.hall is not None:
-            state.occupy(spot for spot, _ in await connection.fetch(TAKEN_SPOTS, event.id))
+            state.occupy(seat for seat, _ in await connection.fetch(TAKEN_SPOTS, event.id))
         # People keep waiting when an event's waitlist is removed.
         await _load_waiting(connection, _WAITING, -1, state, state.line_up)
         await _load_waiting(connection, _WAITING_FOR_ADDONS, "", state, state.line_up_addons)

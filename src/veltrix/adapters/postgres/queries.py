@@ -20,10 +20,10 @@ from veltrix.adapters.postgres.rows import (
 )
 from veltrix.adapters.postgres.server import Postgres
 from veltrix.domain import limits
-from veltrix.domain.event import Event
+from veltrix.domain.events.event import Event
 from veltrix.domain.facts import NumberedFact
+from veltrix.domain.orders.registration import Entry, Registration, listed_among
 from veltrix.domain.outcomes import Decision
-from veltrix.domain.registration import Entry, Registration, listed_among
 from veltrix.encoding.wire import PENDING_DRAW, decode_fact
 from veltrix.ports.errors import OutcomeUnknown, Unavailable
 from veltrix.ports.ledger import ADDON_WAITING, Head

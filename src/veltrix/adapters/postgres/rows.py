@@ -8,9 +8,9 @@ from typing import Any, Final
 import msgspec
 from msgspec import UNSET
 
-from veltrix.domain.event import Event, EventStatus
+from veltrix.domain.events.event import Event, EventStatus
+from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import Decision, Outcome, Refusal
-from veltrix.domain.registration import Registration
 from veltrix.encoding.wire import decode_stored_spec, encode_stored_spec
 from veltrix.ports.ledger import SEAT_STATUSES, Head, Term, seat_status
 
@@ -98,8 +98,8 @@ def registration_row(registration: Registration, exclusive: bool, snapshot: byte
     status: str = registration.status._value_  # `value` is a descriptor and many times slower
     ttl_ms = None if deadline_ms is None else deadline_ms - registration.changed_ms
     tickets = 0
-    for seat in registration.seats:
-        tickets += seat.active and seat.addon is UNSET
+    for ticket in registration.seats:
+        tickets += ticket.active and ticket.addon is UNSET
     return (
         registration.id,
         registration.event,
@@ -121,16 +121,16 @@ def seat_rows(registration: Registration) -> list[tuple[Any, ...]]:
     return [
         (
             registration.event,
-            seat.number,
+            ticket.number,
             registration.id,
-            status if seat.active and seat.addon is UNSET else seat_status(registration, seat),
-            seat.category,
-            seat.price_minor,
-            seat.currency,
-            seat.holder,
-            seat.checked_in_ms,
+            status if ticket.active and ticket.addon is UNSET else seat_status(registration, ticket),
+            ticket.category,
+            ticket.price_minor,
+            ticket.currency,
+            ticket.holder,
+            ticket.checked_in_ms,
         )
-        for seat in registration.seats
+        for ticket in registration.seats
     ]
 
 

@@ -10,7 +10,7 @@ import re
 from typing import Final, NamedTuple
 
 from veltrix.domain import limits
-from veltrix.domain.bounces import ENHANCED, Cause, cause_of
+from veltrix.domain.mail.bounces import ENHANCED, Cause, cause_of
 from veltrix.ports.notification.channel import Attempt, Mail, Sent
 
 OK: Final = range(200, 300)

@@ -18,7 +18,7 @@ from itertools import pairwise
 from typing import Any, Final
 
 from veltrix.domain import limits
-from veltrix.domain.bounces import REPORT_HEADERS, may_be_report
+from veltrix.domain.mail.bounces import REPORT_HEADERS, may_be_report
 from veltrix.ports.notification.accounts import (
     AccountFault,
     InboxPage,

@@ -10,7 +10,7 @@ from typing import Any, Final, TypeVar
 import msgspec
 
 from veltrix.adapters.sql.tables import Run, Tables, marks, row_marks
-from veltrix.domain.journal import Charge, Entry, Totals, moves_cash, totals_of
+from veltrix.domain.accounts.journal import Charge, Entry, Totals, moves_cash, totals_of
 from veltrix.ports.journal import (
     CashPosition,
     Cursor,

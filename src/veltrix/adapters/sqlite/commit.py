@@ -31,7 +31,7 @@ from veltrix.adapters.sqlite.schema import (
     key_of,
 )
 from veltrix.adapters.sqlite.writer import NONE, Statement, rows_statements
-from veltrix.domain.event import Event
+from veltrix.domain.events.event import Event
 from veltrix.encoding.wire import decode_spec, encode_fact
 from veltrix.ports.errors import Fenced, PortError, Rejected
 from veltrix.ports.ledger import SEAT_STATUSES, Changes, guests_of, seat_status, spots_of
@@ -318,7 +318,7 @@ def _registrations(
                 each.arrival,
                 str(each.status),
                 each.person,
-                len([1 for seat in each.seats if seat.active and seat.addon is UNSET]),
+                len([1 for ticket in each.seats if ticket.active and ticket.addon is UNSET]),
                 each.hold_number,
                 NONE if deadline_ms is None else deadline_ms,
                 ends_ms,
@@ -333,17 +333,19 @@ def _seats(changes: Changes) -> list[tuple[Any, ...]]:
     return [
         (
             each.event,
-            seat.number,
+            ticket.number,
             each.id,
-            SEAT_STATUSES[each.status] if seat.active and seat.addon is UNSET else seat_status(each, seat),
-            seat.category,
-            seat.price_minor,
-            seat.currency,
-            seat.holder,
-            NONE if seat.checked_in_ms is None else seat.checked_in_ms,
+            SEAT_STATUSES[each.status]
+            if ticket.active and ticket.addon is UNSET
+            else seat_status(each, ticket),
+            ticket.category,
+            ticket.price_minor,
+            ticket.currency,
+            ticket.holder,
+            NONE if ticket.checked_in_ms is None else ticket.checked_in_ms,
         )
         for each in changes.registrations
-        for seat in each.seats
+        for ticket in each.seats
     ]
 
 
@@ -367,8 +369,8 @@ def fault_of(changes: Changes) -> str:
     if len(set(commands)) != len(commands):
         return "a command has two first decisions"
     for registration in changes.registrations:
-        seats = registration.seats
-        if len(seats) > 1 and len({seat.number for seat in seats}) != len(seats):
+        tickets = registration.seats
+        if len(tickets) > 1 and len({ticket.number for ticket in tickets}) != len(tickets):
             return f"registration {registration.id} has a seat number twice"
     return ""
 

@@ -22,7 +22,7 @@ from veltrix.adapters.sqlite.schema import NUMBERS, SHIFT
 from veltrix.adapters.sqlite.tables import AccessFile, DocumentsFile, MembersFile, OutreachFile
 from veltrix.adapters.sqlite.uploaded_files import read_parts
 from veltrix.adapters.sqlite.vault import KIND as VAULT
-from veltrix.domain.event import Event, EventStatus
+from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.identifiers import KEY
 from veltrix.encoding.wire import decode_spec
 from veltrix.ports.documents import FILE_PART

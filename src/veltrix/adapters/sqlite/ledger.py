@@ -28,10 +28,10 @@ from veltrix.adapters.sqlite.schema import (
 from veltrix.adapters.sqlite.snapshots import Snapshots
 from veltrix.adapters.sqlite.writer import Forbidden, Statement, Writer
 from veltrix.domain import limits
-from veltrix.domain.event import Event
+from veltrix.domain.events.event import Event
 from veltrix.domain.identifiers import first_offset
+from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import Decision, split_keys
-from veltrix.domain.registration import Registration
 from veltrix.domain.state import Needs
 from veltrix.ports.errors import Fenced, Mismatch, Rejected, Unavailable
 from veltrix.ports.ledger import Changes, Due, Head, Loaded, Term

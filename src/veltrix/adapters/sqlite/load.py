@@ -20,8 +20,8 @@ from veltrix.adapters.sqlite.schema import (
     event_of,
     registration_of,
 )
+from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import Decision
-from veltrix.domain.registration import Registration
 from veltrix.domain.state import EventState, Needs, Person, Pool
 from veltrix.ports.ledger import ADDON_WAITING, Loaded
 
@@ -110,7 +110,7 @@ async def load_events(connection: sqlite3.Connection, events: Iterable[str], loa
         state = EventState(event, pools, row[11], decode_uses(row[12]))
         loaded.events[event_id] = state
         if event.spec.hall is not None:
-            state.occupy(spot for spot, _ in connection.execute(TAKEN_SPOTS, (event_id,)))
+            state.occupy(seat for seat, _ in connection.execute(TAKEN_SPOTS, (event_id,)))
         await _load_waiting(connection, _WAITING, -1, state, state.line_up)
         await _load_waiting(connection, _WAITING_FOR_ADDONS, "", state, state.line_up_addons)
         if event.has_pending_draw:

@@ -27,10 +27,10 @@ from veltrix.adapters.sqlite.schema import (
 )
 from veltrix.adapters.sqlite.snapshots import Snapshots
 from veltrix.domain import limits
-from veltrix.domain.event import Event
+from veltrix.domain.events.event import Event
 from veltrix.domain.facts import NumberedFact
+from veltrix.domain.orders.registration import Entry, Registration, listed_among
 from veltrix.domain.outcomes import Decision
-from veltrix.domain.registration import Entry, Registration, listed_among
 from veltrix.domain.slots.timetable import pool_capacities
 from veltrix.encoding.wire import PENDING_DRAW
 from veltrix.ports.ledger import ADDON_WAITING, Head, Term

@@ -11,10 +11,10 @@ import msgspec
 
 from veltrix.adapters.sqlite.compression import unpacked
 from veltrix.adapters.sqlite.database import Kind
-from veltrix.domain.event import Event, EventStatus
+from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.facts import NumberedFact
+from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import Decision, Outcome, Refusal
-from veltrix.domain.registration import Registration
 from veltrix.encoding.wire import decode_fact, decode_stored_spec, encode_stored_spec
 
 SHIFT: Final = 48

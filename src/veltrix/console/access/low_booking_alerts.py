@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from veltrix.commands.settings import LiveSettings
 from veltrix.console.access.sign_in_mails import SignInMails
 from veltrix.console.common.sessions import SignIns
-from veltrix.domain.event import Text
+from veltrix.domain.events.event import Text
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.formatting.formats import language_of
 from veltrix.formatting.formatter import Formatter

@@ -6,7 +6,7 @@ from datetime import datetime, time, timedelta
 from typing import Final
 
 from veltrix.domain import limits
-from veltrix.domain.event import Day
+from veltrix.domain.events.event import Day
 from veltrix.formatting.formats import is_overnight
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.schedules import Schedule, describe_days

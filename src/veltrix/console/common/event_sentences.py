@@ -8,7 +8,7 @@ from typing import Final
 from veltrix.console.common.events import takes_applications
 from veltrix.console.common.pages import Visitor
 from veltrix.domain import limits
-from veltrix.domain.event import Text
+from veltrix.domain.events.event import Text
 from veltrix.formatting.formats import format_percents
 from veltrix.schemas.events import EventOut
 from veltrix.schemas.payment_methods import TextOut
@@ -26,14 +26,14 @@ class EventSentences:
 
     @property
     def is_paid(self) -> bool:
-        return any(category.price.amount_minor for category in self._event.categories)
+        return any(ticket_type.price.amount_minor for ticket_type in self._event.categories)
 
     @property
     def tax_rates_bp(self) -> list[int]:
         """The rates above zero that prices include."""
-        paid = [category for category in self._event.categories if category.price.amount_minor]
-        rates = [category.tax_percent for category in paid]
-        rates += [part.tax_percent for category in paid for part in category.tax_parts]
+        paid = [ticket_type for ticket_type in self._event.categories if ticket_type.price.amount_minor]
+        rates = [ticket_type.tax_percent for ticket_type in paid]
+        rates += [part.tax_percent for ticket_type in paid for part in ticket_type.tax_parts]
         return sorted({round(rate * 100) for rate in rates} - {0})
 
     def say(self, name: str, /, **values: object) -> str:
@@ -57,12 +57,12 @@ class EventSentences:
 
     def tickets(self) -> str:
         return self._some(
-            f"{self.translated(category.title)} "
-            f"{self._fmt.money(category.price.amount_minor, category.price.currency)}"
-            if category.price.amount_minor
-            else self.say("free_ticket", title=self.translated(category.title))
-            for category in self._event.categories
-            if category.addon_to is None
+            f"{self.translated(ticket_type.title)} "
+            f"{self._fmt.money(ticket_type.price.amount_minor, ticket_type.price.currency)}"
+            if ticket_type.price.amount_minor
+            else self.say("free_ticket", title=self.translated(ticket_type.title))
+            for ticket_type in self._event.categories
+            if ticket_type.addon_to is None
         )
 
     def sale_period(self) -> str:

@@ -9,7 +9,7 @@ from typing import Any
 import msgspec
 
 from veltrix.console.common.pages import Visitor
-from veltrix.domain.event import Text
+from veltrix.domain.events.event import Text
 from veltrix.domain.events.questions import YES_OR_NO
 from veltrix.payments.online.accounts import AccountOut
 from veltrix.registrations.lists import RegistrationPage
@@ -44,13 +44,13 @@ def text_of(text: TextOut, visitor: Visitor) -> str:
 
 def titles_of(visitor: Visitor, event: EventOut) -> dict[str, str]:
     """The tickets' names by their keys; with the price, where it changes and the name does not."""
-    categories = event.categories
-    names = {category.key: text_of(category.title, visitor) for category in categories}
+    ticket_types = event.categories
+    names = {ticket_type.key: text_of(ticket_type.title, visitor) for ticket_type in ticket_types}
     often = Counter(names.values())
-    for category in categories:
-        if often[names[category.key]] > 1:
-            names[category.key] += (
-                f" ({visitor.fmt.money(category.price.amount_minor, category.price.currency)})"
+    for ticket_type in ticket_types:
+        if often[names[ticket_type.key]] > 1:
+            names[ticket_type.key] += (
+                f" ({visitor.fmt.money(ticket_type.price.amount_minor, ticket_type.price.currency)})"
             )
     return names
 
@@ -62,7 +62,7 @@ def best(text: dict[str, Any], visitor: Visitor) -> str:
 
 def is_paid(event: EventOut) -> bool:
     """Whether something costs money."""
-    return any(category.price.amount_minor for category in event.categories)
+    return any(ticket_type.price.amount_minor for ticket_type in event.categories)
 
 
 def languages_of(visitor: Visitor, event: EventOut) -> list[str]:
@@ -106,13 +106,15 @@ async def summary_of(visitor: Visitor, event_id: str) -> EventSummary:
 
 
 def takes_applications(event: EventOut) -> bool:
-    return event.needs_approval or any(category.needs_approval for category in event.categories)
+    return event.needs_approval or any(ticket_type.needs_approval for ticket_type in event.categories)
 
 
 def entered_tickets(event: EventOut, totals: EventSummary) -> int:
     """The tickets that the undecided entries of a draw ask for, without extras."""
     requested = totals.draw.requested if totals.draw else {}
-    return sum(requested.get(category.key, 0) for category in event.categories if category.addon_to is None)
+    return sum(
+        requested.get(ticket_type.key, 0) for ticket_type in event.categories if ticket_type.addon_to is None
+    )
 
 
 def answer_labels(visitor: Visitor, question: QuestionOut) -> dict[str, str]:

@@ -7,7 +7,7 @@ from typing import Any, Final
 
 from veltrix.console.common.pages import Fields
 from veltrix.domain import limits
-from veltrix.domain.currencies import MINOR_DIGITS
+from veltrix.domain.money.currencies import MINOR_DIGITS
 from veltrix.formatting.name_matching import fold_with_umlauts
 from veltrix.formatting.number_parsing import ParseFailure, parse_amount, parse_count
 

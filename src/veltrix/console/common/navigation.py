@@ -11,7 +11,7 @@ from veltrix.console.common.event_days import schedule_of
 from veltrix.console.common.sale_status import sale_of
 from veltrix.console.common.whole_series import SERIES_WIDE_PAGES, WholeSeries
 from veltrix.domain import limits
-from veltrix.domain.event import Text
+from veltrix.domain.events.event import Text
 from veltrix.formatting.formatter import Formatter
 from veltrix.kit.parts import Badge, Link, Notice, Tone
 from veltrix.ports.access import Scope
@@ -89,9 +89,13 @@ def public_url(event: EventOut) -> str:
 def _unused_tabs(event: EventOut) -> set[str]:
     """The tabs for which the event has no content. The only ticket of free appointments needs no page."""
     timed = {key for item in event.programme if item.slots for key in item.slots.categories}
-    untimed = [category for category in event.categories if category.key not in timed and category.days != []]
-    tickets = sum(category.addon_to is None for category in event.categories)
-    has_money = event.payment or any(category.price.amount_minor for category in event.categories)
+    untimed = [
+        ticket_type
+        for ticket_type in event.categories
+        if ticket_type.key not in timed and ticket_type.days != []
+    ]
+    tickets = sum(ticket_type.addon_to is None for ticket_type in event.categories)
+    has_money = event.payment or any(ticket_type.price.amount_minor for ticket_type in event.categories)
     content = {
         "slots": timed,
         "seating": event.hall,

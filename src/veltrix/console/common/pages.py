@@ -21,7 +21,7 @@ from veltrix.console.common.navigation import Header, Navigation
 from veltrix.console.common.sessions import COOKIE, SESSION_S, SignIns, Visit
 from veltrix.console.common.whole_series import SERIES_WIDE_PAGES, SeriesAsEventApi, WholeSeries, load_series
 from veltrix.domain import limits
-from veltrix.domain.event import Text
+from veltrix.domain.events.event import Text
 from veltrix.domain.identifiers import SERIES
 from veltrix.domain.rules.changes import Since
 from veltrix.formatting.formats import (

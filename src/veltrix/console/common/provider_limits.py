@@ -24,8 +24,8 @@ def refused_price_text(visitor: Visitor, event: EventOut, provider: str) -> str:
 
 def _prices(event: EventOut) -> Iterator[tuple[int, str]]:
     """What people may pay at once: for a ticket, or for an add-on of a free one."""
-    tickets = [category for category in event.categories if category.addon_to is None]
+    tickets = [ticket_type for ticket_type in event.categories if ticket_type.addon_to is None]
     has_free_ticket = any(not ticket.price.amount_minor for ticket in tickets)
-    for category in event.categories if has_free_ticket else tickets:
-        if category.price.amount_minor:
-            yield category.minimum_minor or category.price.amount_minor, category.price.currency
+    for ticket_type in event.categories if has_free_ticket else tickets:
+        if ticket_type.price.amount_minor:
+            yield ticket_type.minimum_minor or ticket_type.price.amount_minor, ticket_type.price.currency

@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from datetime import datetime
 from typing import NamedTuple
 
-from veltrix.domain.seating import counted_pools
+from veltrix.domain.waitlist.promotion import counted_pools
 from veltrix.schemas.events import CategoryOut, EventOut, Seats, WindowOut
 
 
@@ -47,7 +47,7 @@ def room_of(event: EventOut, seats: Seats) -> Room:
 
 
 def _tickets(event: EventOut) -> list[CategoryOut]:
-    return [category for category in event.categories if category.is_for_people]
+    return [ticket_type for ticket_type in event.categories if ticket_type.is_for_people]
 
 
 def _periods(spans: Iterable[CategoryOut | WindowOut]) -> list[tuple[float, float]]:

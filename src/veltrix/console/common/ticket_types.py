@@ -13,7 +13,7 @@ from operator import attrgetter
 from typing import Final, NamedTuple
 
 from veltrix.console.common.forms import short_name
-from veltrix.domain.spots.hall import DEFAULT_POOL, parse_hall
+from veltrix.domain.seats.hall import DEFAULT_POOL, parse_hall
 from veltrix.schemas.access_codes import AccessCodeOut, CodeBatchOut
 from veltrix.schemas.events import CategoryOut, EventOut
 
@@ -23,7 +23,7 @@ _shared_by_steps: Final = attrgetter(
 Code = AccessCodeOut | CodeBatchOut
 
 
-class TicketType(NamedTuple):
+class SteppedTicketType(NamedTuple):
     """A ticket or an extra. `steps` are the categories with its first prices, `last` is the one with the last
     price, and `pool` limits only this ticket; empty without a limit."""
 
@@ -42,7 +42,7 @@ class TicketType(NamedTuple):
 
     @property
     def keys(self) -> list[str]:
-        return [category.key for category in self.categories]
+        return [ticket_type.key for ticket_type in self.categories]
 
     @property
     def is_extra(self) -> bool:
@@ -58,23 +58,25 @@ class TicketType(NamedTuple):
         return any(step.price.amount_minor or step.minimum_minor is not None for step in self.categories)
 
 
-def ticket_types(event: EventOut) -> list[TicketType]:
+def ticket_types(event: EventOut) -> list[SteppedTicketType]:
     """The tickets of an event, then its extras."""
     return [*_types(event, extras=False), *_types(event, extras=True)]
 
 
-def _types(event: EventOut, *, extras: bool) -> list[TicketType]:
+def _types(event: EventOut, *, extras: bool) -> list[SteppedTicketType]:
     by_key = {
-        category.key: category for category in event.categories if (category.addon_to is not None) == extras
+        ticket_type.key: ticket_type
+        for ticket_type in event.categories
+        if (ticket_type.addon_to is not None) == extras
     }
-    followers = Counter(category.after for category in by_key.values())
-    uses = Counter(pool for category in event.categories for pool in category.pools)
+    followers = Counter(ticket_type.after for ticket_type in by_key.values())
+    uses = Counter(pool for ticket_type in event.categories for pool in ticket_type.pools)
     previous = {
         key: step
-        for key, category in by_key.items()
-        if followers[category.after] == 1
-        and (step := by_key.get(category.after or ""))
-        and _is_step_of(step, category, uses)
+        for key, ticket_type in by_key.items()
+        if followers[ticket_type.after] == 1
+        and (step := by_key.get(ticket_type.after or ""))
+        and _is_step_of(step, ticket_type, uses)
     }
     step_keys, types = {step.key for step in previous.values()}, []
     shared = {house_pool(event), *price_areas(event), *(day.key for day in event.days)}
@@ -82,7 +84,7 @@ def _types(event: EventOut, *, extras: bool) -> list[TicketType]:
         if key not in step_keys:
             steps = _steps(last, previous)
             own = (pool for pool in last.pools if uses[pool] == len(steps) + 1 and pool not in shared)
-            types.append(TicketType(steps, last, next(own, "")))
+            types.append(SteppedTicketType(steps, last, next(own, "")))
     return types
 
 
@@ -95,20 +97,20 @@ def vat_rate(event: EventOut) -> float:
     return max(counts, key=lambda rate: (counts[rate], rate))
 
 
-def with_own_vat(event: EventOut) -> list[TicketType]:
+def with_own_vat(event: EventOut) -> list[SteppedTicketType]:
     """The paid tickets and extras whose rate is not the event's."""
     rate = vat_rate(event)
     return [ticket for ticket in ticket_types(event) if ticket.may_cost and ticket.last.tax_percent != rate]
 
 
 def currency_of(event: EventOut) -> str:
-    prices = [category.price for category in event.categories]
+    prices = [ticket_type.price for ticket_type in event.categories]
     return next((price for price in prices if price.amount_minor), prices[0]).currency
 
 
 def house_pool(event: EventOut) -> str:
     """The pool that all tickets share, such as the hall; empty if there is none."""
-    tickets = [category for category in event.categories if category.is_for_people]
+    tickets = [ticket_type for ticket_type in event.categories if ticket_type.is_for_people]
     return next((pool.key for pool in event.pools if all(pool.key in ticket.pools for ticket in tickets)), "")
 
 
@@ -119,22 +121,22 @@ def price_areas(event: EventOut) -> Mapping[str, int]:
 
 def area_names(event: EventOut, words: Mapping[str, str]) -> dict[str, str]:
     """Pools have only keys, made from a ticket's title. `words` names those that nobody chose."""
-    titles = (title for category in event.categories for title in category.title.values.values())
+    titles = (title for ticket_type in event.categories for title in ticket_type.title.values.values())
     names = {**{short_name(title): title for title in titles}, **words, "all": words[DEFAULT_POOL]}
     return {pool: names.get(pool, pool.replace("-", " ").title()) for pool in price_areas(event)}
 
 
-def area_of(event: EventOut, ticket: TicketType) -> str:
+def area_of(event: EventOut, ticket: SteppedTicketType) -> str:
     """Empty for a ticket without a reserved seat."""
     return next((pool for pool in price_areas(event) if pool in ticket.last.pools), "")
 
 
-def seats_pool(event: EventOut, ticket: TicketType) -> str:
+def seats_pool(event: EventOut, ticket: SteppedTicketType) -> str:
     """The pool that limits a ticket which has no limit of its own; empty if there is none."""
     return "" if not ticket.last.is_for_people else area_of(event, ticket) or house_pool(event)
 
 
-def seat_limit(event: EventOut, ticket: TicketType, listed: Sequence[TicketType]) -> int:
+def seat_limit(event: EventOut, ticket: SteppedTicketType, listed: Sequence[SteppedTicketType]) -> int:
     """How many there are of a ticket or extra; 0 if it only shares all seats with other `listed` tickets."""
     capacities = {pool.key: pool.capacity for pool in event.pools}
     limit = min((capacities[pool] for pool in ticket.last.pools), default=0)
@@ -160,10 +162,10 @@ def key_of(code: Code) -> str:
 def closed_to_public(event: EventOut) -> set[str]:
     """The categories that people get only with a code."""
     if event.needs_access_code:
-        return {category.key for category in event.categories}
+        return {ticket_type.key for ticket_type in event.categories}
     locks = (code for codes in codes_of(event).values() for code in codes if code.locks)
     locked = {key for code in locks for key in code.categories}
-    return locked | {category.key for category in event.categories if category.needs_code}
+    return locked | {ticket_type.key for ticket_type in event.categories if ticket_type.needs_code}
 
 
 def is_over(closes_at: object, now_ms: int) -> bool:

@@ -21,7 +21,7 @@ from veltrix.console.tickets.hall_edits import count_up_to, hall_errors_at, with
 from veltrix.console.tickets.slot_forms import named_rows
 from veltrix.domain import limits
 from veltrix.domain.events.local_times import existing_times
-from veltrix.domain.spots.hall import parse_hall
+from veltrix.domain.seats.hall import parse_hall
 from veltrix.formatting.date_parsing import parse_clock, parse_date
 from veltrix.formatting.time_parsing import parse_local_time, resolve_period
 from veltrix.schemas.recurrence import DAYS, LOCAL_TIME_FORMAT

@@ -18,7 +18,7 @@ from veltrix.console.common.event_days import split_into_days
 from veltrix.console.common.events import best
 from veltrix.console.common.forms import CURRENCIES, unique
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
-from veltrix.console.common.spots import SavedHall, saved_halls
+from veltrix.console.common.seats import SavedHall, saved_halls
 from veltrix.console.creation.event_kinds import EVENT_KINDS, ONE_EVENT, Blueprint, KindForm, date_fields
 from veltrix.console.setup.event_presets import FREE, KINDS, OFFERED
 from veltrix.console.setup.new_event import (
@@ -30,7 +30,7 @@ from veltrix.console.setup.new_event import (
     missing,
 )
 from veltrix.domain import limits
-from veltrix.domain.event_validation import is_time_zone
+from veltrix.domain.events.validation import is_time_zone
 from veltrix.organizers.drafts import DraftOut
 from veltrix.ports.access import Scope
 from veltrix.schemas.events import EventPage
@@ -209,7 +209,7 @@ async def _create_blueprint(visitor: Visitor, blueprint: Blueprint, fields: Fiel
     return visitor.go(f"/console/series/{series.id}", "created")
 
 
-class Card(NamedTuple):
+class PreviewCard(NamedTuple):
     """The preview beside the form. What cannot be read yet is left out."""
 
     cover: Markup
@@ -218,7 +218,7 @@ class Card(NamedTuple):
     prices: list[tuple[str, str]]
 
 
-def _card(visitor: Visitor, fields: Fields, event: dict[str, Any]) -> Card:
+def _card(visitor: Visitor, fields: Fields, event: dict[str, Any]) -> PreviewCard:
     fmt, words = visitor.fmt, visitor.text["new_event"]
     when = ""
     with suppress(ValueError, OverflowError):
@@ -243,7 +243,7 @@ def _card(visitor: Visitor, fields: Fields, event: dict[str, Any]) -> Card:
         and ticket["price"]["currency"] in CURRENCIES
     ]
     cover = Markup(cover_svg(fields["kind"], visitor.call.branding.colour))  # noqa: S704 - it has no input
-    return Card(
+    return PreviewCard(
         cover,
         fields.get("title", "").strip() or visitor.text["events"]["unnamed"],
         list(filter(None, details)),

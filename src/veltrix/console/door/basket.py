@@ -14,24 +14,24 @@ from typing import NamedTuple
 from msgspec.structs import replace
 
 from veltrix.domain import limits
-from veltrix.domain.event import Category, EventSpec
-from veltrix.domain.groups import first_seats
+from veltrix.domain.events.event import EventSpec, TicketType
 from veltrix.domain.money.pricing import TicketChoice, is_past_step, price_steps, prorated, quote
+from veltrix.domain.orders.groups import first_seats
 from veltrix.domain.policies import SalesChannel, is_offered, slot_offered_until_ms
+from veltrix.domain.seats.occupancy import Occupancy
 from veltrix.domain.slots.timetable import Slot, event_slots
-from veltrix.domain.spots.occupancy import Occupancy
 from veltrix.door.rights import DoorRights
 from veltrix.door.sale_schemas import DoorAddOnIn, DoorSeatIn
 from veltrix.formatting.number_parsing import whole_number
 from veltrix.kit.seat_maps import MapTicket
 from veltrix.ports.queries import EventView
-from veltrix.schemas.group_seats import with_whole_groups
+from veltrix.schemas.group_tickets import with_whole_groups
 
 
 class Offer(NamedTuple):
     """`free` includes the later price steps."""
 
-    category: Category
+    category: TicketType
     free: int
     slots: list[Slot]
 
@@ -44,11 +44,13 @@ class Basket:
         spec, free = view.event.spec, {pool.key: pool.free for pool in view.pools}
         self._fields, self._spec = fields, spec
         self.offers: list[Offer] = []
-        for category in spec.categories:
+        for ticket_type in spec.categories:
             # A stale page's choice stays, so that the rules refuse the basket instead of selling a part.
-            if category.hidden or not (is_sold_now(spec, category, now_ms, free) or self._count(category)):
+            if ticket_type.hidden or not (
+                is_sold_now(spec, ticket_type, now_ms, free) or self._count(ticket_type)
+            ):
                 continue
-            steps, slots = price_steps(spec, category.key), event_slots(spec, category.key)
+            steps, slots = price_steps(spec, ticket_type.key), event_slots(spec, ticket_type.key)
             left = max(
                 min((free.get(pool, 0) for pool in step.pools), default=limits.CAPACITY_MAX) for step in steps
             )
@@ -59,7 +61,7 @@ class Basket:
             ]
             left = min(left, sum(map(view.free_in, coming))) if slots else left
             self.offers.append(
-                Offer(prorated(spec, category, now_ms), max(0, left) // category.seat_count, coming)
+                Offer(prorated(spec, ticket_type, now_ms), max(0, left) // ticket_type.seat_count, coming)
             )
         self.offers = _admitted(spec, self.offers, rights)
         admitted = _admitted(spec, self.offers, DoorRights([list_key] if list_key else []))
@@ -70,13 +72,14 @@ class Basket:
             self.offers = admitted
         self.seats = self._seats()
         choices = [
-            TicketChoice(seat.category, tuple(addon.category for addon in seat.addons)) for seat in self.seats
+            TicketChoice(ticket.category, tuple(addon.category for addon in ticket.addons))
+            for ticket in self.seats
         ]
         self.quote = quote(spec, choices, now_ms, free)
 
     @property
     def selection(self) -> str:
-        return " ".join(f"{category.key}={self._count(category)}" for category, _, _ in self.offers)
+        return " ".join(f"{ticket_type.key}={self._count(ticket_type)}" for ticket_type, _, _ in self.offers)
 
     @property
     def was_quoted(self) -> bool:
@@ -99,47 +102,49 @@ class Basket:
         """The tickets with the seats that the buyer was told, so that a repeated form is the same order."""
         shown = self._fields if self.was_quoted else {}
         return [
-            replace(seat, spot=self._fields.get(f"wish.{index}") or shown.get(f"spots.{index}"))
-            for index, seat in enumerate(self.seats)
+            replace(ticket, spot=self._fields.get(f"wish.{index}") or shown.get(f"spots.{index}"))
+            for index, ticket in enumerate(self.seats)
         ]
 
     def map_tickets(self, language: str) -> list[MapTicket]:
-        titles = {category.key: category.title.best(language) for category, _, _ in self.offers}
+        titles = {ticket_type.key: ticket_type.title.best(language) for ticket_type, _, _ in self.offers}
         return [
-            MapTicket(f"wish.{index}", titles[seat.category], seat.spot)
-            for index, seat in enumerate(self.seats)
-            if seat.spot
+            MapTicket(f"wish.{index}", titles[ticket.category], ticket.spot)
+            for index, ticket in enumerate(self.seats)
+            if ticket.spot
         ]
 
-    def _count(self, category: Category) -> int:
-        count = whole_number(self._fields.get(f"n.{category.key}", ""))
+    def _count(self, ticket_type: TicketType) -> int:
+        count = whole_number(self._fields.get(f"n.{ticket_type.key}", ""))
         return min(count or 0, limits.SEATS_PER_REGISTRATION_MAX + 1)
 
     def _seats(self) -> list[DoorSeatIn]:
         """Add-ons are dealt to the tickets that allow them, and the rules refuse what does not fit."""
-        seats: list[DoorSeatIn] = []
-        for category, _, _ in sorted(self.offers, key=lambda offer: offer.category.addon_to is not None):
-            count, slot = self._count(category), self._fields.get(f"slot.{category.key}") or None
-            if category.addon_to is None:
-                seats += with_whole_groups(self._spec, [DoorSeatIn(category.key, slot) for _ in range(count)])
+        tickets: list[DoorSeatIn] = []
+        for ticket_type, _, _ in sorted(self.offers, key=lambda offer: offer.category.addon_to is not None):
+            count, slot = self._count(ticket_type), self._fields.get(f"slot.{ticket_type.key}") or None
+            if ticket_type.addon_to is None:
+                tickets += with_whole_groups(
+                    self._spec, [DoorSeatIn(ticket_type.key, slot) for _ in range(count)]
+                )
                 continue
-            people = [seat for seat in seats if not self._spec.is_donation(seat.category)]
-            allowing = [seat for seat in people if seat.category in category.addon_to] or people
-            for seat in islice(cycle(sorted(allowing, key=lambda seat: len(seat.addons))), count):
-                seat.addons.append(DoorAddOnIn(category.key, slot))
-        return seats
+            people = [ticket for ticket in tickets if not self._spec.is_donation(ticket.category)]
+            allowing = [ticket for ticket in people if ticket.category in ticket_type.addon_to] or people
+            for ticket in islice(cycle(sorted(allowing, key=lambda ticket: len(ticket.addons))), count):
+                ticket.addons.append(DoorAddOnIn(ticket_type.key, slot))
+        return tickets
 
 
-def is_sold_now(spec: EventSpec, category: Category, now_ms: int, free: Mapping[str, int]) -> bool:
-    return is_offered(spec, category, now_ms, SalesChannel.BOX_OFFICE) and not is_past_step(
-        spec, category, now_ms, free
+def is_sold_now(spec: EventSpec, ticket_type: TicketType, now_ms: int, free: Mapping[str, int]) -> bool:
+    return is_offered(spec, ticket_type, now_ms, SalesChannel.BOX_OFFICE) and not is_past_step(
+        spec, ticket_type, now_ms, free
     )
 
 
 def _admitted(spec: EventSpec, offers: list[Offer], rights: DoorRights) -> list[Offer]:
     """The add-ons, and the tickets and entry times that the lists admit, alone or with an add-on."""
 
-    def admits(category: Category, slot: str | None) -> bool:
+    def admits(category: TicketType, slot: str | None) -> bool:
         ticket = DoorSeatIn(category.key, slot)
         addons = (
             DoorAddOnIn(offer.category.key, key)

@@ -16,19 +16,19 @@ from veltrix.commands.feature_interfaces import OnlineSales
 from veltrix.console.common.pages import HTML, ConsolePages, Fields, faults_of, form_of
 from veltrix.console.door.basket import Basket
 from veltrix.console.door.devices import Devices, Helper, no_access_page
-from veltrix.domain.account import MoneySource
-from veltrix.domain.currencies import MINOR_DIGITS
-from veltrix.domain.event import EventStatus
+from veltrix.domain.accounts.account import MoneySource
+from veltrix.domain.events.event import EventStatus
 from veltrix.domain.events.local_times import instant_ms
+from veltrix.domain.money.currencies import MINOR_DIGITS
+from veltrix.domain.seats.hall import hall_of
+from veltrix.domain.seats.occupancy import Occupancy
 from veltrix.domain.slots.schedule import scheduled_for
 from veltrix.domain.slots.timetable import find_slot
-from veltrix.domain.spots.hall import hall_of
-from veltrix.domain.spots.occupancy import Occupancy
 from veltrix.door.sale_schemas import DoorRefundOut, DoorSaleOut, DoorSummaryOut
 from veltrix.door.sales import offered_sources
 from veltrix.formatting.number_parsing import whole_number
 from veltrix.formatting.schedules import list_days
-from veltrix.formatting.spot_labels import spots_label
+from veltrix.formatting.seat_labels import spots_label
 from veltrix.kit.seat_maps import SeatMap
 from veltrix.ports.queries import Queries
 from veltrix.series.records import Occurrence

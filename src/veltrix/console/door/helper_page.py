@@ -18,10 +18,10 @@ from veltrix.console.door.scans import Result, Scanner, Scans, ticket_of
 from veltrix.console.door.slot_settings import row_titles, schedule_rule, slot_settings
 from veltrix.domain import limits
 from veltrix.domain.credentials import read_short_event, short_event
-from veltrix.domain.currencies import MINOR_DIGITS
-from veltrix.domain.event import EventSpec, EventStatus
+from veltrix.domain.events.event import EventSpec, EventStatus
 from veltrix.domain.events.local_times import instant_ms
 from veltrix.domain.identifiers import REGISTRATION, is_id
+from veltrix.domain.money.currencies import MINOR_DIGITS
 from veltrix.domain.slots.spanning import spanning
 from veltrix.formatting.formats import language_of
 from veltrix.formatting.formatter import Formatter
@@ -258,9 +258,9 @@ class HelperPages:
         reader, told = self._devices.reader(helper, request), {}
         for each in wanted:
             found = await reader.read(RegistrationView, f"/v1/registrations/{each}")
-            for seat in found.registration.seats:
-                email = (seat.attendee and seat.attendee.email) or (found.contact and found.contact.email)
-                told[seat.number] = _hinted(email or "")
+            for ticket in found.registration.seats:
+                email = (ticket.attendee and ticket.attendee.email) or (found.contact and found.contact.email)
+                told[ticket.number] = _hinted(email or "")
         return json_response({"seats": told})
 
     @_request("GET", "payers/{registration}", "payers")
@@ -361,7 +361,7 @@ class HelperPages:
 
 def _addresses(registration: RegistrationOut) -> str:
     """All e-mail addresses of a registration, in small letters."""
-    people = [registration.contact, *(seat.attendee for seat in registration.seats)]
+    people = [registration.contact, *(ticket.attendee for ticket in registration.seats)]
     return "\n".join((each.email or "").casefold() for each in people if each)
 
 

@@ -10,7 +10,7 @@ from msgspec import UNSET, Meta, UnsetType
 
 from veltrix.console.door.basket import is_sold_now
 from veltrix.domain import limits
-from veltrix.domain.event import Category, EventSpec
+from veltrix.domain.events.event import EventSpec, TicketType
 from veltrix.domain.money.pricing import marginal_prices, prorated, seats_across_steps
 
 
@@ -29,29 +29,31 @@ class Sale(msgspec.Struct):
 
 def sale_settings(spec: EventSpec, now_ms: int, free: dict[str, int]) -> dict[str, Any]:
     offers = [
-        _offer(spec, category, now_ms, free)
-        for category in spec.categories
-        if category.addon_to is None and not category.hidden and is_sold_now(spec, category, now_ms, free)
+        _offer(spec, ticket_type, now_ms, free)
+        for ticket_type in spec.categories
+        if ticket_type.addon_to is None
+        and not ticket_type.hidden
+        and is_sold_now(spec, ticket_type, now_ms, free)
     ]
     return {"sale": offers, "most": spec.seats_per_registration}
 
 
-def _offer(spec: EventSpec, category: Category, now_ms: int, free: dict[str, int]) -> dict[str, Any]:
+def _offer(spec: EventSpec, ticket_type: TicketType, now_ms: int, free: dict[str, int]) -> dict[str, Any]:
     """A ticket that the door sells. `seats` are the price steps of the largest party that has room."""
-    party = [category.key] * spec.seats_per_registration
+    party = [ticket_type.key] * spec.seats_per_registration
     steps = seats_across_steps(spec, party, now_ms, free)
     left, seats = Counter(free), []
     keys = steps if steps[0] == party[0] else party
     for key, price_minor in zip(keys, marginal_prices(spec, keys, None, now_ms), strict=True):
-        pools = (spec.category(key) or category).pools
+        pools = (spec.category(key) or ticket_type).pools
         left.subtract(pools)
         if any(left[pool] < 0 for pool in pools):
             break
         seats.append({"key": key, "price_minor": price_minor})
     return {
-        "key": category.key,
-        "price_minor": prorated(spec, category, now_ms).price_minor,
-        "currency": category.currency,
-        "free": min(free.get(pool, 0) for pool in category.pools),
+        "key": ticket_type.key,
+        "price_minor": prorated(spec, ticket_type, now_ms).price_minor,
+        "currency": ticket_type.currency,
+        "free": min(free.get(pool, 0) for pool in ticket_type.pools),
         "seats": seats,
     }

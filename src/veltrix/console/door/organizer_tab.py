@@ -16,7 +16,7 @@ from veltrix.console.door.devices import Devices
 from veltrix.console.door.helper_page import HelperPages
 from veltrix.console.door.scans import RESULTS, scan_result
 from veltrix.domain import limits
-from veltrix.domain.event import EventSpec
+from veltrix.domain.events.event import EventSpec
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.slots.timetable import Slot, find_slot
 from veltrix.door.access import DoorLinkOut, DoorsOut
@@ -235,7 +235,7 @@ def _list_titles(visitor: Visitor, event: EventOut) -> dict[str, str]:
     fmt, cancelled = visitor.fmt, {day.key for day in event.days if day.cancelled}
     titles = {day.key: fmt.when(day.starts_at, event.time_zone, short=True) for day in event.days}
     titles |= {entry.key: text_of(entry.title, visitor) for entry in event.check_in_lists}
-    extras = {category.key for category in event.categories if not category.is_for_people}
+    extras = {ticket_type.key for ticket_type in event.categories if not ticket_type.is_for_people}
     for item in event.programme:
         if item.slots and item.slots.categories[0] in extras:
             titles[item.slots.key] = f"{text_of(item.title, visitor)} · {item.time}"
@@ -276,7 +276,9 @@ def _changed_lists(event: EventOut, fields: Fields) -> list[Any]:
             short_name(title) or "list", {*(entry.key for entry in lists), *(day.key for day in event.days)}
         ),
         "title": title,
-        "categories": [category.key for category in event.categories if fields.get(f"for.{category.key}")],
+        "categories": [
+            ticket_type.key for ticket_type in event.categories if fields.get(f"for.{ticket_type.key}")
+        ],
         "times": parse_count(times) if times else 1,
         "opens_at": typed_instant(fields.get("opens", ""), event.time_zone),
         "closes_at": typed_instant(fields.get("closes", ""), event.time_zone),

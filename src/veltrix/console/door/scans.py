@@ -159,7 +159,7 @@ class Scanner:
         found = None
         if is_id(REGISTRATION, scan.registration):
             found = await self._queries.registration(scan.registration)
-        if found is None or scan.seat not in [seat.number for seat in found.seats]:
+        if found is None or scan.seat not in [ticket.number for ticket in found.seats]:
             return
         if found.event != helper.entry.event.id:
             return

@@ -6,7 +6,7 @@ from functools import partial
 from typing import Any
 
 from veltrix.domain import limits
-from veltrix.domain.event import EventSpec
+from veltrix.domain.events.event import EventSpec
 from veltrix.domain.slots.timetable import Slot, item_slots
 from veltrix.formatting.formatter import Formatter
 

@@ -16,8 +16,8 @@ from veltrix.console.common.origins import with_origin
 from veltrix.console.common.pages import Visitor
 from veltrix.console.common.provider_limits import refused_price_text
 from veltrix.console.common.sale_status import sale_of
-from veltrix.domain.event import EventStatus
-from veltrix.domain.seating import counted_pools
+from veltrix.domain.events.event import EventStatus
+from veltrix.domain.waitlist.promotion import counted_pools
 from veltrix.events.beacon_status import BeaconStatus
 from veltrix.kit.parts import Link
 from veltrix.ports.access import Scope

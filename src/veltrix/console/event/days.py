@@ -231,8 +231,8 @@ async def _cancel_dialog(
         day=_row(visitor, event, day),
         keeps_price=event.status == "open"
         and not _has_passed(visitor, event, day.ends_at)
-        and any(category.price.amount_minor for category in event.categories),
-        has_day_tickets=any(day.key in (category.days or ()) for category in event.categories),
+        and any(ticket_type.price.amount_minor for ticket_type in event.categories),
+        has_day_tickets=any(day.key in (ticket_type.days or ()) for ticket_type in event.categories),
         impact=impact,
         forecast=await mail_forecast(visitor, event.time_zone, impact.people, bulk=False) if impact else "",
         fields=fields,

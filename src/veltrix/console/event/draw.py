@@ -8,7 +8,7 @@ from veltrix.console.common.confirmation import ask, confirmed, people_of
 from veltrix.console.common.events import entered_tickets, read_event, titles_of
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page
 from veltrix.console.common.ticket_types import ticket_types
-from veltrix.domain.event import DrawPhase, Event
+from veltrix.domain.events.event import DrawPhase, Event
 from veltrix.ports.access import Scope
 from veltrix.registrations.summaries import EventSummary
 from veltrix.schemas.draw_proof import DrawProof

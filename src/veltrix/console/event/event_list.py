@@ -53,7 +53,7 @@ Listed = EventOut | ListedSeries
 
 
 @dataclass(frozen=True, slots=True)
-class Card:
+class EventListCard:
     """An event, or a series with the `room` of its next date. `figure` stands beside that."""
 
     id: str
@@ -117,9 +117,9 @@ class EventListPages:
             unfinished=(await visitor.api.read(DraftList, "/v1/drafts")).items if is_start else [],
         )
 
-    async def _cards(self, visitor: Visitor, events: list[Listed]) -> tuple[list[Card], bool]:
+    async def _cards(self, visitor: Visitor, events: list[Listed]) -> tuple[list[EventListCard], bool]:
         """The events with their figures, and whether all money is counted."""
-        now_s, fmt, cards, counted = self.console.clock.monotonic_s, visitor.fmt, list[Card](), True
+        now_s, fmt, cards, counted = self.console.clock.monotonic_s, visitor.fmt, list[EventListCard](), True
         until_s, sums_left = now_s() + _COUNTING_S, limits.SEARCHED_EVENTS_MAX
         for event in events:
             if isinstance(event, ListedSeries):
@@ -140,7 +140,7 @@ class EventListPages:
         return cards, counted
 
 
-def _event_card(visitor: Visitor, event: EventOut, room: Room, figure: str) -> Card:
+def _event_card(visitor: Visitor, event: EventOut, room: Room, figure: str) -> EventListCard:
     fmt, zone = visitor.fmt, event.time_zone
     when = fmt.days(event.start_time, event.end_time, zone)
     if schedule := schedule_of(event, fmt):
@@ -148,10 +148,10 @@ def _event_card(visitor: Visitor, event: EventOut, room: Room, figure: str) -> C
     elif when == fmt.day(event.start_time, zone):
         when = fmt.when(event.start_time, zone, short=True)
     title, status = text_of(event.title, visitor), visitor.navigation.status(event)
-    return Card(event.id, f"/console/events/{event.id}", title, status, when, room, figure)
+    return EventListCard(event.id, f"/console/events/{event.id}", title, status, when, room, figure)
 
 
-async def _series_card(visitor: Visitor, series: SeriesOut) -> Card:
+async def _series_card(visitor: Visitor, series: SeriesOut) -> EventListCard:
     words, dates = visitor.text["events"], []
     if series.next_at:
         query = {"from": series.next_at[:10], "limit": _NEXT_DATES}
@@ -164,7 +164,7 @@ async def _series_card(visitor: Visitor, series: SeriesOut) -> Card:
     )
     if series.next_at:
         when += " · " + words["next"].format(day=visitor.fmt.day(series.next_at, series.time_zone))
-    return Card(
+    return EventListCard(
         series.id,
         f"/console/series/{series.id}",
         text_of(series.title, visitor),

@@ -14,7 +14,7 @@ from veltrix.console.common.pages import (
     console_page,
     on_problem,
 )
-from veltrix.domain.registration import Arrangement
+from veltrix.domain.orders.registration import Arrangement
 from veltrix.imports.jobs import UploadOut
 from veltrix.organizers.bulk.job_operations import JobOut
 from veltrix.ports.access import Scope

@@ -159,6 +159,6 @@ def _hold_warning(visitor: Visitor, event: EventOut) -> str:
 
 def _is_held(person: ListedPerson, event: EventOut) -> bool:
     """Whether an imported row has a price and falls under the event's payment terms."""
-    priced = {category.key for category in event.categories if category.price.amount_minor}
+    priced = {ticket_type.key for ticket_type in event.categories if ticket_type.price.amount_minor}
     keys = (key for ticket in person.tickets for key in (ticket.category, *ticket.addons))
     return person.arrangement is None and not priced.isdisjoint(keys)

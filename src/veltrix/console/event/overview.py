@@ -21,7 +21,7 @@ from veltrix.console.common.pages import (
     on_problem,
 )
 from veltrix.console.common.sale_status import Room, room_of
-from veltrix.console.common.ticket_types import TicketType, is_over, seat_limit, ticket_types
+from veltrix.console.common.ticket_types import SteppedTicketType, is_over, seat_limit, ticket_types
 from veltrix.console.event.checklist import checklist_of
 from veltrix.console.event.draw import draw_card
 from veltrix.console.event.event_list import all_events, earlier_dates
@@ -30,7 +30,7 @@ from veltrix.console.event.sales_chart import HOUR_MS, Chart, Curve, chart_of, c
 from veltrix.console.event.tasks import event_task_lines
 from veltrix.console.people.invitations import read_invited
 from veltrix.domain import limits
-from veltrix.domain.rescheduling import has_just_ended
+from veltrix.domain.events.rescheduling import has_just_ended
 from veltrix.domain.rules.changes import Fix
 from veltrix.formatting.name_matching import fold_name
 from veltrix.invitations.schemas import InvitationPage
@@ -202,7 +202,7 @@ def _sold(visitor: Visitor, event: EventOut, totals: EventSummary) -> list[Sold]
         if not (counts and (taken or waiting or not is_over(last.closes_at, visitor.fmt.now_ms))):
             continue
         sold = {row.category for row in counts if row.taken} or {last.key}
-        prices = (category.price for category in event.categories if category.key in sold)
+        prices = (ticket_type.price for ticket_type in event.categories if ticket_type.key in sold)
         price = " / ".join(visitor.fmt.price(step.amount_minor, step.currency) for step in prices)
         most = 0 if event.status == "cancelled" else seat_limit(event, ticket, types)
         title = _programme_titles(visitor, event, ticket) or titles[ticket.key]
@@ -211,7 +211,7 @@ def _sold(visitor: Visitor, event: EventOut, totals: EventSummary) -> list[Sold]
     return lines
 
 
-def _programme_titles(visitor: Visitor, event: EventOut, ticket: TicketType) -> str:
+def _programme_titles(visitor: Visitor, event: EventOut, ticket: SteppedTicketType) -> str:
     """An extra with time slots is known by the names of its programme items, as on tickets."""
     if not ticket.is_extra:
         return ""
@@ -222,7 +222,7 @@ def _programme_titles(visitor: Visitor, event: EventOut, ticket: TicketType) -> 
 
 def _waiting(event: EventOut, totals: EventSummary) -> int:
     """The people on the waitlist. An order may have several."""
-    tickets = {category.key for category in event.categories if category.is_for_people}
+    tickets = {ticket_type.key for ticket_type in event.categories if ticket_type.is_for_people}
     return sum(row.waiting for row in totals.tickets if row.category in tickets)
 
 

@@ -199,7 +199,7 @@ def _kind(given: Fields) -> str:
 
 def _tickets(event: EventOut) -> list[str]:
     """The keys of the tickets that are no add-ons."""
-    return [category.key for category in event.categories if category.is_for_people]
+    return [ticket_type.key for ticket_type in event.categories if ticket_type.is_for_people]
 
 
 async def _design(visitor: Visitor) -> PrintDesign:

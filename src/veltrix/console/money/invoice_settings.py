@@ -211,28 +211,28 @@ def _lacks_postcode(body: dict[str, Any]) -> bool:
     )
 
 
-def _lacks_vat(category: CategoryOut) -> bool:
-    return not category.tax_percent
+def _lacks_vat(ticket_type: CategoryOut) -> bool:
+    return not ticket_type.tax_percent
 
 
-def _vat_percents(category: CategoryOut) -> set[float]:
-    return {category.tax_percent, *(part.tax_percent for part in category.tax_parts)}
+def _vat_percents(ticket_type: CategoryOut) -> set[float]:
+    return {ticket_type.tax_percent, *(part.tax_percent for part in ticket_type.tax_parts)}
 
 
-def _has_vat(category: CategoryOut) -> bool:
-    return any(_vat_percents(category))
+def _has_vat(ticket_type: CategoryOut) -> bool:
+    return any(_vat_percents(ticket_type))
 
 
-def _has_foreign_vat(category: CategoryOut) -> bool:
-    return not _vat_percents(category) <= FRENCH_VAT_PERCENTS
+def _has_foreign_vat(ticket_type: CategoryOut) -> bool:
+    return not _vat_percents(ticket_type) <= FRENCH_VAT_PERCENTS
 
 
 async def _ticket(visitor: Visitor, fits: Callable[[CategoryOut], bool], *statuses: str) -> str:
     """The name of a paid ticket that fits, with that of its event with one of these statuses; or empty."""
     for event in (await visitor.api.read(EventPage, "/v1/events", limit=limits.PAGE_MAX_ROWS)).items:
-        for category in event.categories if event.status in statuses else ():
-            if category.price.amount_minor and fits(category):
-                return f"{text_of(category.title, visitor)}, {text_of(event.title, visitor)}"
+        for ticket_type in event.categories if event.status in statuses else ():
+            if ticket_type.price.amount_minor and fits(ticket_type):
+                return f"{text_of(ticket_type.title, visitor)}, {text_of(event.title, visitor)}"
     return ""
 
 

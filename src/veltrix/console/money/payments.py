@@ -25,7 +25,7 @@ from veltrix.console.money.questions import (
 )
 from veltrix.console.money.unmatched_payments import answer_question, question_dialog, read_questions
 from veltrix.console.money.views import fault_texts, payments_page
-from veltrix.domain.account import MoneySource
+from veltrix.domain.accounts.account import MoneySource
 from veltrix.kit.parts import Badge, Link
 from veltrix.payments.bank.refund_file_operations import TransferRefundPage
 from veltrix.payments.lists import PaymentPage, PaymentRow

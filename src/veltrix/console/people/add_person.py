@@ -14,13 +14,13 @@ from veltrix.console.common.pages import (
     console_page,
     on_problem,
 )
+from veltrix.console.common.seats import spot_options
 from veltrix.console.common.slot_rows import read_slot_rows, slot_names
-from veltrix.console.common.spots import spot_options
 from veltrix.console.common.ticket_types import area_names
 from veltrix.console.people.edit_form import answers_in, new_parts
 from veltrix.console.people.offered_prices import offered_prices
 from veltrix.domain.events.programme import row_key_of
-from veltrix.domain.registration import Arrangement
+from veltrix.domain.orders.registration import Arrangement
 from veltrix.formatting.number_parsing import whole_number
 from veltrix.ports.access import Scope
 from veltrix.ports.queries import Queries
@@ -121,16 +121,16 @@ def _slot_of(event: EventOut, slot: str, ticket: str) -> tuple[dict[str, object]
     return {"slot": slot} if slot else {}, []
 
 
-async def _spot_of(visitor: Visitor, event: EventOut, spot: str, ticket: str) -> dict[str, object]:
+async def _spot_of(visitor: Visitor, event: EventOut, seat: str, ticket: str) -> dict[str, object]:
     """The part of a seat that asks for this reserved seat. Raises `Problem` where the API would choose
     another one."""
-    if not spot:
+    if not seat:
         return {}
     options = await spot_options(visitor, event)
-    pools = next((category.pools for category in event.categories if category.key == ticket), [])
-    if not any(spot in dict(options.get(pool, ())) for pool in pools):
+    pools = next((ticket_type.pools for ticket_type in event.categories if ticket_type.key == ticket), [])
+    if not any(seat in dict(options.get(pool, ())) for pool in pools):
         raise invalid_body(FieldFault("/spot", "seat_not_free"))
-    return {"spot": spot}
+    return {"spot": seat}
 
 
 def _field_of(pointer: str) -> str:
@@ -142,5 +142,7 @@ def _field_of(pointer: str) -> str:
 def _has_price(event: EventOut, keys: Container[str] | None = None) -> bool:
     """Whether one of these tickets and extras, or of all, costs money."""
     return any(
-        category.price.amount_minor for category in event.categories if keys is None or category.key in keys
+        ticket_type.price.amount_minor
+        for ticket_type in event.categories
+        if keys is None or ticket_type.key in keys
     )

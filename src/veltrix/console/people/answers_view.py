@@ -12,7 +12,7 @@ from markupsafe import Markup
 
 from veltrix.console.common.events import text_of
 from veltrix.console.common.pages import Fields, Visitor
-from veltrix.domain.event import QuestionKind
+from veltrix.domain.events.event import QuestionKind
 from veltrix.encoding.encryption import Answer
 from veltrix.encoding.file_answers import file_name
 from veltrix.formatting.number_parsing import parse_amount, parse_count
@@ -34,10 +34,12 @@ Answered = list[tuple[str, str]]
 _PLAIN: Final = re.compile(r"\d+(?:[.,]\d\d?)?")
 
 
-def by_ticket(seats: Sequence[SeatOut]) -> list[SeatOut]:
+def by_ticket(tickets: Sequence[SeatOut]) -> list[SeatOut]:
     """The tickets of an order, each followed by its extras."""
-    places = {seat.number: place for place, seat in enumerate(seats)}
-    return sorted(seats, key=lambda seat: (places[seat.addon_to or seat.number], bool(seat.addon_to)))
+    places = {ticket.number: place for place, ticket in enumerate(tickets)}
+    return sorted(
+        tickets, key=lambda ticket: (places[ticket.addon_to or ticket.number], bool(ticket.addon_to))
+    )
 
 
 def amount_paid_elsewhere(visitor: Visitor, event: EventOut, written: str) -> str:
@@ -61,9 +63,9 @@ def answers_of(
     registration = order.registration if isinstance(order, RegistrationView) else order
     files = f"/console/events/{event.id}/answer-files/{registration.id}?seat="
     answers = {0: [*_texts(visitor, event, order.answers or {}, consents, 0, files), *metadata]}
-    for place, seat in enumerate(registration.seats, 1):
-        answers[seat.number] = _texts(
-            visitor, event, seat.answers or {}, consents, place, f"{files}{seat.number}"
+    for place, ticket in enumerate(registration.seats, 1):
+        answers[ticket.number] = _texts(
+            visitor, event, ticket.answers or {}, consents, place, f"{files}{ticket.number}"
         )
     questions = {question.key: text_of(question.label, visitor) for question in event.form.questions}
     for missing in order.missing_answers or () if isinstance(order, RegistrationView) else ():
@@ -145,10 +147,10 @@ def last_valid_day(event: EventOut, card: CardLeft) -> date:
 def pass_change(event: EventOut, order: RegistrationOut, fields: Fields) -> dict[str, Any]:
     """The request that gives a pass so many visits, until the end of a day."""
     bought = sum(
-        category.card.visits
-        for seat in order.seats
-        for category in event.categories
-        if category.key == seat.category and category.card and seat.status == "active"
+        ticket_type.card.visits
+        for ticket in order.seats
+        for ticket_type in event.categories
+        if ticket_type.key == ticket.category and ticket_type.card and ticket.status == "active"
     )
     visits, until = parse_count(fields.get("visits", "")), fields.get("until", "")
     body: dict[str, Any] = {"more": visits - bought if isinstance(visits, int) else visits}

@@ -13,7 +13,7 @@ from veltrix.console.common.pages import Visitor
 from veltrix.console.common.sale_status import room_of
 from veltrix.console.common.ticket_types import ticket_types
 from veltrix.console.people.answers_view import Answered, answers_of
-from veltrix.domain.event import WaitlistMode
+from veltrix.domain.events.event import WaitlistMode
 from veltrix.registrations.lists import RegistrationPage
 from veltrix.schemas.events import EventOut, Seats
 from veltrix.schemas.registration_responses import RegistrationOut
@@ -80,7 +80,9 @@ def seats_left(visitor: Visitor, event: EventOut, seats: Seats) -> str:
 def outlook_of(event: EventOut, seats: Seats, registration: RegistrationOut) -> Outlook:
     """A ticket whose price step has run out needs only the seats of the last one."""
     pools = {key: ticket.last.pools for ticket in ticket_types(event) for key in ticket.keys}
-    tickets = [seat for seat in registration.seats if seat.status != "cancelled" and not seat.addon_to]
+    tickets = [
+        ticket for ticket in registration.seats if ticket.status != "cancelled" and not ticket.addon_to
+    ]
     need = Counter(pool for ticket in tickets for pool in pools.get(ticket.category, ()))
     waitlist = event.waitlist
     must_queue = waitlist and waitlist.mode is WaitlistMode.STRICT and seats.waiting and len(seats.pools) == 1
@@ -94,17 +96,17 @@ def _application(
     visitor: Visitor, event: EventOut, seats: Seats, registration: RegistrationOut
 ) -> Application:
     contact, titles = registration.contact, titles_of(visitor, event)
-    active = [seat for seat in registration.seats if seat.status != "cancelled"]
-    counts = Counter(titles.get(seat.category, seat.category) for seat in active)
+    active = [ticket for ticket in registration.seats if ticket.status != "cancelled"]
+    counts = Counter(titles.get(ticket.category, ticket.category) for ticket in active)
     tickets = " · ".join(f"{count} × {title}" if count > 1 else title for title, count in counts.items())
     by_seat = answers_of(visitor, event, registration)
     answers = list(by_seat[0])
-    for place, seat in enumerate((seat for seat in active if not seat.addon_to), 1):
-        if seat.attendee and not (contact and contact.name == seat.attendee.name):
+    for place, ticket in enumerate((ticket for ticket in active if not ticket.addon_to), 1):
+        if ticket.attendee and not (contact and contact.name == ticket.attendee.name):
             answers.append(
-                (visitor.text["applications"]["attendee"].format(number=place), seat.attendee.name)
+                (visitor.text["applications"]["attendee"].format(number=place), ticket.attendee.name)
             )
-        answers += by_seat[seat.number]
+        answers += by_seat[ticket.number]
     return Application(
         registration,
         contact.name if contact else visitor.text["people"]["erased"],

@@ -44,20 +44,20 @@ def parts_of(event: EventOut, view: RegistrationView) -> list[Part]:
     contact, answers = view.contact or ContactOut("", "", ""), view.answers
     questions = _with_made(asked["registration"], answers)
     parts = [Part("", "", questions, answers, contact.name, email=contact.email)]
-    for seat in view.registration.seats:
-        attendee = seat.attendee or AttendeeOut("", None)
-        if seat.status != "cancelled" and not (seat.addon_to or seat.donation) and not attendee.email:
-            pointer, prefix = f"/seats/{len(parts) - 1}", f"{seat.number}."
-            given = seat.answers or {}
+    for ticket in view.registration.seats:
+        attendee = ticket.attendee or AttendeeOut("", None)
+        if ticket.status != "cancelled" and not (ticket.addon_to or ticket.donation) and not attendee.email:
+            pointer, prefix = f"/seats/{len(parts) - 1}", f"{ticket.number}."
+            given = ticket.answers or {}
             categories = {
                 other.category
                 for other in view.registration.seats
-                if seat.number in (other.number, other.addon_to)
+                if ticket.number in (other.number, other.addon_to)
             }
             questions = _with_made(
                 [question for question in asked["seat"] if _is_asked(question, categories)], given
             )
-            parts.append(Part(prefix, pointer, questions, given, attendee.name, seat))
+            parts.append(Part(prefix, pointer, questions, given, attendee.name, ticket))
     return parts
 
 

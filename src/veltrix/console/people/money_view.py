@@ -12,7 +12,7 @@ from veltrix.console.common.pages import Visitor
 from veltrix.console.people.answers_view import amount_paid_elsewhere, unsent_refund_minor
 from veltrix.console.people.order import Action, Order, api_path
 from veltrix.console.people.payment_reversal import reversal_amounts
-from veltrix.domain.registration import Arrangement
+from veltrix.domain.orders.registration import Arrangement
 from veltrix.formatting.formats import format_amount_input
 from veltrix.invoices.operations import InvoiceList, InvoiceOut
 from veltrix.kit.parts import Badge
@@ -149,7 +149,7 @@ def _lines(visitor: Visitor, order: Order, payment: BalanceOut) -> Iterator[Mone
 
 def _arranged_lines(visitor: Visitor, order: Order) -> Iterator[MoneyLine]:
     """Why tickets cost nothing here."""
-    arrangements = {seat.arrangement for seat in order.registration.seats}
+    arrangements = {ticket.arrangement for ticket in order.registration.seats}
     words, written = visitor.text["jobs"]["arrangements"], (order.view.metadata or {}).get(AMOUNT_KEY, "")
     if Arrangement.PAID_ELSEWHERE in arrangements or written:
         yield MoneyLine(words["paid_elsewhere"], amount_paid_elsewhere(visitor, order.event, written))

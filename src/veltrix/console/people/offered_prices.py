@@ -22,9 +22,9 @@ async def offered_prices(visitor: Visitor, queries: Queries, registration_id: st
     order = await queries.registration(registration_id) if registration_id else None
     as_checkout = await visitor.console.has_rules(event.id, Fix.ONE_ADMISSION.since)
     return {
-        category.key: added_ticket_minor(event, order, category, now_ms, as_checkout=as_checkout)
+        ticket_type.key: added_ticket_minor(event, order, ticket_type, now_ms, as_checkout=as_checkout)
         if order
-        else prorated(event.spec, category, now_ms).price_minor
-        for category in event.spec.categories
-        if is_offered(event.spec, category, now_ms, SalesChannel.ORGANIZER)
+        else prorated(event.spec, ticket_type, now_ms).price_minor
+        for ticket_type in event.spec.categories
+        if is_offered(event.spec, ticket_type, now_ms, SalesChannel.ORGANIZER)
     }

@@ -8,8 +8,8 @@ from urllib.parse import quote, urlencode
 
 from veltrix.console.common.events import read_event, titles_of
 from veltrix.console.common.pages import Visitor
+from veltrix.console.common.seats import spot_names
 from veltrix.console.common.slot_rows import SlotRowView, read_slot_rows, slot_names
-from veltrix.console.common.spots import spot_names
 from veltrix.console.people.selection import ACTIVE
 from veltrix.payments.booking_operations import DatesTogetherOut
 from veltrix.payments.online.operations import PaymentList, PaymentShown
@@ -66,10 +66,14 @@ class Order:
     @property
     def tickets(self) -> list[SeatOut]:
         """Those that are not cancelled, without extras."""
-        return [seat for seat in self.registration.seats if seat.status != "cancelled" and not seat.addon_to]
+        return [
+            ticket
+            for ticket in self.registration.seats
+            if ticket.status != "cancelled" and not ticket.addon_to
+        ]
 
-    def title_of(self, seat: SeatOut) -> str:
-        keys = ("" if seat.slot and seat.addon_to else seat.category, seat.slot, seat.spot)
+    def title_of(self, ticket: SeatOut) -> str:
+        keys = ("" if ticket.slot and ticket.addon_to else ticket.category, ticket.slot, ticket.spot)
         return " · ".join(self.titles.get(key, key) for key in keys if key)
 
     def seat_label(self, seat: SeatOut) -> str:

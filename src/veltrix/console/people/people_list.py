@@ -114,7 +114,7 @@ def has_guest_list(event: EventOut, totals: EventSummary) -> bool:
 
 def _with_extra(event: EventOut, selection: Fields) -> Fields:
     """The selection with an extra under `addon`, also if a link has it under `category`."""
-    extras = {category.key for category in event.categories if category.addon_to is not None}
+    extras = {ticket_type.key for ticket_type in event.categories if ticket_type.addon_to is not None}
     return {"addon" if name == "category" and key in extras else name: key for name, key in selection.items()}
 
 
@@ -125,7 +125,7 @@ def shortcuts_of(
     buyer count orders. `selection` is None on the page of applications and invitations."""
     words, titles = visitor.text["shortcuts"], titles_of(visitor, event)
     statuses = visitor.text["person_status"]
-    extras = {category.key for category in event.categories if category.addon_to is not None}
+    extras = {ticket_type.key for ticket_type in event.categories if ticket_type.addon_to is not None}
     tickets = [total for total in totals.tickets if total.category not in extras]
     payments = totals.payments.registrations if totals.payments else {}
     sold = sorted(totals.tickets, key=lambda total: -total.taken) if len(totals.tickets) > 1 else []

@@ -15,7 +15,7 @@ from veltrix.console.people.payment_reversal import plan_reversal, reverse_payme
 from veltrix.console.people.person_dialogs import DIALOGS, holder_address, note_fields, person_dialog
 from veltrix.console.people.person_view import person_page
 from veltrix.console.people.ticket_change import describe_change
-from veltrix.domain.registration import Arrangement
+from veltrix.domain.orders.registration import Arrangement
 from veltrix.formatting.formats import written_languages
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.locales import regional
@@ -132,9 +132,13 @@ def _check_refund(visitor: Visitor, order: Order, fields: Fields) -> None:
 async def _refundable_seats(visitor: Visitor, order: Order) -> list[tuple[int, str, str]]:
     """The tickets and extras that a part refund can be for; none if there is no choice."""
     seats = [
-        (seat.number, order.seat_label(seat), visitor.fmt.money(seat.price.amount_minor, seat.price.currency))
-        for seat in by_ticket(order.registration.seats)
-        if seat.price.amount_minor and seat.status not in ("cancelled", "waiting", "waitlisted")
+        (
+            ticket.number,
+            order.seat_label(ticket),
+            visitor.fmt.money(ticket.price.amount_minor, ticket.price.currency),
+        )
+        for ticket in by_ticket(order.registration.seats)
+        if ticket.price.amount_minor and ticket.status not in ("cancelled", "waiting", "waitlisted")
     ]
     return seats if len(seats) > 1 and await visitor.console.is_upgraded(order.event.id) else []
 
@@ -168,7 +172,7 @@ async def _question(visitor: Visitor, order: Order, fields: Fields, queries: Que
     if action == "cancel" and _is_paid_elsewhere(order, fields.get("seat", "")):
         note = visitor.text["asks"]["paid_elsewhere_text"]
     if name == "cancel_ticket" and (
-        further := sum(str(seat.part_of) == fields["seat"] for seat in order.tickets)
+        further := sum(str(ticket.part_of) == fields["seat"] for ticket in order.tickets)
     ):
         note += " " + visitor.text["asks"]["whole_group_text"].format(count=further + 1)
     if action == "move":
@@ -176,11 +180,11 @@ async def _question(visitor: Visitor, order: Order, fields: Fields, queries: Que
     if action in ("cancel", "erase") and await _is_removal_published(order, queries):
         note = f"{note} {visitor.text['draw']['removal_published']}".strip()
     guests = {
-        seat.attendee.email
-        for seat in order.registration.seats
-        if seat.attendee
-        and seat.status != "cancelled"
-        and fields.get("seat", "") in ("", str(seat.number), str(seat.part_of))
+        ticket.attendee.email
+        for ticket in order.registration.seats
+        if ticket.attendee
+        and ticket.status != "cancelled"
+        and fields.get("seat", "") in ("", str(ticket.number), str(ticket.part_of))
     }
     people = _MAILED.get(action, len(set(filter(None, (contact.email, *guests)))))
     return ask(
@@ -200,8 +204,8 @@ async def _change_of_money(visitor: Visitor, order: Order, fields: Fields, queri
 
 def _is_paid_elsewhere(order: Order, number: str) -> bool:
     """Whether the ticket with this number is, or without a number any ticket."""
-    tickets = (seat for seat in order.tickets if number in ("", str(seat.number)))
-    return any(seat.arrangement is Arrangement.PAID_ELSEWHERE for seat in tickets)
+    tickets = (ticket for ticket in order.tickets if number in ("", str(ticket.number)))
+    return any(ticket.arrangement is Arrangement.PAID_ELSEWHERE for ticket in tickets)
 
 
 def _question_name(order: Order, fields: Fields, amount: int | ParseFailure) -> str | None:
@@ -216,7 +220,7 @@ def _question_name(order: Order, fields: Fields, amount: int | ParseFailure) -> 
     if (
         action == "cancel"
         and fields.get("seat")
-        and [str(seat.number) for seat in order.tickets if not seat.part_of] != [fields["seat"]]
+        and [str(ticket.number) for ticket in order.tickets if not ticket.part_of] != [fields["seat"]]
     ):
         return "cancel_ticket"
     if action == "cancel" and payment and payment.paid_minor:
@@ -278,7 +282,7 @@ def _request(visitor: Visitor, order: Order, fields: Fields) -> tuple[str, dict[
         return action, pass_change(order.event, order.registration, fields)
     if action == "spots":
         chosen = {ticket.number: fields.get(f"spot.{ticket.number}") for ticket in order.tickets}
-        return action, {"seats": [{"seat": number, "spot": spot} for number, spot in chosen.items() if spot]}
+        return action, {"seats": [{"seat": number, "spot": seat} for number, seat in chosen.items() if seat]}
     category = {"category": fields.get("category", "")}
     if slot := fields.get(f"slot.{category['category']}"):
         category["slot"] = slot

@@ -8,13 +8,13 @@ from msgspec import UNSET
 
 from veltrix.console.common.edit_conflicts import Contradiction, faults_in
 from veltrix.console.common.pages import Fields, Visitor
-from veltrix.console.common.spots import taken_spots
+from veltrix.console.common.seats import taken_spots
 from veltrix.console.people.answers_view import last_valid_day, unsent_refund_minor
 from veltrix.console.people.edit_form import parts_of, present
 from veltrix.console.people.money_view import refundable_minor
 from veltrix.console.people.offered_prices import offered_prices
 from veltrix.console.people.order import Order, api_path
-from veltrix.domain.spots.hall import parse_hall
+from veltrix.domain.seats.hall import parse_hall
 from veltrix.formatting.formats import format_amount_input
 from veltrix.kit.seat_maps import MapTicket, SeatMap
 from veltrix.ports.queries import Queries
@@ -128,46 +128,48 @@ async def _form(visitor: Visitor, queries: Queries, order: Order, action: str, f
 
 
 async def _spots_form(visitor: Visitor, order: Order, fields: Fields) -> _Form:
-    own = {seat.spot: seat for seat in order.tickets if seat.spot}
+    own = {ticket.spot: ticket for ticket in order.tickets if ticket.spot}
     if not (own and order.event.hall):
         raise Problem("not_found")
     hall, tickets = parse_hall(order.event.hall), []
-    for spot, seat in own.items():
-        field = f"spot.{seat.number}"
+    for seat, ticket in own.items():
+        field = f"spot.{ticket.number}"
         wish = fields.get(field, "")
-        tickets.append(MapTicket(field, order.seat_label(seat), wish if wish in hall.spots else spot))
+        tickets.append(MapTicket(field, order.seat_label(ticket), wish if wish in hall.spots else seat))
     taken = await taken_spots(visitor, order.event) - own.keys()
     seat_map = SeatMap(hall, taken, tickets, fields.get("hall_part", ""), visitor.language)
     return {}, {"seat_map": seat_map, "redrawing": {}}
 
 
 def _ticket_form(order: Order, action: str, fields: Fields, prices: dict[str, int]) -> _Form:
-    seat = next((seat for seat in order.registration.seats if str(seat.number) == fields.get("seat")), None)
-    wants_extra = action == "addons" or bool(action == "move" and seat and seat.addon_to)
-    admits = {category.key: category.admits for category in order.event.categories}
-    categories = [
-        category
-        for category in order.event.categories
-        if (category.addon_to is not None) == wants_extra
-        and category.key in prices
-        and (wants_extra or not seat or category.admits == admits[seat.category])
-        and not (seat and category.key == seat.category and not seat.slot)
+    ticket = next(
+        (ticket for ticket in order.registration.seats if str(ticket.number) == fields.get("seat")), None
+    )
+    wants_extra = action == "addons" or bool(action == "move" and ticket and ticket.addon_to)
+    admits = {ticket_type.key: ticket_type.admits for ticket_type in order.event.categories}
+    ticket_types = [
+        ticket_type
+        for ticket_type in order.event.categories
+        if (ticket_type.addon_to is not None) == wants_extra
+        and ticket_type.key in prices
+        and (wants_extra or not ticket or ticket_type.admits == admits[ticket.category])
+        and not (ticket and ticket_type.key == ticket.category and not ticket.slot)
     ]
-    own = seat.slot if seat and action == "move" else UNSET
+    own = ticket.slot if ticket and action == "move" else UNSET
     slots = {
-        category.key: [
+        ticket_type.key: [
             (slot.key, order.titles[slot.key])
             for row in order.slot_rows.values()
-            if category.key in row.settings.categories
+            if ticket_type.key in row.settings.categories
             for slot in row.slots
             if slot.free or slot.key == own
         ]
-        for category in categories
+        for ticket_type in ticket_types
     }
-    chosen = {"category": categories[0].key if categories else ""}
-    if seat and own:
-        chosen = {"category": seat.category} | {f"slot.{key}": own for key in slots}
-    return chosen, {"seat": seat, "categories": categories, "prices": prices, "slots": slots}
+    chosen = {"category": ticket_types[0].key if ticket_types else ""}
+    if ticket and own:
+        chosen = {"category": ticket.category} | {f"slot.{key}": own for key in slots}
+    return chosen, {"seat": ticket, "categories": ticket_types, "prices": prices, "slots": slots}
 
 
 def _money_form(visitor: Visitor, order: Order, action: str, fields: Fields) -> _Form:

@@ -12,7 +12,7 @@ from veltrix.console.common.pages import Fields, Visitor
 from veltrix.console.people.answers_view import unsent_refund_minor
 from veltrix.console.people.selection import ACTIVE
 from veltrix.formatting.name_matching import fold_name, matches_search
-from veltrix.formatting.spot_labels import spots_label
+from veltrix.formatting.seat_labels import spots_label
 from veltrix.kit.parts import Badge
 from veltrix.schemas.events import EventOut
 from veltrix.schemas.registration_responses import BalanceOut, RegistrationOut, SeatOut
@@ -56,17 +56,17 @@ class PersonRows:
         contact, selection = order.contact, self._selection
         erased = self._visitor.text["people"]["erased"]
         buyer = _Holder(contact.name if contact else erased, contact.email if contact else "", is_buyer=True)
-        seats = [seat for seat in order.seats if seat.status != "cancelled"] or order.seats
+        tickets = [ticket for ticket in order.seats if ticket.status != "cancelled"] or order.seats
         holders: dict[_Holder, list[SeatOut]] = {}
-        for seat in seats:
-            holders.setdefault(_holder(seat, buyer), []).append(seat)
+        for ticket in tickets:
+            holders.setdefault(_holder(ticket, buyer), []).append(ticket)
         shown = {holder: own for holder, own in holders.items() if self._is_selected(order, own)} or holders
         if "q" in selection:
             shown = {
                 holder: own for holder, own in shown.items() if _is_named(holder, selection["q"])
             } or shown
         elif order.status not in ACTIVE or _ORDER_FILTERS & selection.keys():
-            shown = {buyer: seats}
+            shown = {buyer: tickets}
         return [
             PersonRow(
                 order.id,
@@ -74,45 +74,48 @@ class PersonRows:
                 holder.email,
                 "" if holder.is_buyer else buyer.name,
                 self._tickets(own),
-                sum(not (seat.addon_to or seat.donation) for seat in own),
-                self._badges(order, own, with_amounts=holder.is_buyer or len(own) == len(seats)),
-                self._amount(order, own, is_whole=len(own) == len(seats)),
+                sum(not (ticket.addon_to or ticket.donation) for ticket in own),
+                self._badges(order, own, with_amounts=holder.is_buyer or len(own) == len(tickets)),
+                self._amount(order, own, is_whole=len(own) == len(tickets)),
                 order.tags or (),
                 len(holders) > 1,
             )
             for holder, own in shown.items()
         ]
 
-    def _is_selected(self, order: RegistrationOut, seats: Sequence[SeatOut]) -> bool:
+    def _is_selected(self, order: RegistrationOut, tickets: Sequence[SeatOut]) -> bool:
         selection = self._selection
         wanted = {selection[name] for name in ("category", "addon") if name in selection}
-        came = str(any(seat.checked_in_at for seat in seats)).lower()
+        came = str(any(ticket.checked_in_at for ticket in tickets)).lower()
         question, _, answer = selection.get("answer", "").partition(":")
         is_of_order = not question or question in (order.answers or {})
         return (
-            wanted <= {seat.category for seat in seats}
+            wanted <= {ticket.category for ticket in tickets}
             and selection.get("checked_in", came) == came
             and (
-                is_of_order or any(_has_answer(seat, question, answer) for seat in seats if not seat.addon_to)
+                is_of_order
+                or any(_has_answer(ticket, question, answer) for ticket in tickets if not ticket.addon_to)
             )
         )
 
     def _tickets(self, seats: Sequence[SeatOut]) -> str:
-        tickets = {seat.part_of or seat.number: seat.category for seat in seats}
+        tickets = {ticket.part_of or ticket.number: ticket.category for ticket in seats}
         counts = Counter(self._titles.get(key, key) for key in tickets.values())
         parts = [f"{count} × {title}" if count > 1 else title for title, count in counts.items()]
-        if spots := [seat.spot for seat in seats if seat.spot]:
+        if spots := [ticket.spot for ticket in seats if ticket.spot]:
             parts.append(spots_label(spots, self._visitor.language))
         return " · ".join(parts)
 
-    def _amount(self, order: RegistrationOut, seats: Sequence[SeatOut], *, is_whole: bool) -> str:
+    def _amount(self, order: RegistrationOut, tickets: Sequence[SeatOut], *, is_whole: bool) -> str:
         if not order.payment or order.status in ("waitlisted", "applied", "entered", "unverified"):
             return ""
-        prices = sum(seat.price.amount_minor for seat in seats if seat.status != "waiting")
+        prices = sum(ticket.price.amount_minor for ticket in tickets if ticket.status != "waiting")
         minor = order.payment.total_minor if is_whole else prices
         return self._visitor.fmt.money(minor, order.payment.currency, column=True) if minor else ""
 
-    def _badges(self, order: RegistrationOut, seats: Sequence[SeatOut], *, with_amounts: bool) -> list[Badge]:
+    def _badges(
+        self, order: RegistrationOut, tickets: Sequence[SeatOut], *, with_amounts: bool
+    ) -> list[Badge]:
         """The normal case has none."""
         words, payment = self._visitor.text["standing"], order.payment
         status = status_of(self._event, order)
@@ -128,12 +131,12 @@ class PersonRows:
             badges.append(Badge(words["place"].format(count=order.entry.place), "plain"))
         if order.needs_mail_code:
             badges.append(Badge(words["unconfirmed"], "plain"))
-        waiting = next((seat for seat in seats if seat.status == "waiting"), None)
+        waiting = next((ticket for ticket in tickets if ticket.status == "waiting"), None)
         if waiting and status == "confirmed":
             badges.append(
                 Badge(words["waits_for"].format(ticket=self._titles.get(waiting.category, "")), "plain")
             )
-        if any(seat.checked_in_at for seat in seats):
+        if any(ticket.checked_in_at for ticket in tickets):
             badges.append(Badge(self._visitor.text["person"]["checked_in"], "good"))
         return badges
 
@@ -161,9 +164,9 @@ def _money_badge(visitor: Visitor, payment: BalanceOut, words: Mapping[str, str]
     return Badge(label, "plain" if name == "sending" else "warn")
 
 
-def _holder(seat: SeatOut, buyer: _Holder) -> _Holder:
+def _holder(ticket: SeatOut, buyer: _Holder) -> _Holder:
     """Tickets without another name are the buyer's."""
-    attendee = seat.attendee
+    attendee = ticket.attendee
     if not attendee or (attendee.name == buyer.name and attendee.email in (None, buyer.email)):
         return buyer
     return _Holder(attendee.name, attendee.email or "")
@@ -173,8 +176,8 @@ def _is_named(holder: _Holder, query: str) -> bool:
     return matches_search(f"{holder.name} {holder.email}", query)
 
 
-def _has_answer(seat: SeatOut, question: str, wanted: str) -> bool:
-    answer = (seat.answers or {}).get(question, "")
+def _has_answer(ticket: SeatOut, question: str, wanted: str) -> bool:
+    answer = (ticket.answers or {}).get(question, "")
     return any(
         fold_name(str(part)) == fold_name(wanted)
         for part in (answer if isinstance(answer, list) else [answer])

@@ -12,7 +12,7 @@ from veltrix.console.people.money_view import documents_view, money_view
 from veltrix.console.people.order import Action, Order, api_path
 from veltrix.console.people.person_rows import status_badge, status_of
 from veltrix.console.people.warnings import alerts_of
-from veltrix.domain.draw_protocol import short_entry
+from veltrix.domain.draws.protocol import short_entry
 from veltrix.invoices.operations import InvoiceList
 from veltrix.kit.parts import Badge
 from veltrix.ports.access import Scope
@@ -59,7 +59,8 @@ async def person_page(visitor: Visitor, order: Order, problem: Problem | None = 
         menu=list(_menu(visitor, order)),
         alerts=await alerts_of(visitor, order),
         tickets=[
-            _ticket(visitor, order, seat, answers[seat.number]) for seat in by_ticket(registration.seats)
+            _ticket(visitor, order, ticket, answers[ticket.number])
+            for ticket in by_ticket(registration.seats)
         ],
         answers=answers[0],
         pass_until=registration.card and last_valid_day(event, registration.card),
@@ -113,36 +114,38 @@ def _menu(visitor: Visitor, order: Order) -> Iterator[Action]:
         yield Action(words["erase"], post={"action": "erase"}, icon="trash", danger=True)
 
 
-def _ticket(visitor: Visitor, order: Order, seat: SeatOut, answers: Answered) -> TicketRow:
+def _ticket(visitor: Visitor, order: Order, ticket: SeatOut, answers: Answered) -> TicketRow:
     words, badge = visitor.text["person"], None
-    if seat.passed_on:
+    if ticket.passed_on:
         badge = Badge(words["passed_on"], "plain")
-    elif seat.status != "active":
-        badge = status_badge(visitor, "waitlisted" if seat.status == "waiting" else seat.status)
-    elif seat.checked_in_at:
-        at = visitor.fmt.ago(seat.checked_in_at, order.event.time_zone, with_time=True)
+    elif ticket.status != "active":
+        badge = status_badge(visitor, "waitlisted" if ticket.status == "waiting" else ticket.status)
+    elif ticket.checked_in_at:
+        at = visitor.fmt.ago(ticket.checked_in_at, order.event.time_zone, with_time=True)
         badge = Badge(f"{words['checked_in']} {at}", "good")
-    may_change = visitor.api.may(Scope.WRITE) and order.can_change and seat.status != "cancelled"
-    menu = list(_ticket_menu(visitor, order, seat)) if may_change else []
-    return TicketRow(seat, order.title_of(seat), badge, answers, menu)
+    may_change = visitor.api.may(Scope.WRITE) and order.can_change and ticket.status != "cancelled"
+    menu = list(_ticket_menu(visitor, order, ticket)) if may_change else []
+    return TicketRow(ticket, order.title_of(ticket), badge, answers, menu)
 
 
-def _ticket_menu(visitor: Visitor, order: Order, seat: SeatOut) -> Iterator[Action]:
-    words, categories = visitor.text["person"], order.event.categories
-    extras = sum(category.addon_to is not None for category in categories)
-    kinds = {category.key: (category.addon_to is None, category.admits) for category in categories}
-    if not seat.part_of and (seat.slot or list(kinds.values()).count(kinds[seat.category]) > 1):
-        yield Action(words["move"], order.dialog("move", seat=seat.number), icon="edit")
-    if seat.spot:
+def _ticket_menu(visitor: Visitor, order: Order, ticket: SeatOut) -> Iterator[Action]:
+    words, ticket_types = visitor.text["person"], order.event.categories
+    extras = sum(ticket_type.addon_to is not None for ticket_type in ticket_types)
+    kinds = {
+        ticket_type.key: (ticket_type.addon_to is None, ticket_type.admits) for ticket_type in ticket_types
+    }
+    if not ticket.part_of and (ticket.slot or list(kinds.values()).count(kinds[ticket.category]) > 1):
+        yield Action(words["move"], order.dialog("move", seat=ticket.number), icon="edit")
+    if ticket.spot:
         yield Action(visitor.text["seating"]["change_seats"], order.dialog("spots"), icon="ticket")
-    if not (seat.addon_to or seat.donation) and extras:
-        yield Action(words["add_addon"], order.dialog("addons", seat=seat.number), icon="plus")
-    if not (seat.addon_to or seat.donation) and order.registration.status != "entered":
-        yield Action(words["transfer"], order.dialog("transfer", seat=seat.number), icon="arrow")
-    if not seat.part_of:
+    if not (ticket.addon_to or ticket.donation) and extras:
+        yield Action(words["add_addon"], order.dialog("addons", seat=ticket.number), icon="plus")
+    if not (ticket.addon_to or ticket.donation) and order.registration.status != "entered":
+        yield Action(words["transfer"], order.dialog("transfer", seat=ticket.number), icon="arrow")
+    if not ticket.part_of:
         yield Action(
             words["cancel_seat"],
-            post={"action": "cancel", "seat": str(seat.number)},
+            post={"action": "cancel", "seat": str(ticket.number)},
             icon="close",
             danger=True,
         )

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 from veltrix.console.common.events import read_event, titles_of
 from veltrix.console.common.pages import ConsolePages, Visitor, console_page
-from veltrix.console.common.spots import spot_names
+from veltrix.console.common.seats import spot_names
 from veltrix.console.people.answers_view import Answered, answers_of
 from veltrix.console.people.order import api_path
 from veltrix.organizers.privacy.export_schemas import KeptEvent, PersonExport
@@ -50,7 +50,7 @@ class PersonalDataPages:
 async def _event_data(visitor: Visitor, kept: KeptEvent) -> EventData:
     event = await visitor.api.read(EventOut, f"/v1/events/{kept.event}")
     answers = {order.id: answers_of(visitor, event, order) for order in kept.registrations}
-    spots = spot_names(
-        visitor, [*kept.seats, *(seat for order in kept.registrations for seat in order.seats)]
+    seats = spot_names(
+        visitor, [*kept.seats, *(ticket for order in kept.registrations for ticket in order.seats)]
     )
-    return EventData(kept, event.time_zone, titles_of(visitor, event) | spots, answers)
+    return EventData(kept, event.time_zone, titles_of(visitor, event) | seats, answers)

@@ -69,7 +69,9 @@ async def filter_fields(
     """The filters that can make a difference in this event. Each also offers its `chosen` value."""
     text, words, titles = visitor.text, visitor.text["people"], titles_of(visitor, event)
     extras = {
-        category.key: titles[category.key] for category in event.categories if category.addon_to is not None
+        ticket_type.key: titles[ticket_type.key]
+        for ticket_type in event.categories
+        if ticket_type.addon_to is not None
     }
     tickets = {key: title for key, title in titles.items() if key not in extras}
     offered = {

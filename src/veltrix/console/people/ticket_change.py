@@ -3,23 +3,23 @@
 from __future__ import annotations
 
 from veltrix.console.common.pages import Fields, Visitor
-from veltrix.domain.event import Event
-from veltrix.domain.registration import Registration
+from veltrix.domain.accounts.statement import Statement, if_moved, statement_of
+from veltrix.domain.events.event import Event
+from veltrix.domain.orders.registration import Registration
 from veltrix.domain.rules.changes import Fix
-from veltrix.domain.statement import Statement, if_moved, statement_of
 
 
 async def describe_change(visitor: Visitor, event: Event, registration: Registration, fields: Fields) -> str:
     """Empty if the form names no other ticket type, or no active seat."""
     target = event.spec.category(fields.get("category", ""))
-    seat = next(
-        (seat for seat in registration.active_seats() if str(seat.number) == fields.get("seat")), None
+    ticket = next(
+        (ticket for ticket in registration.active_seats() if str(ticket.number) == fields.get("seat")), None
     )
-    if target is None or seat is None or seat.category == target.key:
+    if target is None or ticket is None or ticket.category == target.key:
         return ""
     before = statement_of(event, registration)
     as_checkout = await visitor.console.has_rules(event.id, Fix.ONE_ADMISSION.since)
-    moved = if_moved(event, registration, seat, target, visitor.fmt.now_ms, as_checkout=as_checkout)
+    moved = if_moved(event, registration, ticket, target, visitor.fmt.now_ms, as_checkout=as_checkout)
     after = statement_of(event, moved)
     words = visitor.text["ticket_change"]
     if before.total_minor == after.total_minor:

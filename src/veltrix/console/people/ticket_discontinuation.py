@@ -51,7 +51,7 @@ class TicketEndingPages:
 
     async def _page(self, visitor: Visitor, fields: Fields, problem: Problem | None = None) -> HttpResponse:
         event, key = await read_event(visitor), visitor.call.params["category"]
-        kinds = {category.key: category for category in event.categories}
+        kinds = {ticket_type.key: ticket_type for ticket_type in event.categories}
         if key not in kinds:
             raise Problem("not_found")
         totals = await visitor.api.read(EventSummary, f"/v1/events/{event.id}/summary")

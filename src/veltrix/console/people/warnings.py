@@ -43,7 +43,7 @@ async def alerts_of(visitor: Visitor, order: Order) -> list[Alert]:
         alerts.append(await _application(visitor, order))
     pending = {"registrations": order.registration.id, "pending": "refund_elsewhere"}
     if (
-        any(seat.arrangement for seat in order.registration.seats)
+        any(ticket.arrangement for ticket in order.registration.seats)
         and (await search(visitor, pending, 1)).total
     ):
         mark = Action(visitor.text["bulk"]["mark_refunded"], post={"action": "mark_refunded"})

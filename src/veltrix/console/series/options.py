@@ -19,7 +19,7 @@ from veltrix.console.common.pages import (
     on_problem,
 )
 from veltrix.console.common.whole_series import WholeSeries
-from veltrix.domain.event import Text
+from veltrix.domain.events.event import Text
 from veltrix.formatting.number_parsing import parse_count
 from veltrix.formatting.qr_codes import qr_code
 from veltrix.ports.access import Scope

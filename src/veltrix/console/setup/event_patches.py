@@ -18,7 +18,7 @@ from veltrix.console.setup import programme_rows, question_rows
 from veltrix.console.setup.new_event import WAYS_TO_PAY, times_of
 from veltrix.console.setup.question_rows import plain, worded
 from veltrix.domain import limits
-from veltrix.domain.event import SETTINGS
+from veltrix.domain.events.event import SETTINGS
 from veltrix.domain.events.settings import Setting
 from veltrix.formatting.number_parsing import parse_count
 from veltrix.formatting.time_parsing import typed_instant

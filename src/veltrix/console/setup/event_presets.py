@@ -7,7 +7,7 @@ from datetime import datetime, timedelta
 from functools import lru_cache
 from typing import Any, Final, NamedTuple
 
-from veltrix.domain.currencies import MINOR_DIGITS
+from veltrix.domain.money.currencies import MINOR_DIGITS
 from veltrix.texts import texts
 
 _EARLY: Final = timedelta(days=60)
@@ -16,7 +16,7 @@ _EARLY_LEAST: Final = timedelta(days=14)
 _WHOLE: Final = 100
 
 
-class Ticket(NamedTuple):
+class PresetTicketType(NamedTuple):
     """A kind of ticket; `share` is its part of the price in percent."""
 
     key: str
@@ -38,7 +38,7 @@ class Kind(NamedTuple):
 
     hours: int
     seats: int
-    tickets: tuple[Ticket, ...] = (Ticket("ticket"),)
+    tickets: tuple[PresetTicketType, ...] = (PresetTicketType("ticket"),)
     questions: tuple[Question, ...] = ()
     rules: Mapping[str, Any] = {}
 
@@ -46,7 +46,7 @@ class Kind(NamedTuple):
 _WAITLIST: Final = {"waitlist": {"size": 100}}
 _DIET: Final = Question("diet", "choice", ("everything", "vegetarian", "vegan"), each=True)
 _EXPERIENCE: Final = Question("experience", "choice", ("nothing", "little", "much"), each=True)
-_TWO_PRICES: Final = (Ticket("regular"), Ticket("reduced", 50))
+_TWO_PRICES: Final = (PresetTicketType("regular"), PresetTicketType("reduced", 50))
 
 KINDS: Final[Mapping[str, Kind]] = {
     "free": Kind(3, 50, rules=_WAITLIST),
@@ -56,14 +56,14 @@ KINDS: Final[Mapping[str, Kind]] = {
     "conference": Kind(
         9,
         200,
-        (Ticket("early", 80), Ticket("regular"), Ticket("reduced", 50)),
+        (PresetTicketType("early", 80), PresetTicketType("regular"), PresetTicketType("reduced", 50)),
         (Question("company"), _DIET),
         rules=_WAITLIST,
     ),
     "concert": Kind(3, 200, _TWO_PRICES, rules={"returning": False}),
     "course": Kind(2, 12, questions=(Question("phone", "phone"), _EXPERIENCE), rules=_WAITLIST),
     "appointments": Kind(3, 1),
-    "performances": Kind(3, 100, (Ticket("regular"),), rules=_WAITLIST),
+    "performances": Kind(3, 100, (PresetTicketType("regular"),), rules=_WAITLIST),
     "tours": Kind(2, 15, rules=_WAITLIST),
 }
 OFFERED: Final = ("free", "other", "conference")
@@ -116,7 +116,7 @@ def _tickets(
     minor, currency = price["amount_minor"], price["currency"]
     free = not isinstance(minor, int) or not minor
     made: list[dict[str, Any]] = []
-    for each in (Ticket("ticket"),) if free else kind.tickets:
+    for each in (PresetTicketType("ticket"),) if free else kind.tickets:
         part = minor if free else _part(minor, each.share, currency)
         ticket: dict[str, Any] = {"key": each.key, "pools": ["all"]}
         ticket |= {"title": standard_text(languages, "event_tickets", each.key)}

@@ -12,7 +12,7 @@ from typing import Any, Final
 from veltrix.console.common.forms import short_name, unique
 from veltrix.console.common.pages import Fields
 from veltrix.console.setup.event_presets import kept_translations
-from veltrix.domain.event import QuestionKind
+from veltrix.domain.events.event import QuestionKind
 from veltrix.formatting.number_parsing import (
     ParseFailure,
     parse_decimal,

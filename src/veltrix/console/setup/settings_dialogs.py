@@ -16,10 +16,10 @@ from veltrix.console.common.pages import Fields, Visitor
 from veltrix.console.setup import question_rows
 from veltrix.console.setup.event_patches import REMINDER
 from veltrix.domain import limits
-from veltrix.domain.event import SETTINGS, QuestionKind
+from veltrix.domain.events.event import SETTINGS, QuestionKind
 from veltrix.domain.events.settings import Setting
 from veltrix.domain.money.refunds import promised_until
-from veltrix.domain.registration import PromisedRefund
+from veltrix.domain.orders.registration import PromisedRefund
 from veltrix.formatting.number_parsing import whole_number
 from veltrix.formatting.refund_terms import refund_terms
 from veltrix.registrations.summaries import EventSummary

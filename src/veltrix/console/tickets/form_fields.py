@@ -11,7 +11,7 @@ from typing import Final
 from veltrix.console.common.pages import Fields
 from veltrix.console.common.ticket_types import (
     Code,
-    TicketType,
+    SteppedTicketType,
     area_of,
     closed_to_public,
     codes_of,
@@ -70,7 +70,7 @@ def _capacities(event: EventOut) -> dict[str, int]:
     return {pool.key: pool.capacity for pool in event.pools}
 
 
-def _shared_pools(event: EventOut, types: list[TicketType]) -> list[str]:
+def _shared_pools(event: EventOut, types: list[SteppedTicketType]) -> list[str]:
     """The capacities of neither a single ticket nor a price area, the one of all tickets first."""
     house = house_pool(event)
     known = {house, *(ticket.pool for ticket in types)}
@@ -80,7 +80,7 @@ def _shared_pools(event: EventOut, types: list[TicketType]) -> list[str]:
     return [pool for pool in (house, *others) if pool and pool not in price_areas(event)]
 
 
-def _ticket(ticket: TicketType, event: EventOut, language: str, now_ms: int) -> Fields:
+def _ticket(ticket: SteppedTicketType, event: EventOut, language: str, now_ms: int) -> Fields:
     last, zone = ticket.last, event.time_zone
     currency, over = last.price.currency, is_over(last.closes_at, now_ms)
     part = last.tax_parts[0] if last.tax_parts else None
@@ -107,7 +107,7 @@ def _ticket(ticket: TicketType, event: EventOut, language: str, now_ms: int) -> 
     }
 
 
-def _limit(ticket: TicketType, event: EventOut) -> str:
+def _limit(ticket: SteppedTicketType, event: EventOut) -> str:
     """At most how many there are; empty if only the seats of all tickets limit it."""
     capacities = _capacities(event)
     house = capacities.get(seats_pool(event, ticket))
@@ -119,7 +119,7 @@ def _limit(ticket: TicketType, event: EventOut) -> str:
     )
 
 
-def _steps(ticket: TicketType, capacities: dict[str, int], zone: str, language: str) -> Fields:
+def _steps(ticket: SteppedTicketType, capacities: dict[str, int], zone: str, language: str) -> Fields:
     fields: Fields = {}
     for row, step in enumerate(ticket.steps):
         title, pool = plain(step.title), step_pool(step, ticket.last)

@@ -11,7 +11,7 @@ import msgspec
 
 from veltrix.console.common.forms import short_name, unique
 from veltrix.console.common.ticket_types import (
-    TicketType,
+    SteppedTicketType,
     currency_of,
     house_pool,
     is_over,
@@ -26,7 +26,7 @@ from veltrix.console.tickets.tax_parts import scaled_parts, with_part
 from veltrix.formatting.number_parsing import ParseFailure
 from veltrix.schemas.events import CategoryOut, EventOut
 
-CategoryBody = dict[str, Any]
+TicketTypeBody = dict[str, Any]
 """A category of a request. Where nobody could read what was typed, it has a `ParseFailure`."""
 
 _NEW: Final[Mapping[str, Any]] = {
@@ -73,14 +73,14 @@ class Offer:
         self._vat = vat_rate(event)
         self._areas = price_areas(event)
         self._house = "" if house_pool(event) in self._areas else house_pool(event)
-        self._tickets: list[list[CategoryBody]] = []
+        self._tickets: list[list[TicketTypeBody]] = []
         self._for_all: set[str] = set()
         self._moved = False
         self._fields: dict[str, str] = {}
         self.boxes: dict[str, str] = {}
         """The boxes that remove a ticket, by its categories."""
         self.pools: dict[str, dict[str, Any]] = {pool.key: msgspec.to_builtins(pool) for pool in event.pools}
-        self._taken = {*self.pools, *(category.key for category in event.categories)}
+        self._taken = {*self.pools, *(ticket_type.key for ticket_type in event.categories)}
         for row in form.rows("p"):
             self._read_shared(row)
 
@@ -117,7 +117,7 @@ class Offer:
                 ):
                     if pool and pool not in days and self.pools[pool]["capacity"] == house:
                         self.pools[pool]["capacity"] = seats * len(days)
-        known = {category.key: category.days or None for category in self._event.categories}
+        known = {ticket_type.key: ticket_type.days or None for ticket_type in self._event.categories}
         for category in self.categories:
             own = category.get("days") or None
             is_changed = form.text("seats_day") or known.get(category["key"], ()) != own
@@ -128,7 +128,7 @@ class Offer:
     # -- what was read
 
     @property
-    def categories(self) -> list[CategoryBody]:
+    def categories(self) -> list[TicketTypeBody]:
         """All prices of all tickets and extras."""
         return [category for ticket in self._tickets for category in ticket]
 
@@ -160,16 +160,16 @@ class Offer:
     def mentioned(self, keys: list[str]) -> list[str]:
         """These categories without those that are gone, and with the new prices of their tickets."""
         there = {category["key"] for category in self.categories}
-        known = {category.key for category in self._event.categories}
+        known = {ticket_type.key for ticket_type in self._event.categories}
         return [key for key in keys if key in there] + [k for k in self.all_prices(keys) if k not in known]
 
-    def is_for_all(self, category: CategoryBody) -> bool:
+    def is_for_all(self, category: TicketTypeBody) -> bool:
         """Whether the form says that everybody can buy it."""
         return category["key"] in self._for_all
 
-    def in_order(self) -> list[CategoryBody]:
+    def in_order(self) -> list[TicketTypeBody]:
         """All categories; in their old order, if nobody moved, added or removed one."""
-        before = [category.key for category in self._event.categories]
+        before = [ticket_type.key for ticket_type in self._event.categories]
         body = {category["key"]: category for category in self.categories}
         if body.keys() == set(before) and not self._moved:
             return [body[key] for key in before]
@@ -211,13 +211,13 @@ class Offer:
         elif capacity is None:
             house = self.pools.get(row.text("area") or self._house)
             capacity = ParseFailure("missing") if house is None or pool == self._house else house["capacity"]
-        users = (category.key for category in self._event.categories if pool in category.pools)
+        users = (ticket_type.key for ticket_type in self._event.categories if pool in ticket_type.pools)
         sold = sum(self._sales.taken.get(key, 0) for key in users)
         if isinstance(capacity, int) and capacity < sold:
             capacity = ParseFailure("fewer_than_sold", count=sold // seat_count)
         self.pools[pool] = {"key": pool, "capacity": capacity}
 
-    def _removed(self, row: Row, ticket: TicketType | None) -> bool:
+    def _removed(self, row: Row, ticket: SteppedTicketType | None) -> bool:
         """Remove a ticket that nobody could buy yet. Later it ends and is hidden instead."""
         if ticket is None:
             return True
@@ -227,9 +227,9 @@ class Offer:
         self.boxes |= dict.fromkeys(ticket.keys, f"{row.prefix}gone")
         return self._draft
 
-    def _ticket(self, row: Row, ticket: TicketType | None, *, extra: bool) -> CategoryBody:
+    def _ticket(self, row: Row, ticket: SteppedTicketType | None, *, extra: bool) -> TicketTypeBody:
         """The category with the last price."""
-        body: CategoryBody = (
+        body: TicketTypeBody = (
             self._new(row, extra=extra) if ticket is None else msgspec.to_builtins(ticket.last)
         )
         zone = self._event.time_zone
@@ -266,7 +266,7 @@ class Offer:
             body |= {"hidden": True, "needs_code": True}
         return body | self._end(row, body)
 
-    def _new(self, row: Row, *, extra: bool) -> CategoryBody:
+    def _new(self, row: Row, *, extra: bool) -> TicketTypeBody:
         """A new ticket or extra. It has a capacity of its own, so that it can be limited later too."""
         key = self._key(short_name(row.text("title")) or "ticket")
         self._resize(key, row, "seats")
@@ -279,7 +279,7 @@ class Offer:
         self._taken.add(key)
         return key
 
-    def _set_price(self, row: Row, body: CategoryBody) -> None:
+    def _set_price(self, row: Row, body: TicketTypeBody) -> None:
         """The price, or the usual price and the least that people can choose."""
         currency = self._currency if self._recoined else body["price"]["currency"]
         price, least = row.amount("price", currency), None
@@ -288,7 +288,7 @@ class Offer:
             price = price or least
         body |= {"price": {"amount_minor": price, "currency": currency}, "minimum_minor": least}
 
-    def _set_places(self, row: Row, ticket: TicketType | None, body: CategoryBody) -> None:
+    def _set_places(self, row: Row, ticket: SteppedTicketType | None, body: TicketTypeBody) -> None:
         """How many people the ticket admits, and from which pools. A donation needs no pool."""
         if row.changed("admits"):
             body["admits"] = row.whole("admits") if row.text("admits") else 1
@@ -304,19 +304,19 @@ class Offer:
         if ticket is not None and row.changed("seats", "area", "admits"):
             self._limit(row, ticket.pool, body)
 
-    def _set_area(self, row: Row, body: CategoryBody) -> None:
+    def _set_area(self, row: Row, body: TicketTypeBody) -> None:
         if row.changed("area"):
             others = [pool for pool in body["pools"] if pool not in self._areas]
             body["pools"] = [row.text("area"), *others] if row.text("area") else others
 
-    def _set_days(self, row: Row, body: CategoryBody) -> None:
+    def _set_days(self, row: Row, body: TicketTypeBody) -> None:
         days = [day.key for day in self._event.days]
         if row.changed("slots_only", *(f"day.{key}" for key in days)):
             body["days"] = [key for key in days if row.text(f"day.{key}")] or (
                 [] if row.text("slots_only") else None
             )
 
-    def _set_extra(self, row: Row, body: CategoryBody) -> None:
+    def _set_extra(self, row: Row, body: TicketTypeBody) -> None:
         """What only extras have: the group of which people choose one, and the tickets that it goes with."""
         if row.changed("group"):
             body["group"] = short_name(row.text("group")) or None
@@ -325,7 +325,7 @@ class Offer:
         elif body["addon_to"]:
             body["addon_to"] = self.mentioned(body["addon_to"]) or ParseFailure("no_ticket_left")
 
-    def _limit(self, row: Row, pool: str, body: CategoryBody) -> None:
+    def _limit(self, row: Row, pool: str, body: TicketTypeBody) -> None:
         """Limit a ticket that exists. Once people can buy it, only its number can change."""
         if pool:
             self._resize(pool, row, "seats")
@@ -336,10 +336,12 @@ class Offer:
         else:
             body["pools"] = ParseFailure("late_limit")
 
-    def _steps(self, row: Row, ticket: TicketType | None, last: CategoryBody) -> list[CategoryBody]:
+    def _steps(
+        self, row: Row, ticket: SteppedTicketType | None, last: TicketTypeBody
+    ) -> list[TicketTypeBody]:
         """The categories with the prices before the last one."""
         known = {} if ticket is None else {step.key: step for step in ticket.steps}
-        body: list[CategoryBody] = []
+        body: list[TicketTypeBody] = []
         for inner in row.rows("s"):
             step = known.get(inner.text("key"))
             if inner.text("until") or inner.text("sold") or inner.text("price"):
@@ -353,9 +355,9 @@ class Offer:
             category["after"] = before["key"]
         return body
 
-    def _step(self, row: Row, inner: Row, step: CategoryOut | None, last: CategoryBody) -> CategoryBody:
+    def _step(self, row: Row, inner: Row, step: CategoryOut | None, last: TicketTypeBody) -> TicketTypeBody:
         """An earlier price of a ticket: until a day, until so many are sold, or both."""
-        body: CategoryBody = (
+        body: TicketTypeBody = (
             msgspec.to_builtins(step)
             if step
             else {**last, "key": self._key(last["key"]), "after": None, "minimum_minor": None}
@@ -383,7 +385,7 @@ class Offer:
         return body | self._end(row, body)
 
     def _limit_step(
-        self, inner: Row, step: CategoryOut | None, body: CategoryBody, last: CategoryBody
+        self, inner: Row, step: CategoryOut | None, body: TicketTypeBody, last: TicketTypeBody
     ) -> None:
         """Until how many are sold at an earlier price, which takes a seat wherever the last one does."""
         if isinstance(last["pools"], ParseFailure):
@@ -403,7 +405,7 @@ class Offer:
         if set(pools) != set(body["pools"]):
             body["pools"] = pools
 
-    def _end(self, row: Row, body: CategoryBody) -> dict[str, Any]:
+    def _end(self, row: Row, body: TicketTypeBody) -> dict[str, Any]:
         """Take a category off sale now, if the form says so."""
         ends = row.text("gone") or (row.text("off") and row.changed("off"))
         if not ends or is_over(body["closes_at"], self._now_ms):
@@ -414,7 +416,7 @@ class Offer:
             return {"closes_at": ParseFailure("sold_already", count=sold)}
         return {"closes_at": self._now, "opens_at": None}
 
-    def _name_fields(self, category: CategoryBody, row: Row, places: Mapping[str, str]) -> None:
+    def _name_fields(self, category: TicketTypeBody, row: Row, places: Mapping[str, str]) -> None:
         """Note which field each part of a category comes from, unless that is known."""
         named = {f"{category['key']}{end}": row.prefix + name for end, name in places.items()}
         self._fields = named | self._fields
@@ -426,9 +428,9 @@ def admits_of(row: Row) -> int:
     return admits if isinstance(admits, int) else 1
 
 
-def is_for_people(category: CategoryBody) -> bool:
+def is_for_people(category: TicketTypeBody) -> bool:
     return category["addon_to"] is None and category.get("admits") != 0
 
 
-def _shared(last: CategoryBody) -> CategoryBody:
+def _shared(last: TicketTypeBody) -> TicketTypeBody:
     return {name: last[name] for name in (*_SHARED, "days", "admits") if name in last}

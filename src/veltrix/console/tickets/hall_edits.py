@@ -11,19 +11,19 @@ from typing import Final
 
 from veltrix.console.common.pages import Fields
 from veltrix.domain import limits
-from veltrix.domain.spots.hall import (
+from veltrix.domain.seats.hall import (
     DEFAULT_POOL,
     TABLE_MARK,
     WHEELCHAIR_POOL,
     Hall,
     HallError,
     Row,
+    Seat,
+    SeatKind,
     Section,
-    Spot,
-    SpotKind,
     parse_sections,
 )
-from veltrix.domain.spots.writing import write_hall
+from veltrix.domain.seats.writing import write_hall
 from veltrix.formatting.number_parsing import ParseFailure, parse_count
 from veltrix.web.problems import FieldFault, invalid_body
 
@@ -38,10 +38,10 @@ _NO_SELECTION: Final = FieldFault("/selection", "no_seats_selected")
 _ROWS_FAULTS: Final = {"hall_line": "row_names", "hall_row_twice": "row_exists"}
 """The form for new rows has no lines that a fault could name."""
 _RANGE_WORD: Final = re.compile(" (?:to|bis|à) ", re.IGNORECASE)
-SpotEdit = Callable[[Spot], Spot | None]
-EDITS: Final[dict[str, SpotEdit]] = {
-    "block": lambda spot: replace(spot, kind=SpotKind.BLOCKED),
-    "unblock": lambda spot: replace(spot, kind=SpotKind.SEAT) if spot.kind is SpotKind.BLOCKED else spot,
+SeatEdit = Callable[[Seat], Seat | None]
+EDITS: Final[dict[str, SeatEdit]] = {
+    "block": lambda seat: replace(seat, kind=SeatKind.BLOCKED),
+    "unblock": lambda seat: replace(seat, kind=SeatKind.SEAT) if seat.kind is SeatKind.BLOCKED else seat,
     "remove": lambda _: None,
 }
 
@@ -72,8 +72,8 @@ def with_rows(hall: Hall | None, fields: Fields) -> str:
     if not rows:
         raise invalid_body(FieldFault("/rows", "missing"))
     spots = list(hall.spots.values()) if hall else []
-    in_front = [spot for spot in spots if spot.section == name]
-    pools = [DEFAULT_POOL, *(spot.pool for spot in spots + in_front if spot.pool != WHEELCHAIR_POOL)]
+    in_front = [seat for seat in spots if seat.section == name]
+    pools = [DEFAULT_POOL, *(seat.pool for seat in spots + in_front if seat.pool != WHEELCHAIR_POOL)]
     if rows.isdecimal() and not in_front:  # how many, since no section begins with a single row "12"
         rows = f"1-{rows}"
     if fields.get("tables"):
@@ -94,40 +94,40 @@ def count_up_to(field: str, text: str, most: int) -> int:
     return count
 
 
-def selected_spots(section: Section, selection: str) -> list[Spot]:
+def selected_spots(section: Section, selection: str) -> list[Seat]:
     """The seats that a text such as `A-E; K: 5-8` names: whole rows, or some seats. Raises `Problem`."""
     parts = [part for part in selection.split(";") if part.strip()]
     whole = {row for row, _ in _named(f"{rows}: 1" for rows in parts if ":" not in rows)}
     single = _named(part for part in parts if ":" in part)
-    spots = [
-        spot
+    seats = [
+        seat
         for row in section.rows
-        for spot in row.cells
-        if spot and (row.name.casefold() in whole or (row.name.casefold(), spot.number) in single)
+        for seat in row.cells
+        if seat and (row.name.casefold() in whole or (row.name.casefold(), seat.number) in single)
     ]
-    if not spots:
+    if not seats:
         raise invalid_body(_NO_SELECTION)
-    return spots
+    return seats
 
 
 def _named(lines: Iterable[str]) -> set[tuple[str, str]]:
     try:
-        spots = Hall(parse_sections(lines)).spots.values()
+        seats = Hall(parse_sections(lines)).spots.values()
     except HallError:
         raise invalid_body(_NO_SELECTION) from None
-    return {(spot.row.casefold(), spot.number) for spot in spots}
+    return {(seat.row.casefold(), seat.number) for seat in seats}
 
 
-def into_area(pool: str) -> SpotEdit:
+def into_area(pool: str) -> SeatEdit:
     """Blocked seats stay blocked."""
-    return lambda spot: replace(
-        spot, pool=pool, kind=spot.kind if spot.kind is SpotKind.BLOCKED else SpotKind.SEAT
+    return lambda seat: replace(
+        seat, pool=pool, kind=seat.kind if seat.kind is SeatKind.BLOCKED else SeatKind.SEAT
     )
 
 
-def with_edit(hall: Hall, spots: Iterable[Spot], edit: SpotEdit) -> str:
+def with_edit(hall: Hall, seats: Iterable[Seat], edit: SeatEdit) -> str:
     """The plan after an edit of these seats. A removed seat leaves a gap; empty rows and sections go."""
-    sections, keys = [], {spot.key for spot in spots}
+    sections, keys = [], {seat.key for seat in seats}
     for section in hall.sections:
         edited = (_edited_row(row, keys, edit) for row in section.rows)
         if rows := tuple(row for row in edited if any(row.cells)):
@@ -136,8 +136,8 @@ def with_edit(hall: Hall, spots: Iterable[Spot], edit: SpotEdit) -> str:
     return write_hall(sections) if sections else ""
 
 
-def _edited_row(row: Row, keys: Container[str], edit: SpotEdit) -> Row:
-    cells: list[Spot | None] = []
+def _edited_row(row: Row, keys: Container[str], edit: SeatEdit) -> Row:
+    cells: list[Seat | None] = []
     for is_selected, group in groupby(row.cells, lambda cell: cell is not None and cell.key in keys):
         run = list(group)
         if is_selected:
@@ -148,14 +148,14 @@ def _edited_row(row: Row, keys: Container[str], edit: SpotEdit) -> Row:
     return replace(row, cells=tuple(cells))
 
 
-def _edited_run(from_aisle: Iterable[Spot], edit: SpotEdit) -> Iterator[Spot | None]:
+def _edited_run(from_aisle: Iterable[Seat], edit: SeatEdit) -> Iterator[Seat | None]:
     """Seats that join the wheelchair pool become a space and its companion in turn."""
     needs_companion = False
     for cell in from_aisle:
-        spot = edit(cell)
-        if spot and spot is not cell and spot.pool == WHEELCHAIR_POOL and spot.kind is SpotKind.SEAT:
-            spot = replace(spot, kind=SpotKind.COMPANION if needs_companion else SpotKind.WHEELCHAIR)
+        seat = edit(cell)
+        if seat and seat is not cell and seat.pool == WHEELCHAIR_POOL and seat.kind is SeatKind.SEAT:
+            seat = replace(seat, kind=SeatKind.COMPANION if needs_companion else SeatKind.WHEELCHAIR)
             needs_companion = not needs_companion
         else:
             needs_companion = False
-        yield spot
+        yield seat

@@ -10,7 +10,7 @@ from urllib.parse import urlencode
 from veltrix.console.common.events import read_event
 from veltrix.console.common.forms import short_name, unique
 from veltrix.console.common.pages import ConsolePages, Fields, Visitor, console_form, console_page, on_problem
-from veltrix.console.common.spots import saved_halls, taken_spots
+from veltrix.console.common.seats import saved_halls, taken_spots
 from veltrix.console.common.ticket_types import area_names, area_of, currency_of, is_over, ticket_types
 from veltrix.console.common.uploads import Upload, post_file, read_upload
 from veltrix.console.tickets.hall_edits import (
@@ -24,7 +24,7 @@ from veltrix.console.tickets.hall_edits import (
 )
 from veltrix.console.tickets.hall_patches import area_ticket_patch, hall_patch, with_hall
 from veltrix.domain import limits
-from veltrix.domain.spots.hall import WHEELCHAIR_POOL, Hall, HallError, Section, Spot, parse_hall
+from veltrix.domain.seats.hall import WHEELCHAIR_POOL, Hall, HallError, Seat, Section, parse_hall
 from veltrix.imports.seating_plans import SeatingPlanOut, UnreadablePlan
 from veltrix.kit.seat_maps import Drawing, area_class
 from veltrix.ports.access import Scope
@@ -61,15 +61,15 @@ class HallPages:
         """Move the selected seats to an `area`, which gets a ticket type if it is new. Without one, ask."""
         event = await read_event(visitor)
         with on_problem(_area_dialog, visitor, event, fields), hall_errors_at("selection"):
-            hall, spots = _selection(event, fields)
+            hall, seats = _selection(event, fields)
             if "area" not in fields:
                 return _area_dialog(visitor, event, fields)
             taken = {WHEELCHAIR_POOL, *(pool.key for pool in event.pools)}
             area = fields["area"] or unique(short_name(fields.get("title", "")) or "area", taken)
-            changed = with_hall(event, with_edit(hall, spots, into_area(area)))
+            changed = with_hall(event, with_edit(hall, seats, into_area(area)))
             patch = hall_patch(event, changed)
             if all(pool.key != area for pool in event.pools):
-                area = parse_hall(changed.hall or "").spots[spots[0].key].pool
+                area = parse_hall(changed.hall or "").spots[seats[0].key].pool
                 patch |= area_ticket_patch(changed, area, fields, visitor.fmt.now_ms)
             return await _save(visitor, event, patch, fields)
 
@@ -131,7 +131,7 @@ def _section(hall: Hall, fields: Fields) -> Section:
     return next((section for section in hall.sections if section.name == name), hall.sections[0])
 
 
-def _selection(event: EventOut, fields: Fields) -> tuple[Hall, list[Spot]]:
+def _selection(event: EventOut, fields: Fields) -> tuple[Hall, list[Seat]]:
     hall = _hall(event)
     if hall is None or (section := _section(hall, fields)).name != fields.get("section", ""):
         raise Problem("precondition_failed")

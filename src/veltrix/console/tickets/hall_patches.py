@@ -15,7 +15,7 @@ from veltrix.console.tickets.form_values import Row
 from veltrix.console.tickets.hall_edits import into_area, with_edit
 from veltrix.console.tickets.patches import patch_of
 from veltrix.domain.identifiers import SERIES
-from veltrix.domain.spots.hall import WHEELCHAIR_POOL, parse_hall
+from veltrix.domain.seats.hall import WHEELCHAIR_POOL, parse_hall
 from veltrix.schemas.events import EventOut, PoolOut
 
 
@@ -46,14 +46,14 @@ def _with_successor(event: EventOut, old: str, new: str) -> EventOut:
     """Published ticket types keep their pools, so there the new area takes the old key."""
     if event.status != "draft" or event.series or event.id.startswith(SERIES):
         hall = parse_hall(event.hall or "")
-        spots = (spot for spot in hall.spots.values() if spot.pool == new)
-        return replace(event, hall=with_edit(hall, spots, into_area(old)))
+        seats = (seat for seat in hall.spots.values() if seat.pool == new)
+        return replace(event, hall=with_edit(hall, seats, into_area(old)))
     return replace(
         event,
         pools=[replace(pool, key=new) if pool.key == old else pool for pool in event.pools],
         categories=[
-            replace(category, pools=[new if pool == old else pool for pool in category.pools])
-            for category in event.categories
+            replace(ticket_type, pools=[new if pool == old else pool for pool in ticket_type.pools])
+            for ticket_type in event.categories
         ],
     )
 

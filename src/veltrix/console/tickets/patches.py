@@ -26,7 +26,7 @@ from veltrix.console.tickets.form_fields import ROWS, fields_of
 from veltrix.console.tickets.form_parsing import Offer, Sales, admits_of, is_for_people
 from veltrix.console.tickets.form_values import Row, plain
 from veltrix.domain import limits
-from veltrix.domain.event import Text
+from veltrix.domain.events.event import Text
 from veltrix.formatting.number_parsing import ParseFailure, parse_count
 from veltrix.formatting.venues import Attendance, attendance_with
 from veltrix.schemas.events import EventOut
@@ -232,7 +232,7 @@ def _mentions(event: EventOut, offer: Offer) -> dict[str, Any]:
     ]
     parts: dict[str, Any] = {"check_in_lists": lists, "programme": msgspec.to_builtins(event.programme)}
     timed = {key for item in event.programme if item.slots for key in item.slots.categories}
-    tickets = {category.key for category in event.categories if category.is_for_people}
+    tickets = {ticket_type.key for ticket_type in event.categories if ticket_type.is_for_people}
     for item, body in zip(event.programme, parts["programme"], strict=True):
         if item.slots:
             keys = item.slots.categories

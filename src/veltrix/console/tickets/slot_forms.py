@@ -93,7 +93,7 @@ def without_slots(event: EventOut, row: SlotRowOut, numbers: Collection[int]) ->
     if event.status == "draft" and len(closed) == row.count:
         body["programme"].remove(item)
         used = {key for other in _rows(body) for key in other["categories"]}
-        extras = {category.key for category in event.categories if category.addon_to is not None}
+        extras = {ticket_type.key for ticket_type in event.categories if ticket_type.addon_to is not None}
         unused = (set(row.categories) & extras) - used
         body["categories"] = [category for category in body["categories"] if category["key"] not in unused]
         unused -= {pool for category in body["categories"] for pool in category["pools"]}

@@ -121,7 +121,7 @@ def _path(event: EventOut, row: SlotRowView | None = None) -> str:
 
 
 def _kind_of(event: EventOut, row: SlotRowView) -> str:
-    tickets = [category for category in event.categories if category.addon_to is None]
+    tickets = [ticket_type for ticket_type in event.categories if ticket_type.addon_to is None]
     if any(ticket.key in row.settings.categories for ticket in tickets):
         return ENTRY
     return ONLY if any(ticket.days == [] for ticket in tickets) else EXTRA

@@ -11,7 +11,7 @@ from veltrix.console.common.navigation import public_url
 from veltrix.console.common.pages import Fields, Visitor
 from veltrix.console.common.ticket_types import (
     Code,
-    TicketType,
+    SteppedTicketType,
     area_names,
     area_of,
     closed_to_public,
@@ -29,7 +29,7 @@ from veltrix.console.common.ticket_types import (
 from veltrix.console.tickets.form_parsing import Sales
 from veltrix.console.tickets.form_values import Row, day_before, percent_text
 from veltrix.console.tickets.row_actions import STEP_FIELDS
-from veltrix.domain.event import Text
+from veltrix.domain.events.event import Text
 from veltrix.domain.identifiers import SERIES
 from veltrix.formatting.refund_terms import discount_text
 from veltrix.kit.parts import Badge
@@ -123,7 +123,7 @@ class TicketsView:
         self.may_limit_days = (
             event.status == "draft"
             and not event.hall
-            and any(category.days for category in event.categories)
+            and any(ticket_type.days for ticket_type in event.categories)
             and not any(pool.key in self.days for pool in event.pools)
         )
         self._capacities = {pool.key: pool.capacity for pool in event.pools}
@@ -221,7 +221,7 @@ class TicketsView:
             parts.append(words["per_person"].format(count=event.seats_per_person))
         return ", ".join([*parts, *([words["one_order"]] if event.one_per_email else [])])
 
-    def _ticket_row(self, letter: str, ticket: TicketType) -> RowView:
+    def _ticket_row(self, letter: str, ticket: SteppedTicketType) -> RowView:
         last = ticket.last
         return RowView(
             f"{letter}-{ticket.key}",
@@ -235,7 +235,7 @@ class TicketsView:
             is_over(last.closes_at, self._fmt.now_ms),
         )
 
-    def _badges(self, ticket: TicketType) -> Iterator[Badge]:
+    def _badges(self, ticket: SteppedTicketType) -> Iterator[Badge]:
         if ticket.last.needs_approval:
             yield Badge(self._words["badge_approval"], "plain")
         if is_over(ticket.last.closes_at, self._fmt.now_ms):
@@ -249,14 +249,16 @@ class TicketsView:
                 Badge(self._words["badge_code"], "plain") if has_code else Badge(self._words["badge_no_code"])
             )
 
-    def _price(self, category: CategoryOut) -> str:
-        currency = category.price.currency
-        if category.minimum_minor is None:
-            return self._fmt.price(category.price.amount_minor, currency)
-        least = self._fmt.money(category.minimum_minor, currency)
-        return str(self._words["price_from" if category.minimum_minor else "price_open"].format(least=least))
+    def _price(self, ticket_type: CategoryOut) -> str:
+        currency = ticket_type.price.currency
+        if ticket_type.minimum_minor is None:
+            return self._fmt.price(ticket_type.price.amount_minor, currency)
+        least = self._fmt.money(ticket_type.minimum_minor, currency)
+        return str(
+            self._words["price_from" if ticket_type.minimum_minor else "price_open"].format(least=least)
+        )
 
-    def _details(self, ticket: TicketType) -> Iterator[str]:
+    def _details(self, ticket: SteppedTicketType) -> Iterator[str]:
         words, last, fmt, zone = self._words, ticket.last, self._fmt, self._event.time_zone
         if last.summary:
             yield Text(last.summary.default, last.summary.values).best(fmt.language)
@@ -326,7 +328,7 @@ class TicketsView:
     def _percent(self, percent: float) -> str:
         return percent_text(percent, self._fmt.language) or "0"
 
-    def _is_deleted(self, ticket: TicketType) -> bool:
+    def _is_deleted(self, ticket: SteppedTicketType) -> bool:
         """Once people could buy it, a deleted ticket stays in the event: hidden, and off sale."""
         last = ticket.last
         removed = last.hidden and last.needs_code and is_over(last.closes_at, self._fmt.now_ms)

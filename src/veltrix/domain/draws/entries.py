@@ -7,9 +7,9 @@ from collections.abc import Iterator, Sequence
 from heapq import heappop, heappush
 from typing import NamedTuple
 
-from veltrix.domain import draw_protocol
+from veltrix.domain.draws import protocol
 from veltrix.domain.draws.model import DrawnPool, DrawProgress, Entry
-from veltrix.domain.waitlist import Need
+from veltrix.domain.waitlist.queue import Need
 
 
 class Turn(NamedTuple):
@@ -45,7 +45,7 @@ class Entries:
         if entry.listed:
             self.listed[identity] = entry
             self.mailboxes.add(entry.mailbox)
-        if entry.outcome is draw_protocol.EntryOutcome.WON and not (before and before.outcome):
+        if entry.outcome is protocol.EntryOutcome.WON and not (before and before.outcome):
             self._won.update(dict(entry.need or ()))
         if not is_undecided:
             self.undecided.discard(identity)
@@ -74,9 +74,7 @@ class Entries:
 
     def _drawn_turns(self, draw: DrawProgress) -> Iterator[Turn]:
         assert draw.secret is not None, "the order follows from the secret"
-        owners = {draw_protocol.entry_id(identity): identity for identity in self.listed}
-        order = draw_protocol.drawn_order(
-            draw_protocol.seed(draw.secret, draw.list_hash, draw.signature), owners
-        )
+        owners = {protocol.entry_id(identity): identity for identity in self.listed}
+        order = protocol.drawn_order(protocol.seed(draw.secret, draw.list_hash, draw.signature), owners)
         arrivals = sorted(entry.arrival for entry in self.listed.values())
         return map(Turn, [owners[entry] for entry in order], arrivals, range(1, len(order) + 1))

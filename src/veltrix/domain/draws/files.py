@@ -6,8 +6,8 @@ from collections.abc import Iterator, Mapping, Sequence
 
 from msgspec import UnsetType
 
-from veltrix.domain.draw_protocol import Seats, entry_id, list_file, list_hash, removals_line, seats_line
 from veltrix.domain.draws.model import DrawnPool, Entry
+from veltrix.domain.draws.protocol import Seats, entry_id, list_file, list_hash, removals_line, seats_line
 
 
 def list_header(pools: Sequence[DrawnPool], removals: Mapping[str, int] | UnsetType) -> list[str]:

@@ -9,7 +9,7 @@ from enum import StrEnum
 from msgspec import UNSET, UnsetType
 
 from veltrix.domain import limits
-from veltrix.domain.draw_protocol import (
+from veltrix.domain.draws.protocol import (
     QUICKNET,
     VERSION_1,
     VERSION_2,
@@ -18,7 +18,7 @@ from veltrix.domain.draw_protocol import (
     Removal,
     round_time_ms,
 )
-from veltrix.domain.waitlist import Need
+from veltrix.domain.waitlist.queue import Need
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,1 +1,1 @@
-"""Parts of an event that `domain/event.py` and `domain/state.py` build on."""
+"""The model of an event, and its validation."""

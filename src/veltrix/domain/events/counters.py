@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 
 from veltrix.domain import limits
-from veltrix.domain.draw_protocol import Removal
+from veltrix.domain.draws.protocol import Removal
 
 
 @dataclass(frozen=True, slots=True)

@@ -8,8 +8,8 @@ from typing import NamedTuple
 
 from msgspec import UNSET, UnsetType
 
-from veltrix.domain.event import Change, Day, Event, EventSpec, EventStatus, PreviousTime
 from veltrix.domain.events.change_aspects import ChangeAspect
+from veltrix.domain.events.event import Change, Day, Event, EventSpec, EventStatus, PreviousTime
 from veltrix.domain.events.local_times import local_time
 from veltrix.domain.slots.schedule import ScheduleEntry
 from veltrix.domain.slots.timetable import reference_slots

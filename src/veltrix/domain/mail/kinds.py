@@ -20,8 +20,8 @@ from veltrix.domain.mail.spec import (
     Source,
     Topic,
 )
-from veltrix.domain.registration import ACTIVE
-from veltrix.domain.registration import RegistrationStatus as Status
+from veltrix.domain.orders.registration import ACTIVE
+from veltrix.domain.orders.registration import RegistrationStatus as Status
 
 _CODES: Final = Layout(cover=True, tickets=True, codes=True, method=REQUEST)
 _HOLD: Final = Layout(tickets=True, deadline=True)

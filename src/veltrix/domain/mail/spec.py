@@ -7,7 +7,7 @@ from enum import Enum, IntEnum, auto
 from typing import Final
 
 from veltrix.domain.facts import FactKind
-from veltrix.domain.registration import ACTIVE, RegistrationStatus
+from veltrix.domain.orders.registration import ACTIVE, RegistrationStatus
 
 REQUEST: Final = "REQUEST"
 CANCEL: Final = "CANCEL"

@@ -16,13 +16,13 @@ from typing import Final
 
 from msgspec import UNSET
 
-from veltrix.domain.account import Account, Pot, Rates, RefundStatus
-from veltrix.domain.amounts import in_turn, spread
-from veltrix.domain.event import Category, Event, EventStatus
+from veltrix.domain.accounts.account import Account, Pot, Rates, RefundStatus
+from veltrix.domain.accounts.amounts import in_turn, spread
+from veltrix.domain.events.event import Event, EventStatus, TicketType
 from veltrix.domain.money.bookkeeper import Bookkeeper, Claim, Position
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.money.refunds import coin_minor
-from veltrix.domain.registration import SEATED, AddOnStatus, Registration, RegistrationStatus, Seat
+from veltrix.domain.orders.registration import SEATED, AddOnStatus, Registration, RegistrationStatus, Ticket
 
 _ENDED: Final = frozenset({RegistrationStatus.CANCELLED, RegistrationStatus.EXPIRED})
 _NEVER_SEATED: Final = frozenset({AddOnStatus.FULL, AddOnStatus.EXPIRED})
@@ -41,8 +41,8 @@ def settle(event: Event, registration: Registration, books: Bookkeeper | None = 
         if registration.account is UNSET and not registration.has_price():
             return
         books = bookkeeper_of(registration)
-    for seat in registration.seats:
-        _charge_seat(books, event, registration, seat)
+    for ticket in registration.seats:
+        _charge_seat(books, event, registration, ticket)
     if books.funds:
         _release_excess(books, registration)
         _pay_charges(books, registration)
@@ -57,62 +57,64 @@ def settle(event: Event, registration: Registration, books: Bookkeeper | None = 
         registration.payment = replace(payment, paid_minor=paid_minor)
 
 
-def is_charged(registration: Registration, seat: Seat) -> bool:
+def is_charged(registration: Registration, ticket: Ticket) -> bool:
     """Whether the seat costs its price."""
-    return registration.status in SEATED and seat.has_place and seat.kept_minor is UNSET
+    return registration.status in SEATED and ticket.has_place and ticket.kept_minor is UNSET
 
 
-def is_undecided(registration: Registration, seat: Seat) -> bool:
+def is_undecided(registration: Registration, ticket: Ticket) -> bool:
     """Whether the seat was cancelled or has expired, and its fee has not been set."""
-    was_seated = seat.addon is UNSET or seat.addon.status not in _NEVER_SEATED
-    is_gone = not seat.active or registration.status in _ENDED
-    has_price = seat.price_minor > 0 and seat.passed_on is UNSET
-    return is_gone and was_seated and has_price and seat.kept_minor is UNSET
+    was_seated = ticket.addon is UNSET or ticket.addon.status not in _NEVER_SEATED
+    is_gone = not ticket.active or registration.status in _ENDED
+    has_price = ticket.price_minor > 0 and ticket.passed_on is UNSET
+    return is_gone and was_seated and has_price and ticket.kept_minor is UNSET
 
 
-def retainable_minor(registration: Registration, seat: Seat) -> int:
+def retainable_minor(registration: Registration, ticket: Ticket) -> int:
     """The most that the organizer can still decide to retain of a seat."""
-    cancelled_minor = seat.price_minor - (seat.promised_minor or 0) if is_undecided(registration, seat) else 0
-    return cancelled_minor + (seat.downgrade_minor or 0)
+    cancelled_minor = (
+        ticket.price_minor - (ticket.promised_minor or 0) if is_undecided(registration, ticket) else 0
+    )
+    return cancelled_minor + (ticket.downgrade_minor or 0)
 
 
-def with_lower_fee(seat: Seat, waived_minor: int) -> Seat:
+def with_lower_fee(ticket: Ticket, waived_minor: int) -> Ticket:
     """The cancellation fee is waived first, and then that for a cheaper ticket."""
-    of_downgrade_minor = max(0, waived_minor - (seat.kept_minor or 0))
+    of_downgrade_minor = max(0, waived_minor - (ticket.kept_minor or 0))
     return replace(
-        seat,
-        kept_minor=seat.kept_minor and seat.kept_minor - (waived_minor - of_downgrade_minor),
-        downgrade_fee_minor=(seat.downgrade_fee_minor or 0) - of_downgrade_minor or UNSET,
+        ticket,
+        kept_minor=ticket.kept_minor and ticket.kept_minor - (waived_minor - of_downgrade_minor),
+        downgrade_fee_minor=(ticket.downgrade_fee_minor or 0) - of_downgrade_minor or UNSET,
     )
 
 
-def rates_of(category: Category | None) -> Rates:
-    if category is None:
+def rates_of(ticket_type: TicketType | None) -> Rates:
+    if ticket_type is None:
         return ((0, 1),)
-    if not category.tax_parts or not category.price_minor:
-        return ((category.tax_bp, 1),)
-    weights = Counter({category.tax_bp: category.price_minor})
-    for part in category.tax_parts:
-        weights[category.tax_bp] -= part.price_minor
+    if not ticket_type.tax_parts or not ticket_type.price_minor:
+        return ((ticket_type.tax_bp, 1),)
+    weights = Counter({ticket_type.tax_bp: ticket_type.price_minor})
+    for part in ticket_type.tax_parts:
+        weights[ticket_type.tax_bp] -= part.price_minor
         weights[part.rate_bp] += part.price_minor
     return tuple((+weights).items())
 
 
-def _charge_seat(books: Bookkeeper, event: Event, registration: Registration, seat: Seat) -> None:
+def _charge_seat(books: Bookkeeper, event: Event, registration: Registration, ticket: Ticket) -> None:
     """Charge the seat's price and fee. Nobody owes anything for a cancelled event.
 
     An increase is charged to the present holder. A fee is shared by the orders that were charged the price.
     """
-    claims = [claim for claim in books.charges if claim.seat == seat.number]
-    price_minor = seat.price_minor if is_charged(registration, seat) else 0
-    fee_minor = seat.fee_minor
+    claims = [claim for claim in books.charges if claim.seat == ticket.number]
+    price_minor = ticket.price_minor if is_charged(registration, ticket) else 0
+    fee_minor = ticket.fee_minor
     if not (claims or price_minor or fee_minor):
         return
-    if not claims or seat.number not in books.rates or books.rates[seat.number][0] != seat.category:
-        books.rates[seat.number] = seat.category, rates_of(event.spec.category(seat.category))
+    if not claims or ticket.number not in books.rates or books.rates[ticket.number][0] != ticket.category:
+        books.rates[ticket.number] = ticket.category, rates_of(event.spec.category(ticket.category))
     shares = Counter[str]()
     prices = [claim for claim in claims if claim.pot is Pot.PRICE]
-    if _has_lapsed(event, registration, seat):
+    if _has_lapsed(event, registration, ticket):
         for claim in prices:
             if claim.order != books.order:
                 books.lapsed.setdefault(claim, books.charges[claim])
@@ -122,26 +124,26 @@ def _charge_seat(books: Bookkeeper, event: Event, registration: Registration, se
         price_minor = min(price_minor, _charged_minor(books, prices))
     increase_minor = price_minor - _charged_minor(books, prices)
     if increase_minor > 0:
-        books.raise_price(seat.number, increase_minor)
+        books.raise_price(ticket.number, increase_minor)
     elif increase_minor < 0:
         shares = _lower(books, prices, -increase_minor)
     fees = [claim for claim in claims if claim.pot is Pot.FEE]
     increase_minor = fee_minor - _charged_minor(books, fees)
     if increase_minor > 0:
         shares.update({claim.order: books.charges[claim] for claim in claims if claim.pot is Pot.UNDECIDED})
-        parts = spread(increase_minor, shares or {books.order: 1}, coin_minor(seat.currency))
+        parts = spread(increase_minor, shares or {books.order: 1}, coin_minor(ticket.currency))
         for order, part_minor in parts.items():
-            books.charge(Claim(seat.number, order, Pot.FEE), part_minor)
+            books.charge(Claim(ticket.number, order, Pot.FEE), part_minor)
     elif increase_minor < 0:
         _lower(books, fees, -increase_minor)
 
 
-def _has_lapsed(event: Event, registration: Registration, seat: Seat) -> bool:
+def _has_lapsed(event: Event, registration: Registration, ticket: Ticket) -> bool:
     """Whether the seat is lost in a way that a late payment or a rebooking can undo."""
     return (
         event.status is EventStatus.CANCELLED
         or registration.status is RegistrationStatus.EXPIRED
-        or (seat.addon is not UNSET and seat.addon.status is AddOnStatus.EXPIRED)
+        or (ticket.addon is not UNSET and ticket.addon.status is AddOnStatus.EXPIRED)
     )
 
 
@@ -162,7 +164,7 @@ def _lower(books: Bookkeeper, claims: list[Claim], amount_minor: int) -> Counter
 
 def _release_excess(books: Bookkeeper, registration: Registration) -> None:
     """Release what exceeds a charge, the newest money first. Held add-ons keep none: they are paid last."""
-    held = {seat.number for seat in registration.seats if seat.held_until_ms is not None}
+    held = {ticket.number for ticket in registration.seats if ticket.held_until_ms is not None}
     left = {claim: 0 if claim.seat in held else minor for claim, minor in books.charges.items()}
     for position, amount_minor in list(books.funds.items()):
         if position.pot in (Pot.PRICE, Pot.FEE):
@@ -176,7 +178,7 @@ def _pay_charges(books: Bookkeeper, registration: Registration) -> None:
     unpaid = Counter(books.charges)
     for position, amount_minor in books.funds.items():
         unpaid[position.claim] -= amount_minor
-    rank = {seat.number: (seat.held_until_ms is not None, seat.number) for seat in registration.seats}
+    rank = {ticket.number: (ticket.held_until_ms is not None, ticket.number) for ticket in registration.seats}
     claims = [claim for claim, minor in unpaid.items() if minor > 0 and claim.pot is not Pot.UNDECIDED]
     claims.sort(key=lambda claim: (claim.pot is not Pot.FEE, rank[claim.seat]))
     for claim in claims:
@@ -233,7 +235,9 @@ def _waive_unpaid_fees(books: Bookkeeper, registration: Registration) -> None:
             books.charge(claim, -unpaid_minor)
             unpaid[claim.seat] += unpaid_minor
     if unpaid:
-        registration.seats = tuple(with_lower_fee(seat, unpaid[seat.number]) for seat in registration.seats)
+        registration.seats = tuple(
+            with_lower_fee(ticket, unpaid[ticket.number]) for ticket in registration.seats
+        )
 
 
 def _assign_rest(books: Bookkeeper, event: Event, registration: Registration) -> None:
@@ -246,7 +250,7 @@ def _assign_rest(books: Bookkeeper, event: Event, registration: Registration) ->
     if not free_seats:
         return
     has_expired = registration.status is RegistrationStatus.EXPIRED
-    limits = {seat.number: retainable_minor(registration, seat) for seat in registration.seats}
+    limits = {ticket.number: retainable_minor(registration, ticket) for ticket in registration.seats}
     spare_minor = sum(limits.values())
     for seat in sorted(free_seats, reverse=True):  # 0 is last, and gets what the seats leave of their limits
         positions = _free(books, seat)

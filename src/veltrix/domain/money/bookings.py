@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from msgspec import UNSET
 
-from veltrix.domain.registration import PaymentMethod, PaymentState, Registration, RegistrationStatus
+from veltrix.domain.orders.registration import PaymentMethod, PaymentState, Registration, RegistrationStatus
 
 
 def is_incomplete(registration: Registration) -> bool:

@@ -7,7 +7,7 @@ from typing import Final, NamedTuple
 
 from msgspec.structs import replace
 
-from veltrix.domain.account import (
+from veltrix.domain.accounts.account import (
     Account,
     Buyer,
     Funds,
@@ -17,15 +17,15 @@ from veltrix.domain.account import (
     Pot,
     Rates,
     ReceivedPayment,
-    SeatCharge,
+    TicketCharge,
 )
-from veltrix.domain.amounts import in_turn
+from veltrix.domain.accounts.amounts import in_turn
 
 _REFUNDED_FIRST: Final = (Pot.OWED, Pot.UNDECIDED, Pot.FEE, Pot.PRICE)
 
 
 class Claim(NamedTuple):
-    """The key of a `SeatCharge`."""
+    """The key of a `TicketCharge`."""
 
     seat: int
     order: str
@@ -77,7 +77,10 @@ class Bookkeeper:
         return Account(
             self.order,
             tuple(
-                [SeatCharge(*claim, minor, *self.rates[claim.seat]) for claim, minor in self.charges.items()]
+                [
+                    TicketCharge(*claim, minor, *self.rates[claim.seat])
+                    for claim, minor in self.charges.items()
+                ]
             ),
             tuple([Funds(*position, minor) for position, minor in self.funds.items()]),
             tuple(self.payments.values()),
@@ -178,7 +181,9 @@ class Bookkeeper:
             if claim.seat in numbers and claim.pot is Pot.PRICE:
                 self.charge(claim, -amount_minor)
                 rates = self.rates[claim.seat]
-                charges.append(SeatCharge(numbers[claim.seat], claim.order, claim.pot, amount_minor, *rates))
+                charges.append(
+                    TicketCharge(numbers[claim.seat], claim.order, claim.pot, amount_minor, *rates)
+                )
         positions = [key for key in self.funds if key.seat in numbers and key.pot is Pot.PRICE]
         parts = self.withdraw(sum(self.funds.values()), positions)
         moving = {part.payment for part in parts}

@@ -11,9 +11,9 @@ from dataclasses import replace
 
 from msgspec import UNSET
 
-from veltrix.domain.event import EventSpec
+from veltrix.domain.events.event import EventSpec
 from veltrix.domain.money.refunds import percent_back, refund_minor, seat_refund_minor
-from veltrix.domain.registration import Registration, RegistrationStatus, Seat
+from veltrix.domain.orders.registration import Registration, RegistrationStatus, Ticket
 
 
 def course_fees(occurrences: Sequence[tuple[EventSpec, Registration]], now_ms: int) -> dict[str, int]:
@@ -25,14 +25,14 @@ def course_fees(occurrences: Sequence[tuple[EventSpec, Registration]], now_ms: i
         percent, priced = percent_back(spec, registration, now_ms), _priced_seats(registration)
         if percent is None or registration.payment is UNSET or registration.checked_in():
             return {}
-        price_minor = sum(seat.price_minor for seat in priced)
+        price_minor = sum(ticket.price_minor for ticket in priced)
         currency = registration.seats[0].currency
         prices[percent, currency] += price_minor
         share_minor = refund_minor(prices[percent, currency], percent, currency) - refunds[percent, currency]
         refunds[percent, currency] += share_minor
-        if any(seat.refunded_minor for seat in priced):
-            share_minor = sum(seat_refund_minor(seat, percent) for seat in priced)
-        rounded_minor += sum(refund_minor(seat.price_minor, percent, currency) for seat in priced)
+        if any(ticket.refunded_minor for ticket in priced):
+            share_minor = sum(seat_refund_minor(ticket, percent) for ticket in priced)
+        rounded_minor += sum(refund_minor(ticket.price_minor, percent, currency) for ticket in priced)
         paid_minor = max(0, min(price_minor, registration.spendable_minor() - registration.kept_minor()))
         fees[registration.id] = fee_minor = price_minor - share_minor
         spare[registration.id], missing[registration.id] = (
@@ -50,32 +50,32 @@ def course_fees(occurrences: Sequence[tuple[EventSpec, Registration]], now_ms: i
     return fees
 
 
-def with_fee(registration: Registration, fee_minor: int, *, decides: bool) -> tuple[Seat, ...]:
+def with_fee(registration: Registration, fee_minor: int, *, decides: bool) -> tuple[Ticket, ...]:
     """The seats of a cancelled occurrence that bears this share of the fee. If the cancellation `decides`,
     the fee is charged as far as it is paid; otherwise the organizer can retain it. The rest is promised."""
-    left_minor, priced, seats = (
+    left_minor, priced, tickets = (
         max(0, registration.spendable_minor() - registration.kept_minor()),
         _priced_seats(registration),
         [],
     )
-    for seat in registration.seats:
-        if seat not in priced:
-            seats.append(seat)
+    for ticket in registration.seats:
+        if ticket not in priced:
+            tickets.append(ticket)
             continue
-        own_minor = min(fee_minor, seat.price_minor)
+        own_minor = min(fee_minor, ticket.price_minor)
         kept_minor = min(left_minor, own_minor)
         kept = kept_minor if decides or not own_minor else UNSET
-        seats.append(replace(seat, kept_minor=kept, promised_minor=seat.price_minor - own_minor))
+        tickets.append(replace(ticket, kept_minor=kept, promised_minor=ticket.price_minor - own_minor))
         fee_minor, left_minor = fee_minor - own_minor, left_minor - kept_minor
-    return tuple(seats)
+    return tuple(tickets)
 
 
-def with_fee_open(registration: Registration) -> tuple[Seat, ...]:
+def with_fee_open(registration: Registration) -> tuple[Ticket, ...]:
     """The seats after a late payment for a cancelled occurrence: the organizer decides again about those
     whose fee was not paid."""
     return tuple(
-        replace(seat, kept_minor=UNSET) if (seat.kept_minor or 0) < _fee_of(seat) else seat
-        for seat in registration.seats
+        replace(ticket, kept_minor=UNSET) if (ticket.kept_minor or 0) < _fee_of(ticket) else ticket
+        for ticket in registration.seats
     )
 
 
@@ -84,22 +84,29 @@ def never_paid_minor(registration: Registration, received_minor: int) -> tuple[i
     was refunded."""
     if registration.payment is UNSET or registration.status is not RegistrationStatus.CANCELLED:
         return 0, 0
-    price_minor = sum(seat.price_minor for seat in registration.seats if seat.has_place)
+    price_minor = sum(ticket.price_minor for ticket in registration.seats if ticket.has_place)
     fee_minor = sum(map(_fee_of, registration.seats))
     return max(0, fee_minor - received_minor), max(0, price_minor - received_minor)
 
 
-def _fee_of(seat: Seat) -> int:
+def _fee_of(ticket: Ticket) -> int:
     """The highest fee that a cancelled seat can bear."""
-    return (seat.kept_minor or 0) if seat.promised_minor is UNSET else seat.price_minor - seat.promised_minor
+    return (
+        (ticket.kept_minor or 0)
+        if ticket.promised_minor is UNSET
+        else ticket.price_minor - ticket.promised_minor
+    )
 
 
-def _priced_seats(registration: Registration) -> list[Seat]:
+def _priced_seats(registration: Registration) -> list[Ticket]:
     """The confirmed seats that have a price."""
     if registration.status is not RegistrationStatus.CONFIRMED:
         return []
     return [
-        seat
-        for seat in registration.seats
-        if seat.has_place and seat.held_until_ms is None and seat.price_minor and seat.kept_minor is UNSET
+        ticket
+        for ticket in registration.seats
+        if ticket.has_place
+        and ticket.held_until_ms is None
+        and ticket.price_minor
+        and ticket.kept_minor is UNSET
     ]

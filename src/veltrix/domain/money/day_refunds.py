@@ -15,9 +15,9 @@ from dataclasses import replace
 
 from msgspec import UNSET
 
-from veltrix.domain.event import Day, Event, EventSpec, EventStatus
+from veltrix.domain.events.event import Day, Event, EventSpec, EventStatus
 from veltrix.domain.money.refunds import bought_ms, part_minor
-from veltrix.domain.registration import ACTIVE, Registration, Seat
+from veltrix.domain.orders.registration import ACTIVE, Registration, Ticket
 from veltrix.domain.slots.timetable import find_slot
 
 
@@ -36,7 +36,7 @@ def apply_missed_reductions(spec: EventSpec, after: Registration) -> None:
     """Lower the prices without `RefundDay`: of a registration that is active again, or a draft."""
     for day in spec.days:
         if (reductions := pending_reductions(spec, day, after)) and after.payment is not UNSET:
-            after.seats = tuple(reduced(seat, reductions) for seat in after.seats)
+            after.seats = tuple(reduced(ticket, reductions) for ticket in after.seats)
             after.payment = replace(
                 after.payment, refunded_days=(*(after.payment.refunded_days or ()), day.key)
             )
@@ -65,16 +65,16 @@ def refunded_days(spec: EventSpec, registration: Registration) -> list[Day]:
     return [day for day in spec.days if has_day_refund(registration, day)]
 
 
-def reduced(seat: Seat, reductions: dict[int, int]) -> Seat:
-    return replace(seat, price_minor=seat.price_minor - reductions.get(seat.number, 0))
+def reduced(ticket: Ticket, reductions: dict[int, int]) -> Ticket:
+    return replace(ticket, price_minor=ticket.price_minor - reductions.get(ticket.number, 0))
 
 
-def less_refunded_days(event: Event, registration: Registration, seat: Seat) -> Seat:
+def less_refunded_days(event: Event, registration: Registration, ticket: Ticket) -> Ticket:
     """A seat that got the full price of a new category, less the days that were refunded."""
     days = _finished_days(event, registration)
-    if not days or seat.addon is not UNSET:
-        return seat
-    return replace(seat, price_minor=_without(seat, bought_days(event.spec, registration, seat), days))
+    if not days or ticket.addon is not UNSET:
+        return ticket
+    return replace(ticket, price_minor=_without(ticket, bought_days(event.spec, registration, ticket), days))
 
 
 def record_refunded_days(
@@ -114,7 +114,7 @@ def _is_pending(day: Day, registration: Registration) -> bool:
     return not has_day_refund(registration, day) and bought_ms(registration) <= day.refund.before_ms
 
 
-def bought_days(spec: EventSpec, registration: Registration, ticket: Seat) -> list[Day]:
+def bought_days(spec: EventSpec, registration: Registration, ticket: Ticket) -> list[Day]:
     """The days that a ticket's price was for. Whoever bought before the event had days has all."""
     keys = UNSET if registration.payment is UNSET else registration.payment.bought_days
     if ticket.late_join:
@@ -127,18 +127,18 @@ def bought_days(spec: EventSpec, registration: Registration, ticket: Seat) -> li
     ]
 
 
-def _is_spared(spec: EventSpec, ticket: Seat, day: Day) -> bool:
+def _is_spared(spec: EventSpec, ticket: Ticket, day: Day) -> bool:
     """Whether the day's refund leaves out the ticket, whose entry time is on another day."""
     slot = find_slot(spec, ticket.slot) if day.refund and day.refund.follows_slots else None
     return slot is not None and slot.row.day != day.key
 
 
-def price_without(spec: EventSpec, registration: Registration, ticket: Seat, days: Iterable[Day]) -> int:
+def price_without(spec: EventSpec, registration: Registration, ticket: Ticket, days: Iterable[Day]) -> int:
     bought = bought_days(spec, registration, ticket)
     return _without(ticket, [day for day in bought if not has_day_refund(registration, day)], days)
 
 
-def _without(ticket: Seat, priced: list[Day], days: Iterable[Day]) -> int:
+def _without(ticket: Ticket, priced: list[Day], days: Iterable[Day]) -> int:
     """The price of a ticket for the `priced` days, less the shares of `days`."""
     price_minor, keys = ticket.price_minor, {day.key for day in priced}
     for day in days:

@@ -14,8 +14,8 @@ from itertools import takewhile
 
 from msgspec import UNSET
 
-from veltrix.domain.account import Pot
-from veltrix.domain.event import Event, EventStatus
+from veltrix.domain.accounts.account import Pot
+from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.money.allocation import bookkeeper_of, is_charged, is_undecided, retainable_minor, settle
 from veltrix.domain.money.bookkeeper import position_of
 from veltrix.domain.money.day_refunds import bought_days, price_without
@@ -27,15 +27,15 @@ from veltrix.domain.money.refunds import (
     used_tickets,
 )
 from veltrix.domain.money.repricing import reprice_after_return
-from veltrix.domain.registration import SEATED, Registration, RegistrationStatus, Seat
+from veltrix.domain.orders.registration import SEATED, Registration, RegistrationStatus, Ticket
 from veltrix.domain.slots.cancelled_days import seats_on_refunded_days
 from veltrix.domain.slots.schedule import closed_slots, seats_in_slots, stranded_tickets
 
 
-def is_firm(registration: Registration, seat: Seat) -> bool:
+def is_firm(registration: Registration, ticket: Ticket) -> bool:
     """Whether the seat is confirmed. Giving up a hold or a waitlist position is free."""
     is_confirmed = registration.status is RegistrationStatus.CONFIRMED
-    return is_confirmed and seat.has_place and seat.held_until_ms is None
+    return is_confirmed and ticket.has_place and ticket.held_until_ms is None
 
 
 def waive_called_off(event: Event, before: Registration, after: Registration, numbers: Set[int]) -> set[int]:
@@ -45,7 +45,12 @@ def waive_called_off(event: Event, before: Registration, after: Registration, nu
     in_closed_slots = seats_in_slots(before, closed_slots(spec, before)) | stranded_tickets(spec, before)
     if called_off := numbers & (in_closed_slots | seats_on_refunded_days(spec, before)):
         set_fees(
-            after, {seat.number: 0 for seat in before.seats if seat.number in called_off and seat.price_minor}
+            after,
+            {
+                ticket.number: 0
+                for ticket in before.seats
+                if ticket.number in called_off and ticket.price_minor
+            },
         )
     return set(numbers - called_off)
 
@@ -59,14 +64,14 @@ def charge_cancellation_fees(
     percent = percent_back(event.spec, before, now_ms)
     if percent is None or after.payment is UNSET:
         return
-    cancelled = [seat for seat in before.seats if seat.number in numbers and seat.price_minor]
-    set_fees(after, {seat.number: 0 for seat in cancelled})
+    cancelled = [ticket for ticket in before.seats if ticket.number in numbers and ticket.price_minor]
+    set_fees(after, {ticket.number: 0 for ticket in cancelled})
     left_minor, fees = _released_minor(event, after), {}
-    for seat in cancelled:
-        if is_firm(before, seat):
-            fee_minor = seat.price_minor - seat_refund_minor(seat, percent)
-            fees[seat.number] = min(left_minor, fee_minor)
-            left_minor -= fees[seat.number]
+    for ticket in cancelled:
+        if is_firm(before, ticket):
+            fee_minor = ticket.price_minor - seat_refund_minor(ticket, percent)
+            fees[ticket.number] = min(left_minor, fee_minor)
+            left_minor -= fees[ticket.number]
     set_fees(after, fees)
 
 
@@ -78,24 +83,24 @@ def promise_refunds(
     percent = percent_back(event.spec, before, now_ms)
     if not percent or before.payment is UNSET:
         return
-    used = {seat.number for seat in before.seats if seat.checked_in_ms is not None}
-    seats = list(after.seats)
-    for index, seat in enumerate(seats):
+    used = {ticket.number for ticket in before.seats if ticket.checked_in_ms is not None}
+    tickets = list(after.seats)
+    for index, seat in enumerate(tickets):
         ticket = seat.number if seat.addon is UNSET else seat.addon.ticket
         if seat.number in numbers and ticket not in used and is_undecided(after, seat):
             promised_minor = seat_refund_minor(seat, percent)
             is_all = promised_minor == seat.price_minor
-            seats[index] = (
+            tickets[index] = (
                 replace(seat, kept_minor=0) if is_all else replace(seat, promised_minor=promised_minor)
             )
-    after.seats = tuple(seats)
+    after.seats = tuple(tickets)
 
 
 def charge_downgrade_fee(
     event: Event, before: Registration, after: Registration, number: int, now_ms: int
 ) -> None:
     """Apply the refund terms to the difference, when a holder changes a seat to a cheaper category."""
-    old, new = (next(seat for seat in side.seats if seat.number == number) for side in (before, after))
+    old, new = (next(ticket for ticket in side.seats if ticket.number == number) for side in (before, after))
     difference_minor = old.price_minor - new.price_minor
     if difference_minor <= 0 or not is_firm(before, old):
         return
@@ -108,18 +113,18 @@ def charge_downgrade_fee(
         new = replace(new, downgrade_minor=(new.downgrade_minor or 0) + retained_minor)
     else:
         new = replace(new, downgrade_fee_minor=(new.downgrade_fee_minor or 0) + retained_minor)
-    after.seats = tuple(new if seat.number == number else seat for seat in after.seats)
+    after.seats = tuple(new if ticket.number == number else ticket for ticket in after.seats)
 
 
 def waive_undecided(event: Event, after: Registration) -> None:
     """Decide that no fee is charged where none is set. For a cancelled event, that includes all seats."""
     everything = event.status is EventStatus.CANCELLED
     waived = [
-        seat.number
-        for seat in after.seats
-        if is_undecided(after, seat) or (everything and seat.price_minor and is_charged(after, seat))
+        ticket.number
+        for ticket in after.seats
+        if is_undecided(after, ticket) or (everything and ticket.price_minor and is_charged(after, ticket))
     ]
-    after.seats = tuple(replace(seat, downgrade_minor=UNSET) for seat in after.seats)
+    after.seats = tuple(replace(ticket, downgrade_minor=UNSET) for ticket in after.seats)
     set_fees(after, dict.fromkeys(waived, 0))
 
 
@@ -129,43 +134,46 @@ def retain_undecided(after: Registration) -> None:
     for funds in () if after.account is UNSET else after.account.funds:
         if funds.pot is Pot.UNDECIDED:
             undecided[funds.seat] += funds.amount_minor
-    seats = list(after.seats)
-    for index, seat in reversed(list(enumerate(seats))):
-        late_minor = min(undecided[0], retainable_minor(after, seat) - undecided[seat.number])
+    tickets = list(after.seats)
+    for index, ticket in reversed(list(enumerate(tickets))):
+        late_minor = min(undecided[0], retainable_minor(after, ticket) - undecided[ticket.number])
         undecided[0] -= late_minor
-        fee_minor = undecided[seat.number] + late_minor
+        fee_minor = undecided[ticket.number] + late_minor
         if not fee_minor:
             continue
-        downgrade_minor = min(fee_minor, seat.downgrade_minor or 0)
-        seats[index] = replace(
-            seat,
-            kept_minor=fee_minor - downgrade_minor if is_undecided(after, seat) else seat.kept_minor,
+        downgrade_minor = min(fee_minor, ticket.downgrade_minor or 0)
+        tickets[index] = replace(
+            ticket,
+            kept_minor=fee_minor - downgrade_minor if is_undecided(after, ticket) else ticket.kept_minor,
             downgrade_minor=UNSET,
-            downgrade_fee_minor=(seat.downgrade_fee_minor or 0) + downgrade_minor or UNSET,
+            downgrade_fee_minor=(ticket.downgrade_fee_minor or 0) + downgrade_minor or UNSET,
         )
-    after.seats = tuple(seats)
+    after.seats = tuple(tickets)
 
 
 def discount(after: Registration, percent: int) -> None:
     """Take a percentage off the price of the confirmed seats. They stay valid."""
     after.seats = tuple(
-        replace(seat, price_minor=seat.price_minor - refund_minor(seat.price_minor, percent, seat.currency))
-        if is_firm(after, seat)
-        else seat
-        for seat in after.seats
+        replace(
+            ticket,
+            price_minor=ticket.price_minor - refund_minor(ticket.price_minor, percent, ticket.currency),
+        )
+        if is_firm(after, ticket)
+        else ticket
+        for ticket in after.seats
     )
 
 
 def refund_part(after: Registration, percent: int) -> None:
     """For a cancelled event, owe a percentage of each seat's price, as far as its money is still there."""
     books, fees = bookkeeper_of(after), {}
-    for seat in after.seats:
-        if after.status not in SEATED or not seat.has_place:
+    for ticket in after.seats:
+        if after.status not in SEATED or not ticket.has_place:
             continue
-        amount_minor = refund_minor(seat.price_minor, percent, seat.currency)
-        if seat.kept_minor:
-            fees[seat.number] = max(0, seat.kept_minor - amount_minor)
-        paying = [key for key in books.refundable() if (key.seat, key.pot) == (seat.number, Pot.PRICE)]
+        amount_minor = refund_minor(ticket.price_minor, percent, ticket.currency)
+        if ticket.kept_minor:
+            fees[ticket.number] = max(0, ticket.kept_minor - amount_minor)
+        paying = [key for key in books.refundable() if (key.seat, key.pot) == (ticket.number, Pot.PRICE)]
         for part in books.withdraw(amount_minor, paying):
             books.post(position_of(part)._replace(pot=Pot.OWED), part.amount_minor)
     set_fees(after, fees)
@@ -184,12 +192,14 @@ def refund_days_from(event: Event, after: Registration, key: str) -> None:
         if any(day not in lost for day in bought_days(spec, after, ticket))
     }
     percent = percent_back(spec, after, event.changed_ms) or 0
-    for seat in after.seats:
-        if seat.price_minor and is_charged(after, seat):
-            is_used = is_firm(after, seat) and (seat.addon.ticket if seat.addon else seat.number) in used
-            used_minor = seat.price_minor if seat.addon else price_without(spec, after, seat, lost)
-            fees[seat.number] = (
-                min(used_minor, seat.price_minor - seat_refund_minor(seat, percent)) if is_used else 0
+    for ticket in after.seats:
+        if ticket.price_minor and is_charged(after, ticket):
+            is_used = (
+                is_firm(after, ticket) and (ticket.addon.ticket if ticket.addon else ticket.number) in used
+            )
+            used_minor = ticket.price_minor if ticket.addon else price_without(spec, after, ticket, lost)
+            fees[ticket.number] = (
+                min(used_minor, ticket.price_minor - seat_refund_minor(ticket, percent)) if is_used else 0
             )
     set_fees(after, fees)
 
@@ -198,16 +208,19 @@ def refund_unused(after: Registration) -> None:
     """For a cancelled event, retain only the price of the used tickets and of their add-ons."""
     used = used_tickets(after)
     fees = {
-        seat.number: seat.price_minor if (seat.addon.ticket if seat.addon else seat.number) in used else 0
-        for seat in after.seats
-        if seat.price_minor and is_charged(after, seat)
+        ticket.number: ticket.price_minor
+        if (ticket.addon.ticket if ticket.addon else ticket.number) in used
+        else 0
+        for ticket in after.seats
+        if ticket.price_minor and is_charged(after, ticket)
     }
     set_fees(after, fees)
 
 
 def set_fees(after: Registration, fees: dict[int, int]) -> None:
     after.seats = tuple(
-        replace(seat, kept_minor=fees[seat.number]) if seat.number in fees else seat for seat in after.seats
+        replace(ticket, kept_minor=fees[ticket.number]) if ticket.number in fees else ticket
+        for ticket in after.seats
     )
 
 

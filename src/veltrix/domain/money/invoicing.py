@@ -13,8 +13,8 @@ from typing import NamedTuple
 from msgspec import UNSET
 
 from veltrix.domain import limits
-from veltrix.domain.event import Category
-from veltrix.domain.registration import EncryptedPayload, Invoice, InvoiceLine, Registration
+from veltrix.domain.events.event import TicketType
+from veltrix.domain.orders.registration import EncryptedPayload, Invoice, InvoiceLine, Registration
 
 _WHOLE_BP = 10_000
 
@@ -105,7 +105,7 @@ def box_of(registration: Registration, invoice: Invoice) -> EncryptedPayload:
 
 def other_lines(invoice: Invoice, registration: Registration) -> tuple[InvoiceLine, ...]:
     """The lines that were charged in other registrations than the billing one."""
-    own = {seat.number for seat in registration.seats}
+    own = {ticket.number for ticket in registration.seats}
     return tuple(line for line in invoice.lines if line.event or line.seats[0] not in own)
 
 
@@ -122,7 +122,7 @@ def is_rebooked(registration: Registration) -> bool:
 
 def passed_seats(registration: Registration) -> list[int]:
     """The seats that were transferred to registrations of their own."""
-    return [seat.number for seat in registration.seats if seat.passed_on is True]
+    return [ticket.number for ticket in registration.seats if ticket.passed_on is True]
 
 
 def without_seats(lines: Iterable[InvoiceLine], seats: Collection[int]) -> tuple[InvoiceLine, ...]:
@@ -131,10 +131,10 @@ def without_seats(lines: Iterable[InvoiceLine], seats: Collection[int]) -> tuple
     return tuple(line for line in rest if line.seats)
 
 
-def part_prices(category: Category, price_minor: int) -> list[int]:
+def part_prices(ticket_type: TicketType, price_minor: int) -> list[int]:
     """What the parts of a ticket cost at this price: a discount lowers all of them alike."""
-    usual_minor, prices, sum_minor, before_minor = category.price_minor, list[int](), 0, 0
-    for part in category.tax_parts:
+    usual_minor, prices, sum_minor, before_minor = ticket_type.price_minor, list[int](), 0, 0
+    for part in ticket_type.tax_parts:
         sum_minor += part.price_minor
         upto_minor = (2 * price_minor * sum_minor + usual_minor) // (2 * usual_minor) if usual_minor else 0
         prices.append(upto_minor - before_minor)

@@ -10,7 +10,7 @@ from dataclasses import replace
 
 from msgspec import UNSET
 
-from veltrix.domain.event import Event, EventSpec, EventStatus
+from veltrix.domain.events.event import Event, EventSpec, EventStatus
 from veltrix.domain.events.terms import QuantityDiscount
 from veltrix.domain.money.refunds import (
     best_steps,
@@ -22,7 +22,7 @@ from veltrix.domain.money.refunds import (
     promised_until,
 )
 from veltrix.domain.orders.payment import MovedTerms, PromisedRefund
-from veltrix.domain.registration import Registration
+from veltrix.domain.orders.registration import Registration
 
 
 def moved_terms(event: Event, old: Registration, target: EventSpec, new: Registration) -> MovedTerms:

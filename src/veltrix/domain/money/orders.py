@@ -12,10 +12,10 @@ from typing import Final, NamedTuple
 
 from msgspec import UNSET
 
-from veltrix.domain.account import Account, ReceivedPayment
+from veltrix.domain.accounts.account import Account, ReceivedPayment
 from veltrix.domain.credentials import Signer
 from veltrix.domain.identifiers import ORDER, PAYMENT, REFUND, received_id
-from veltrix.domain.registration import EncryptedPayload, Registration
+from veltrix.domain.orders.registration import EncryptedPayload, Registration
 
 _DIGEST_BYTES: Final = 16
 
@@ -79,9 +79,9 @@ def only_payer(registration: Registration, named: Iterable[str]) -> str:
 def transferred_registration_ids(registration: Registration) -> list[str]:
     """The ids of the registrations that were created by transferring tickets of this one."""
     return [
-        received_id(registration.id, seat.number)
-        for seat in registration.seats
-        if seat.passed_on is True and not seat.active and seat.addon is UNSET
+        received_id(registration.id, ticket.number)
+        for ticket in registration.seats
+        if ticket.passed_on is True and not ticket.active and ticket.addon is UNSET
     ]
 
 

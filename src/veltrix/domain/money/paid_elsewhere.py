@@ -10,57 +10,61 @@ from dataclasses import replace
 
 from msgspec import UNSET
 
-from veltrix.domain.event import Event, EventSpec, EventStatus
+from veltrix.domain.events.event import Event, EventSpec, EventStatus
 from veltrix.domain.money.day_refunds import bought_days
 from veltrix.domain.money.refunds import bought_ms, part_minor, percent_back, refund_minor
-from veltrix.domain.registration import ACTIVE, Arrangement, Registration, Seat
+from veltrix.domain.orders.registration import ACTIVE, Arrangement, Registration, Ticket
 
 
 def elsewhere_refund_minor(event: Event, registration: Registration) -> int:
     """What the organizer has yet to refund or to decide about."""
-    return sum(_open_minor(event, registration, seat) for seat in registration.seats if seat.arranged)
+    return sum(_open_minor(event, registration, ticket) for ticket in registration.seats if ticket.arranged)
 
 
 def mark_refunded_elsewhere(event: Event, after: Registration) -> None:
-    after.seats = tuple(_settled(seat, _open_minor(event, after, seat)) for seat in after.seats)
+    after.seats = tuple(_settled(ticket, _open_minor(event, after, ticket)) for ticket in after.seats)
 
 
 def retain_fees_elsewhere(spec: EventSpec, after: Registration, numbers: Set[int], now_ms: int) -> None:
     """Apply the refund terms to seats that their holder cancels."""
     if (percent := percent_back(spec, after, now_ms)) is None:
         return
-    seats = list(after.seats)
-    for index, seat in enumerate(seats):
-        if seat.number in numbers and _was_paid(seat):
-            value_minor = seat.covered_minor - _refunded_days_minor(spec, after, seat)
-            seats[index] = _settled(seat, value_minor - refund_minor(value_minor, percent, seat.currency))
-    after.seats = tuple(seats)
+    tickets = list(after.seats)
+    for index, ticket in enumerate(tickets):
+        if ticket.number in numbers and _was_paid(ticket):
+            value_minor = ticket.covered_minor - _refunded_days_minor(spec, after, ticket)
+            tickets[index] = _settled(
+                ticket, value_minor - refund_minor(value_minor, percent, ticket.currency)
+            )
+    after.seats = tuple(tickets)
 
 
-def _was_paid(seat: Seat) -> bool:
+def _was_paid(ticket: Ticket) -> bool:
     """In full or in part."""
     return (
-        seat.arranged is not UNSET and seat.arranged.kind is not Arrangement.FREE and seat.covered_minor > 0
+        ticket.arranged is not UNSET
+        and ticket.arranged.kind is not Arrangement.FREE
+        and ticket.covered_minor > 0
     )
 
 
-def _open_minor(event: Event, registration: Registration, seat: Seat) -> int:
-    is_rebooked = seat.active and registration.account and registration.account.rebooked
-    if seat.arranged is UNSET or not _was_paid(seat) or seat.passed_on or is_rebooked:
+def _open_minor(event: Event, registration: Registration, ticket: Ticket) -> int:
+    is_rebooked = ticket.active and registration.account and registration.account.rebooked
+    if ticket.arranged is UNSET or not _was_paid(ticket) or ticket.passed_on or is_rebooked:
         return 0
-    is_valid = seat.active and registration.status in ACTIVE and event.status is not EventStatus.CANCELLED
-    lost_minor = _refunded_days_minor(event.spec, registration, seat) if is_valid else seat.covered_minor
-    return max(0, lost_minor - (seat.arranged.settled_minor or 0))
+    is_valid = ticket.active and registration.status in ACTIVE and event.status is not EventStatus.CANCELLED
+    lost_minor = _refunded_days_minor(event.spec, registration, ticket) if is_valid else ticket.covered_minor
+    return max(0, lost_minor - (ticket.arranged.settled_minor or 0))
 
 
-def _refunded_days_minor(spec: EventSpec, registration: Registration, seat: Seat) -> int:
-    days = [] if seat.addon else bought_days(spec, registration, seat)
+def _refunded_days_minor(spec: EventSpec, registration: Registration, ticket: Ticket) -> int:
+    days = [] if ticket.addon else bought_days(spec, registration, ticket)
     refunded = sum(bought_ms(registration) <= day.refund.before_ms for day in days if day.refund)
-    return refunded and part_minor(seat.covered_minor, refunded, len(days), seat.currency)
+    return refunded and part_minor(ticket.covered_minor, refunded, len(days), ticket.currency)
 
 
-def _settled(seat: Seat, amount_minor: int) -> Seat:
-    if seat.arranged is UNSET or not amount_minor:
-        return seat
-    settled_minor = (seat.arranged.settled_minor or 0) + amount_minor
-    return replace(seat, arranged=replace(seat.arranged, settled_minor=settled_minor))
+def _settled(ticket: Ticket, amount_minor: int) -> Ticket:
+    if ticket.arranged is UNSET or not amount_minor:
+        return ticket
+    settled_minor = (ticket.arranged.settled_minor or 0) + amount_minor
+    return replace(ticket, arranged=replace(ticket.arranged, settled_minor=settled_minor))

@@ -18,9 +18,9 @@ from typing import Final
 
 from msgspec import UNSET
 
-from veltrix.domain.event import BankTransfer
+from veltrix.domain.events.event import BankTransfer
 from veltrix.domain.money.orders import order_of
-from veltrix.domain.registration import Registration
+from veltrix.domain.orders.registration import Registration
 
 _ALPHABET: Final = "ACDEFHJKMNPRTUWXY346789"
 _BASE: Final = len(_ALPHABET)

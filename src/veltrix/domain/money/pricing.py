@@ -12,12 +12,12 @@ from dataclasses import replace
 from itertools import pairwise
 from typing import NamedTuple
 
-from veltrix.domain.codes import find_code, locked_categories
 from veltrix.domain.commands import Register
-from veltrix.domain.event import AccessCode, Category, EventSpec
+from veltrix.domain.events.codes import find_code, locked_categories
+from veltrix.domain.events.event import AccessCode, EventSpec, TicketType
 from veltrix.domain.events.terms import QuantityDiscount
-from veltrix.domain.groups import first_seats
 from veltrix.domain.money.refunds import part_minor, refund_minor
+from veltrix.domain.orders.groups import first_seats
 from veltrix.domain.orders.payment import GroupPrice
 
 
@@ -42,7 +42,7 @@ class QuoteLine(NamedTuple):
     ticket `is_included` in its price."""
 
     ticket: int
-    category: Category
+    category: TicketType
     full_minor: int
     price_minor: int
     uses_code: bool
@@ -82,7 +82,9 @@ def quote(
     code = None if applied is None else applied.code
     seats = seats_across_steps(spec, [ticket.category for ticket in tickets], now_ms, free, code)
     left, granted, waiting = Counter(free), [], set()
-    left.subtract(pool for category in filter(None, map(spec.category, seats)) for pool in category.pools)
+    left.subtract(
+        pool for ticket_type in filter(None, map(spec.category, seats)) for pool in ticket_type.pools
+    )
     for index, (ticket, key) in enumerate(zip(tickets, seats, strict=True)):
         addons = []
         for addon in filter(None, map(spec.category, ticket.addons)):
@@ -108,15 +110,15 @@ def price_lines(
     for index, ticket in enumerate(tickets):
         code = applied.code if applied is not None and firsts[index] in covered else None
         for key in (ticket.category, *ticket.addons):
-            category = spec.category(key)
-            if category and key == ticket.category and firsts[index] != index:
-                lines.append(QuoteLine(index, category, 0, 0, uses_code=False, is_included=True))
-            elif category:
-                category = prorated(spec, category, now_ms)
-                full_minor = price_with(None, category, ticket.chosen_minor)
-                price_minor = price_with(code, category, ticket.chosen_minor)
+            ticket_type = spec.category(key)
+            if ticket_type and key == ticket.category and firsts[index] != index:
+                lines.append(QuoteLine(index, ticket_type, 0, 0, uses_code=False, is_included=True))
+            elif ticket_type:
+                ticket_type = prorated(spec, ticket_type, now_ms)
+                full_minor = price_with(None, ticket_type, ticket.chosen_minor)
+                price_minor = price_with(code, ticket_type, ticket.chosen_minor)
                 uses_code = code is not None and (key == ticket.category or code.opens((key,)))
-                lines.append(QuoteLine(index, category, full_minor, price_minor, uses_code))
+                lines.append(QuoteLine(index, ticket_type, full_minor, price_minor, uses_code))
     if spec.quantity_discounts:
         group = {
             index: (line.category.key, GroupPrice(line.full_minor, line.price_minor, line.price_minor))
@@ -128,13 +130,13 @@ def price_lines(
     return lines
 
 
-def counts_for_quantity(category: Category) -> bool:
+def counts_for_quantity(ticket_type: TicketType) -> bool:
     """Add-ons, donations, free tickets and prices that buyers choose do not."""
-    return _is_fixed_price_ticket(category) and category.price_minor > 0
+    return _is_fixed_price_ticket(ticket_type) and ticket_type.price_minor > 0
 
 
-def _is_fixed_price_ticket(category: Category) -> bool:
-    return category.addon_to is None and category.minimum_minor is None and category.admits > 0
+def _is_fixed_price_ticket(ticket_type: TicketType) -> bool:
+    return ticket_type.addon_to is None and ticket_type.minimum_minor is None and ticket_type.admits > 0
 
 
 def group_prices(
@@ -168,23 +170,23 @@ def marginal_prices(
     return [more.total_minor - fewer.total_minor for fewer, more in pairwise(quotes)]
 
 
-def prorated(spec: EventSpec, category: Category, bought_ms: int) -> Category:
+def prorated(spec: EventSpec, ticket_type: TicketType, bought_ms: int) -> TicketType:
     """The category at its price for a late joiner, less the days that were over or refunded at the purchase.
     A day that is cancelled without a refund has no share in the price."""
-    if not (spec.prorated and _is_fixed_price_ticket(category)):
-        return category
+    if not (spec.prorated and _is_fixed_price_ticket(ticket_type)):
+        return ticket_type
     ends_ms = [
         min(day.ends_ms(spec.time_zone), day.refund.before_ms + 1)
         if day.refund
         else day.ends_ms(spec.time_zone)
         for day in spec.days
-        if (day.refund or not day.cancelled) and spec.day_admits(day.key, (category.key,))
+        if (day.refund or not day.cancelled) and spec.day_admits(day.key, (ticket_type.key,))
     ]
     missed = sum(end_ms <= bought_ms for end_ms in ends_ms)
     if missed == len(ends_ms):
-        return category
-    missed_minor = part_minor(category.price_minor, missed, len(ends_ms), category.currency)
-    return replace(category, price_minor=category.price_minor - missed_minor)
+        return ticket_type
+    missed_minor = part_minor(ticket_type.price_minor, missed, len(ends_ms), ticket_type.currency)
+    return replace(ticket_type, price_minor=ticket_type.price_minor - missed_minor)
 
 
 def code_uses(spec: EventSpec, tickets: Sequence[TicketChoice]) -> dict[int, set[str]]:
@@ -209,21 +211,21 @@ def _covered_tickets(
     return sorted(covered, key=lambda index: locked.isdisjoint(keys[index]))[: max(0, applied.left)]
 
 
-def price_with(code: AccessCode | None, category: Category, chosen_minor: int | None = None) -> int:
+def price_with(code: AccessCode | None, ticket_type: TicketType, chosen_minor: int | None = None) -> int:
     """The price of one seat: the usual or the chosen one, reduced if the code is for its category."""
     full_minor = (
-        category.price_minor if chosen_minor is None or category.minimum_minor is None else chosen_minor
+        ticket_type.price_minor if chosen_minor is None or ticket_type.minimum_minor is None else chosen_minor
     )
-    if code is None or code.discount is None or not code.opens((category.key,)):
+    if code is None or code.discount is None or not code.opens((ticket_type.key,)):
         return full_minor
     return code.discount.applied(full_minor)
 
 
-def sells_at(category: Category, price_minor: int) -> bool:
+def sells_at(ticket_type: TicketType, price_minor: int) -> bool:
     """Whether this is the category's price, or one that buyers may choose."""
-    if category.minimum_minor is None:
-        return price_minor == category.price_minor
-    return price_minor >= category.minimum_minor
+    if ticket_type.minimum_minor is None:
+        return price_minor == ticket_type.price_minor
+    return price_minor >= ticket_type.minimum_minor
 
 
 def choices_of(body: Register) -> list[TicketChoice]:
@@ -271,7 +273,7 @@ def _first_steps_with_room(
     spec: EventSpec,
     tickets: Sequence[str],
     free: Mapping[str, int],
-    steps_of: Callable[[str], Iterable[tuple[Category, Sequence[str]]]],
+    steps_of: Callable[[str], Iterable[tuple[TicketType, Sequence[str]]]],
 ) -> list[str]:
     """`steps_of` lists a category's steps, each with the pools that limit it. A group is never divided."""
     left, firsts, chosen = Counter(free), first_seats(spec, tickets), list(tickets)
@@ -284,7 +286,7 @@ def _first_steps_with_room(
     return [chosen[first] for first in firsts]
 
 
-def all_steps(spec: EventSpec, key: str) -> list[Category]:
+def all_steps(spec: EventSpec, key: str) -> list[TicketType]:
     """A category, its later price steps, and then its earlier ones. Only a restricted category leads to
     other restricted ones."""
     own = spec.category(key)
@@ -295,21 +297,21 @@ def all_steps(spec: EventSpec, key: str) -> list[Category]:
     ]
 
 
-def is_past_step(spec: EventSpec, category: Category, now_ms: int, free: Mapping[str, int]) -> bool:
+def is_past_step(spec: EventSpec, ticket_type: TicketType, now_ms: int, free: Mapping[str, int]) -> bool:
     """Whether a later price has replaced this one, even if public sale has ended for both."""
-    steps = price_steps(spec, category.key)
+    steps = price_steps(spec, ticket_type.key)
     if len(steps) == 1:
         return False
-    closes_ms = None if category.window is None else category.window.closes_ms
+    closes_ms = None if ticket_type.window is None else ticket_type.window.closes_ms
     is_sold_out = any(
-        free.get(pool, 0) < category.admits for pool in category.pools if pool not in steps[1].pools
+        free.get(pool, 0) < ticket_type.admits for pool in ticket_type.pools if pool not in steps[1].pools
     )
     return is_sold_out or (closes_ms is not None and closes_ms <= now_ms)
 
 
 def steps_on_sale(
     spec: EventSpec, key: str, now_ms: int, code: AccessCode | None = None
-) -> list[tuple[Category, list[str]]]:
+) -> list[tuple[TicketType, list[str]]]:
     """Those of a category and its later steps that are sold now, each with the pools that end it. No pool
     ends the last one, and none that the next step needs too."""
     steps = [
@@ -321,10 +323,10 @@ def steps_on_sale(
     ]
 
 
-def price_steps(spec: EventSpec, key: str, code: AccessCode | None = None) -> list[Category]:
+def price_steps(spec: EventSpec, key: str, code: AccessCode | None = None) -> list[TicketType]:
     """A category and its later steps. Of several that follow a step, the first that the buyer may have is
     the next."""
-    steps: list[Category] = []
+    steps: list[TicketType] = []
     step = spec.category(key)
     while step is not None and step not in steps:
         steps.append(step)
@@ -345,7 +347,7 @@ def first_step(spec: EventSpec, key: str, code: AccessCode | None = None) -> str
     return key
 
 
-def _is_step_for(spec: EventSpec, step: Category, other: Category, code: AccessCode | None) -> bool:
+def _is_step_for(spec: EventSpec, step: TicketType, other: TicketType, code: AccessCode | None) -> bool:
     """Whether the buyer of `step` may get `other` instead."""
     if other.addon_to is not None or step.addon_to is not None:
         return False

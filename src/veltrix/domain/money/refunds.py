@@ -11,12 +11,12 @@ from typing import Final, NamedTuple
 from msgspec import UNSET
 
 from veltrix.domain import limits
-from veltrix.domain.currencies import MINOR_DIGITS
-from veltrix.domain.event import EventSpec, FullRefund
-from veltrix.domain.registration import (
+from veltrix.domain.events.event import EventSpec, FullRefund
+from veltrix.domain.money.currencies import MINOR_DIGITS
+from veltrix.domain.orders.registration import (
     PromisedRefund,
     Registration,
-    Seat,
+    Ticket,
 )
 
 _HOUR_MS: Final = 3_600_000
@@ -142,10 +142,12 @@ def refund_minor(price_minor: int, percent: int, currency: str) -> int:
     return part_minor(price_minor, percent, _ALL, currency)
 
 
-def seat_refund_minor(seat: Seat, percent: int) -> int:
+def seat_refund_minor(ticket: Ticket, percent: int) -> int:
     """What is left to refund of a seat if the terms promise this percentage."""
-    refunded_minor = seat.refunded_minor or 0
-    return max(0, refund_minor(seat.price_minor + refunded_minor, percent, seat.currency) - refunded_minor)
+    refunded_minor = ticket.refunded_minor or 0
+    return max(
+        0, refund_minor(ticket.price_minor + refunded_minor, percent, ticket.currency) - refunded_minor
+    )
 
 
 def coin_minor(currency: str) -> int:

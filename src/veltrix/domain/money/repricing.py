@@ -12,70 +12,78 @@ from dataclasses import replace
 
 from msgspec import UNSET
 
-from veltrix.domain.amounts import in_turn
-from veltrix.domain.codes import find_code
-from veltrix.domain.event import AccessCode, Category, Event, EventSpec
+from veltrix.domain.accounts.amounts import in_turn
+from veltrix.domain.events.codes import find_code
+from veltrix.domain.events.event import AccessCode, Event, EventSpec, TicketType
 from veltrix.domain.money.day_refunds import less_refunded_days
 from veltrix.domain.money.pricing import counts_for_quantity, group_prices, price_with, prorated
 from veltrix.domain.money.refunds import bought_ms, coin_minor
 from veltrix.domain.orders.payment import GroupPrice, LateJoin
-from veltrix.domain.registration import SEATED, Registration, Seat
+from veltrix.domain.orders.registration import SEATED, Registration, Ticket
 
 
 def repriced(
-    event: Event, registration: Registration, seat: Seat, target: Category, code: AccessCode | None
-) -> Seat:
+    event: Event, registration: Registration, ticket: Ticket, target: TicketType, code: AccessCode | None
+) -> Ticket:
     """The seat in this category, at the category's price for this order."""
-    if seat.part_of:
-        return replace(seat, category=target.key, currency=target.currency)
-    list_minor = UNSET if seat.list_minor is UNSET else target.price_minor
-    target = prorated(event.spec, target, seat.late_join.at_ms if seat.late_join else bought_ms(registration))
+    if ticket.part_of:
+        return replace(ticket, category=target.key, currency=target.currency)
+    list_minor = UNSET if ticket.list_minor is UNSET else target.price_minor
+    target = prorated(
+        event.spec, target, ticket.late_join.at_ms if ticket.late_join else bought_ms(registration)
+    )
     price_minor = price_with(code, target)
     moved = replace(
-        seat, category=target.key, currency=target.currency, group_price=UNSET, list_minor=list_minor
+        ticket, category=target.key, currency=target.currency, group_price=UNSET, list_minor=list_minor
     )
     if registration.payment and registration.payment.discounts and counts_for_quantity(target):
         moved.group_price = GroupPrice(target.price_minor, price_minor, price_minor)
         moved.group_price = prices_in_group(event.spec, registration, (*registration.seats, moved))[
-            seat.number
+            ticket.number
         ]
         price_minor = moved.group_price.charged_minor
-    moved.price_minor = max(0, price_minor - seat.covered_minor - (seat.refunded_minor or 0))
+    moved.price_minor = max(0, price_minor - ticket.covered_minor - (ticket.refunded_minor or 0))
     moved = less_refunded_days(event, registration, moved)
-    extra_minor = moved.price_minor - seat.price_minor
-    if extra_minor > 0 and seat.downgrade_minor and seat.has_place and registration.status in SEATED:
+    extra_minor = moved.price_minor - ticket.price_minor
+    if extra_minor > 0 and ticket.downgrade_minor and ticket.has_place and registration.status in SEATED:
         # The undecided difference pays the higher price again.
-        moved.downgrade_minor = max(0, seat.downgrade_minor - extra_minor) or UNSET
+        moved.downgrade_minor = max(0, ticket.downgrade_minor - extra_minor) or UNSET
     return moved
 
 
 def add_priced_ticket(
-    event: Event, after: Registration, ticket: Seat, category: Category, now_ms: int, *, as_checkout: bool
+    event: Event,
+    after: Registration,
+    ticket: Ticket,
+    ticket_type: TicketType,
+    now_ms: int,
+    *,
+    as_checkout: bool,
 ) -> None:
     """Add a new ticket to an order, with the rest of its group. `as_checkout` is `Fix.ONE_ADMISSION`."""
-    ticket.donation = not category.admits or UNSET
+    ticket.donation = not ticket_type.admits or UNSET
     further = [
         replace(ticket, number=ticket.number + offset, price_minor=0, part_of=ticket.number)
-        for offset in range(1, category.admits)
+        for offset in range(1, ticket_type.admits)
     ]
     if as_checkout and event.spec.prorated:
-        ticket.list_minor, ticket.late_join = category.price_minor, _late_join(event.spec, now_ms)
-    after.set_seats((*after.seats, repriced(event, after, ticket, category, None), *further))
+        ticket.list_minor, ticket.late_join = ticket_type.price_minor, _late_join(event.spec, now_ms)
+    after.set_seats((*after.seats, repriced(event, after, ticket, ticket_type, None), *further))
     if as_checkout:
         share_quantity_discount(event, after)
 
 
 def added_ticket_minor(
-    event: Event, order: Registration, category: Category, now_ms: int, *, as_checkout: bool
+    event: Event, order: Registration, ticket_type: TicketType, now_ms: int, *, as_checkout: bool
 ) -> int:
     """By how much `add_priced_ticket` would change the order's prices. A quantity discount can lower them."""
     draft = replace(order)
-    add_priced_ticket(event, draft, Seat(0, "", 0, ""), category, now_ms, as_checkout=as_checkout)
+    add_priced_ticket(event, draft, Ticket(0, "", 0, ""), ticket_type, now_ms, as_checkout=as_checkout)
     return _prices_minor(draft) - _prices_minor(order)
 
 
 def _prices_minor(order: Registration) -> int:
-    return sum(seat.price_minor for seat in order.seats)
+    return sum(ticket.price_minor for ticket in order.seats)
 
 
 def prorate_waiting_tickets(event: Event, after: Registration, now_ms: int) -> None:
@@ -86,14 +94,14 @@ def prorate_waiting_tickets(event: Event, after: Registration, now_ms: int) -> N
         return
     late_join, draft = _late_join(spec, now_ms), replace(after)
 
-    def priced_now(seat: Seat) -> Seat:
-        category = spec.category(seat.category)
-        if not (seat.active and category) or seat.addon or category.minimum_minor is not None:
-            return seat
-        if seat.list_minor is not UNSET:
-            category = replace(category, price_minor=seat.list_minor)
-        code = find_code(spec, seat.code) if seat.code else None
-        return repriced(event, draft, replace(seat, late_join=late_join), category, code)
+    def priced_now(ticket: Ticket) -> Ticket:
+        ticket_type = spec.category(ticket.category)
+        if not (ticket.active and ticket_type) or ticket.addon or ticket_type.minimum_minor is not None:
+            return ticket
+        if ticket.list_minor is not UNSET:
+            ticket_type = replace(ticket_type, price_minor=ticket.list_minor)
+        code = find_code(spec, ticket.code) if ticket.code else None
+        return repriced(event, draft, replace(ticket, late_join=late_join), ticket_type, code)
 
     for _ in range(2):  # quantity discounts rank the tickets by the prices of the first pass
         draft.seats = tuple(map(priced_now, draft.seats))
@@ -109,22 +117,22 @@ def share_quantity_discount(event: Event, after: Registration) -> None:
     """Lower the prices of the tickets for which an added or changed ticket earns a discount."""
     if _involves_previous_holder(after):
         return
-    prices, seats = prices_in_group(event.spec, after, after.seats), list(after.seats)
-    for index, seat in enumerate(seats):
-        if not (seat.active and (old := seat.group_price)):
+    prices, tickets = prices_in_group(event.spec, after, after.seats), list(after.seats)
+    for index, ticket in enumerate(tickets):
+        if not (ticket.active and (old := ticket.group_price)):
             continue
-        if (change_minor := prices[seat.number].charged_minor - old.charged_minor) < 0:
-            price_minor = max(0, seat.price_minor + _present_value(event, after, seat, old, change_minor))
-            seats[index] = replace(seat, price_minor=price_minor, group_price=prices[seat.number])
-    after.seats = tuple(seats)
+        if (change_minor := prices[ticket.number].charged_minor - old.charged_minor) < 0:
+            price_minor = max(0, ticket.price_minor + _present_value(event, after, ticket, old, change_minor))
+            tickets[index] = replace(ticket, price_minor=price_minor, group_price=prices[ticket.number])
+    after.seats = tuple(tickets)
 
 
 def prices_in_group(
-    spec: EventSpec, registration: Registration, seats: Iterable[Seat]
+    spec: EventSpec, registration: Registration, tickets: Iterable[Ticket]
 ) -> dict[int, GroupPrice]:
     """By seat number, the prices if the registration had been ordered with these seats."""
     discounts = registration.payment.discounts or () if registration.payment else ()
-    group = {seat.number: (seat.category, seat.group_price) for seat in seats if seat.group_price}
+    group = {ticket.number: (ticket.category, ticket.group_price) for ticket in tickets if ticket.group_price}
     return group_prices(spec, discounts, group)
 
 
@@ -133,12 +141,14 @@ def reprice_after_return(
 ) -> Registration:
     """Reprice `after`, whose buyer returns these seats. Returns `before` with their remaining value."""
     returned = {
-        seat.number: seat.price_minor for seat in before.seats if seat.number in numbers and seat.group_price
+        ticket.number: ticket.price_minor
+        for ticket in before.seats
+        if ticket.number in numbers and ticket.group_price
     }
     if not returned:
         return before
     after.seats = tuple(
-        replace(seat, group_price=UNSET) if seat.number in returned else seat for seat in after.seats
+        replace(ticket, group_price=UNSET) if ticket.number in returned else ticket for ticket in after.seats
     )
     shifted = _raise_prices(event, after, returned)
     after.seats = _lowered(after.seats, shifted)
@@ -146,7 +156,7 @@ def reprice_after_return(
 
 
 def reprice_after_change(
-    event: Event, before: Registration, after: Registration, old: Seat, new: Seat
+    event: Event, before: Registration, after: Registration, old: Ticket, new: Ticket
 ) -> Registration:
     """The same for a change to a cheaper ticket, which returns the difference."""
     if old.group_price is UNSET:
@@ -159,29 +169,31 @@ def _raise_prices(event: Event, after: Registration, returned: Mapping[int, int]
     """Raise prices by at most the `returned` values, and return how much of each that takes."""
     if _involves_previous_holder(after):
         return {}
-    prices, seats = prices_in_group(event.spec, after, after.seats), list(after.seats)
+    prices, tickets = prices_in_group(event.spec, after, after.seats), list(after.seats)
     left_minor = total_minor = sum(returned.values())
-    for index, seat in enumerate(seats):
-        if not (seat.active and (old := seat.group_price)):
+    for index, ticket in enumerate(tickets):
+        if not (ticket.active and (old := ticket.group_price)):
             continue
-        lost_minor = prices[seat.number].charged_minor - old.charged_minor
-        increase_minor = _present_value(event, after, seat, old, lost_minor)
+        lost_minor = prices[ticket.number].charged_minor - old.charged_minor
+        increase_minor = _present_value(event, after, ticket, old, lost_minor)
         if (part_minor := min(left_minor, increase_minor)) > 0:
             new = replace(old, charged_minor=old.charged_minor + lost_minor * part_minor // increase_minor)
-            seats[index] = replace(seat, price_minor=seat.price_minor + part_minor, group_price=new)
+            tickets[index] = replace(ticket, price_minor=ticket.price_minor + part_minor, group_price=new)
             left_minor -= part_minor
-    after.seats = tuple(seats)
+    after.seats = tuple(tickets)
     return dict(in_turn(total_minor - left_minor, returned.items()))
 
 
-def _present_value(event: Event, order: Registration, seat: Seat, price: GroupPrice, lost_minor: int) -> int:
+def _present_value(
+    event: Event, order: Registration, ticket: Ticket, price: GroupPrice, lost_minor: int
+) -> int:
     """A lost or gained discount shrinks like the seat's price has since, such as by refunded days."""
     if not price.charged_minor:
-        return less_refunded_days(event, order, replace(seat, price_minor=lost_minor)).price_minor
-    coin = coin_minor(seat.currency)
+        return less_refunded_days(event, order, replace(ticket, price_minor=lost_minor)).price_minor
+    coin = coin_minor(ticket.currency)
     return min(
-        lost_minor * seat.price_minor // (price.charged_minor * coin) * coin,
-        price.single_minor - seat.price_minor,
+        lost_minor * ticket.price_minor // (price.charged_minor * coin) * coin,
+        price.single_minor - ticket.price_minor,
     )
 
 
@@ -194,5 +206,7 @@ def _involves_previous_holder(registration: Registration) -> bool:
     )
 
 
-def _lowered(seats: Iterable[Seat], amounts: Mapping[int, int]) -> tuple[Seat, ...]:
-    return tuple(replace(seat, price_minor=seat.price_minor - amounts.get(seat.number, 0)) for seat in seats)
+def _lowered(tickets: Iterable[Ticket], amounts: Mapping[int, int]) -> tuple[Ticket, ...]:
+    return tuple(
+        replace(ticket, price_minor=ticket.price_minor - amounts.get(ticket.number, 0)) for ticket in tickets
+    )

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from veltrix.domain import limits
-from veltrix.domain.event import EventSpec
+from veltrix.domain.events.event import EventSpec
 
 
 def offers_transfer(spec: EventSpec, now_ms: int) -> bool:

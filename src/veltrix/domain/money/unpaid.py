@@ -9,8 +9,8 @@ from __future__ import annotations
 from msgspec import UNSET
 
 from veltrix.domain import limits
-from veltrix.domain.event import EventSpec, UnpaidLimit
-from veltrix.domain.registration import (
+from veltrix.domain.events.event import EventSpec, UnpaidLimit
+from veltrix.domain.orders.registration import (
     ACTIVE,
     SEATED,
     PaymentMethod,
@@ -67,9 +67,9 @@ def paid_capacity(spec: EventSpec) -> int:
     hall and its early price, so both its smallest and its largest one bound the sum."""
     capacities = {pool.key: pool.capacity for pool in spec.pools}
     needs = [
-        category.pools
-        for category in spec.categories
-        if category.addon_to is None and category.may_cost and category.pools
+        ticket_type.pools
+        for ticket_type in spec.categories
+        if ticket_type.addon_to is None and ticket_type.may_cost and ticket_type.pools
     ]
     return min(
         sum(capacities[key] for key in {choose(pools, key=capacities.__getitem__) for pools in needs})

@@ -1,1 +1,1 @@
-"""Parts of a registration, which `domain/registration.py` re-exports."""
+"""The model of an order, which is stored as a registration: tickets, passes and payment."""

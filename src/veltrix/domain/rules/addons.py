@@ -9,12 +9,19 @@ from msgspec import UNSET
 
 from veltrix.domain import limits
 from veltrix.domain.commands import ChooseAddOn, Register
-from veltrix.domain.event import AccessCode
+from veltrix.domain.events.event import AccessCode
 from veltrix.domain.events.programme import seat_kind, split_seat_kind
 from veltrix.domain.facts import FactKind
 from veltrix.domain.money.pricing import price_with
+from veltrix.domain.orders.registration import (
+    SEATED,
+    AddOn,
+    AddOnStatus,
+    Registration,
+    RegistrationStatus,
+    Ticket,
+)
 from veltrix.domain.outcomes import Decided, Refusal
-from veltrix.domain.registration import SEATED, AddOn, AddOnStatus, Registration, RegistrationStatus, Seat
 from veltrix.domain.rules.admission import category_refusal, closed_refusal, has_lapsed, ticket_code
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.lookup import (
@@ -25,9 +32,9 @@ from veltrix.domain.rules.lookup import (
     next_version,
 )
 from veltrix.domain.rules.slots.choosing import chosen_slot, ordered_slot, slot_conflict, ticket_kinds
-from veltrix.domain.seating import could_ever_fit, has_room, must_queue, seated_addon, take_seats
 from veltrix.domain.slots.timetable import find_slot, is_on_days_of
-from veltrix.domain.waitlist import Need
+from veltrix.domain.waitlist.promotion import could_ever_fit, has_room, must_queue, seated_addon, take_seats
+from veltrix.domain.waitlist.queue import Need
 
 
 def choose_addon(context: Context, body: ChooseAddOn) -> Decided:
@@ -42,14 +49,14 @@ def choose_addon(context: Context, body: ChooseAddOn) -> Decided:
     ticket = active_seat(registration, body.seat)
     if ticket is None or ticket.addon is not UNSET:
         return refused(Refusal.UNKNOWN_SEAT, f"the registration has no ticket {body.seat}")
-    event, code = context.event, ticket_code(context, registration, ticket)
+    event, code = context.event_state, ticket_code(context, registration, ticket)
     if refusal := category_refusal(context, body.category, code):
         return refusal
     slot = chosen_slot(context, body.category, body.slot)
     if isinstance(slot, Decided):
         return slot
     kind = seat_kind(body.category, slot)
-    other_addons = [seat.kind for seat in addon_seats(registration, ticket.number)]
+    other_addons = [ticket.kind for ticket in addon_seats(registration, ticket.number)]
     if conflict := addon_conflict(context, ticket.category, other_addons, kind):
         return refused(Refusal.ADDON_NOT_ALLOWED, conflict)
     free = None if registration.status is RegistrationStatus.WAITLISTED else event.free_seats()
@@ -63,58 +70,65 @@ def choose_addon(context: Context, body: ChooseAddOn) -> Decided:
     if status is AddOnStatus.GIVEN and registration.status in SEATED:
         addon = seated_addon(event, registration, addon, addon.price_minor, context.now_ms)
     after = next_version(context, registration)
-    after.set_seats((*(seat for seat in registration.seats if seat.number != addon.number), addon))
+    after.set_seats((*(ticket for ticket in registration.seats if ticket.number != addon.number), addon))
     return accepted(context.fact(FactKind.ADDON_CHOSEN, after, seat=addon.number))
 
 
 def _new_addon(
-    context: Context, registration: Registration, ticket: Seat, key: str, code: AccessCode | None
-) -> Seat:
+    context: Context, registration: Registration, ticket: Ticket, key: str, code: AccessCode | None
+) -> Ticket:
     """The seat of a new add-on. If the ticket had this add-on before, its seat number is reused, so that a
     registration cannot grow without bound. A seat that bears a cancellation fee is not reused."""
-    category = context.event.event.spec.category(key)
-    assert category is not None, "an unknown category is refused"
+    ticket_type = context.event.spec.category(key)
+    assert ticket_type is not None, "an unknown category is refused"
     reusable = (
         seat.number
         for seat in registration.seats
         if is_addon_to(seat, ticket.number) and seat.category == key and not (seat.active or seat.fee_minor)
     )
-    addon = Seat(next(reusable, context.event.next_seat), key, price_with(code, category), category.currency)
+    addon = Ticket(
+        next(reusable, context.event_state.next_seat),
+        key,
+        price_with(code, ticket_type),
+        ticket_type.currency,
+    )
     if code is not None and code.opens((key,)):
         addon.code = code.hash
     return addon
 
 
-def ordered_addons(context: Context, registration: Registration, body: Register) -> Iterator[Seat]:
+def ordered_addons(context: Context, registration: Registration, body: Register) -> Iterator[Ticket]:
     """The add-ons of a new registration that has only its tickets so far."""
-    event, tickets, free = context.event, registration.seats, None
+    event, tickets, free = context.event_state, registration.seats, None
     if registration.status in SEATED:
         free = event.free_seats()
         take_seats(free, event.need_of(ticket_kinds(body)))
     for number, chosen in enumerate(body.addons or (), event.next_seat + len(tickets)):
-        category = event.event.spec.category(chosen.category)
-        assert category is not None, "an unknown category is refused"
-        addon = Seat(number, category.key, category.price_minor, category.currency)
+        ticket_type = event.event.spec.category(chosen.category)
+        assert ticket_type is not None, "an unknown category is refused"
+        addon = Ticket(number, ticket_type.key, ticket_type.price_minor, ticket_type.currency)
         addon.slot = ordered_slot(body, number - event.next_seat)
         _decide_addon(context, addon, tickets[chosen.seat].number, free)
         yield addon
 
 
-def redecide_addons(context: Context, seats: Sequence[Seat], free: dict[str, int] | None) -> Iterator[Seat]:
+def redecide_addons(
+    context: Context, tickets: Sequence[Ticket], free: dict[str, int] | None
+) -> Iterator[Ticket]:
     """The seats of a registration that took none so far, with the add-ons that it can have now. `free` is
     what its tickets leave; None if they wait."""
-    for seat in seats:
-        if not seat.active or seat.addon is UNSET:
-            yield seat
+    for ticket in tickets:
+        if not ticket.active or ticket.addon is UNSET:
+            yield ticket
             continue
-        addon = replace(seat)
-        _decide_addon(context, addon, seat.addon.ticket, free)
+        addon = replace(ticket)
+        _decide_addon(context, addon, ticket.addon.ticket, free)
         yield addon
 
 
-def _decide_addon(context: Context, addon: Seat, ticket: int, free: dict[str, int] | None) -> None:
+def _decide_addon(context: Context, addon: Ticket, ticket: int, free: dict[str, int] | None) -> None:
     """Give a new copy of an add-on its status, and take its place from `free`."""
-    need = context.event.need_of((addon.kind,))
+    need = context.event_state.need_of((addon.kind,))
     status = _addon_status(context, need, free)
     if status is AddOnStatus.GIVEN and free is not None:
         take_seats(free, need)
@@ -126,7 +140,7 @@ def _addon_status(context: Context, need: Need, free: dict[str, int] | None) -> 
 
     Each kind of add-on has a waitlist of its own, as long as that of the event.
     """
-    event = context.event
+    event = context.event_state
     if free is not None and has_room(free, need) and not must_queue(event, need, free):
         return AddOnStatus.GIVEN
     waitlist = event.event.spec.waitlist
@@ -137,7 +151,7 @@ def _addon_status(context: Context, need: Need, free: dict[str, int] | None) -> 
 
 def combination_refusal(context: Context, body: Register) -> Decided | None:
     """Why the tickets and add-ons of a new registration do not go together."""
-    if body.addons is UNSET and context.event.always_offers(body.categories):
+    if body.addons is UNSET and context.event_state.always_offers(body.categories):
         return None
     for key in body.categories:
         if not _is_ticket(context, key):
@@ -155,12 +169,12 @@ def combination_refusal(context: Context, body: Register) -> Decided | None:
 
 
 def addon_conflict(context: Context, ticket_key: str, other_kinds: Sequence[str], kind: str) -> str | None:
-    """Why a ticket that has these other add-ons cannot have this one. Add-ons are named by `Seat.kind`."""
-    spec, (key, slot_key) = context.event.event.spec, split_seat_kind(kind)
+    """Why a ticket that has these other add-ons cannot have this one. Add-ons are named by `Ticket.kind`."""
+    spec, (key, slot_key) = context.event.spec, split_seat_kind(kind)
     others = [split_seat_kind(other) for other in other_kinds]
     other_addons, other_slots = [other for other, _ in others], [slot for _, slot in others if slot]
-    category = spec.category(key)
-    if category is None or not category.adds_to(ticket_key) or spec.is_donation(ticket_key):
+    ticket_type = spec.category(key)
+    if ticket_type is None or not ticket_type.adds_to(ticket_key) or spec.is_donation(ticket_key):
         return f"{key!r} is not an add-on to {ticket_key!r}"
     if slot := find_slot(spec, slot_key):
         if conflict := slot_conflict(spec, ticket_key, other_slots, slot):
@@ -171,31 +185,34 @@ def addon_conflict(context: Context, ticket_key: str, other_kinds: Sequence[str]
         return f"a ticket can have {limits.ADDONS_PER_TICKET_MAX} add-ons"
     for other_key in other_addons:
         other = spec.category(other_key)
-        if category.group is not None and other is not None and other.group == category.group:
+        if ticket_type.group is not None and other is not None and other.group == ticket_type.group:
             return f"{key!r} and {other_key!r} cannot be chosen together"
     return None
 
 
 def move_conflict(
-    context: Context, registration: Registration, ticket: Seat, seat: Seat, kind: str
+    context: Context, registration: Registration, ticket: Ticket, seat: Ticket, kind: str
 ) -> str | None:
     """Why `seat`, which is `ticket` or one of its add-ons, cannot become a seat of this kind."""
-    spec, (key, _) = context.event.event.spec, split_seat_kind(kind)
+    spec, (key, _) = context.event.spec, split_seat_kind(kind)
     addons = addon_seats(registration, ticket.number)
     if seat.addon is not UNSET:
         other_addons = [addon.kind for addon in addons if addon is not seat]
         return addon_conflict(context, ticket.category, other_addons, kind)
     if not _is_ticket(context, key):
         return f"{key!r} is an add-on, and the seat is a ticket"
-    if len({category.admits for category in map(spec.category, (key, seat.category)) if category}) > 1:
+    if (
+        len({ticket_type.admits for ticket_type in map(spec.category, (key, seat.category)) if ticket_type})
+        > 1
+    ):
         return f"{key!r} is for another number of people than the ticket"
     for addon in addons:
-        category, slot = spec.category(addon.category), find_slot(spec, addon.slot)
-        if (category and not category.adds_to(key)) or (slot and not is_on_days_of(spec, key, slot)):
+        ticket_type, slot = spec.category(addon.category), find_slot(spec, addon.slot)
+        if (ticket_type and not ticket_type.adds_to(key)) or (slot and not is_on_days_of(spec, key, slot)):
             return f"the ticket has add-on {addon.category!r}, which does not go with {key!r}"
     return None
 
 
 def _is_ticket(context: Context, key: str) -> bool:
-    category = context.event.event.spec.category(key)
-    return category is not None and category.addon_to is None
+    ticket_type = context.event.spec.category(key)
+    return ticket_type is not None and ticket_type.addon_to is None

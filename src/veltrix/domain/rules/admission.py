@@ -10,26 +10,26 @@ from collections.abc import Sequence
 from msgspec import UNSET
 
 from veltrix.domain import limits
-from veltrix.domain.codes import find_code, is_invitation_used, times_used
 from veltrix.domain.commands import Register
-from veltrix.domain.event import AccessCode, Category, EventSpec, EventStatus
-from veltrix.domain.groups import missing_seats
+from veltrix.domain.events.codes import find_code, is_invitation_used, times_used
+from veltrix.domain.events.event import AccessCode, EventSpec, EventStatus, TicketType
 from veltrix.domain.money.pricing import choices_of, code_uses, ordered_minor
 from veltrix.domain.money.transfer_calendar import offers_transfer
 from veltrix.domain.money.unpaid import mailbox_allowance, network_allowance, network_share
+from veltrix.domain.orders.groups import missing_seats
+from veltrix.domain.orders.registration import Arrangement, Origin, PaymentMethod, Registration, Ticket
 from veltrix.domain.outcomes import Decided, Refusal
 from veltrix.domain.policies import Policy, SalesChannel, is_in_window
-from veltrix.domain.registration import Arrangement, Origin, PaymentMethod, Registration, Seat
 from veltrix.domain.rules.changes import Fix
 from veltrix.domain.rules.context import Context, refused
 from veltrix.domain.rules.events import finished_refusal
-from veltrix.domain.seating import could_ever_fit
 from veltrix.domain.slots.schedule import has_no_day_left
+from veltrix.domain.waitlist.promotion import could_ever_fit
 
 
 def closed_refusal(context: Context) -> Decided | None:
     """Why the event accepts no registrations now."""
-    event = context.event.event
+    event = context.event
     if event.status is not EventStatus.OPEN:
         return finished_refusal(event) or refused(Refusal.NOT_OPEN, f"the event is {event.status}")
     windows = event.spec.windows
@@ -44,8 +44,8 @@ def closed_refusal(context: Context) -> Decided | None:
 
 def code_refusal(context: Context, body: Register) -> Decided | None:
     """Why the access code is invalid or missing."""
-    spec = context.event.event.spec
-    if not (spec.access_codes or spec.code_batches or context.event.locked):
+    spec = context.event.spec
+    if not (spec.access_codes or spec.code_batches or context.event_state.locked):
         return None
     if spec.codes_by_category:
         return _category_code_refusal(context, body)
@@ -54,7 +54,7 @@ def code_refusal(context: Context, body: Register) -> Decided | None:
 
 def _event_code_refusal(context: Context, body: Register) -> Decided | None:
     """For events in which any code locks the whole event. A registration is one use."""
-    spec = context.event.event.spec
+    spec = context.event.spec
     if not spec.access_codes or not context.enforces(Policy.ACCESS_CODE):
         return None
     if body.access_code is None:
@@ -64,14 +64,14 @@ def _event_code_refusal(context: Context, body: Register) -> Decided | None:
         return refused(Refusal.ACCESS_CODE_INVALID, "the access code is unknown")
     if not code.opens(body.categories):
         return refused(Refusal.ACCESS_CODE_INVALID, "the access code is not for these categories")
-    if code.uses is not None and context.event.code_uses.get(code.hash, 0) >= code.uses:
+    if code.uses is not None and context.event_state.code_uses.get(code.hash, 0) >= code.uses:
         return refused(Refusal.ACCESS_CODE_USED_UP, f"the access code was used {code.uses} times")
     return None
 
 
 def _category_code_refusal(context: Context, body: Register) -> Decided | None:
     """For events in which a code locks only its categories. A ticket with its add-ons is one use."""
-    event = context.event
+    event = context.event_state
     locked = event.locked if context.enforces(Policy.ACCESS_CODE) else frozenset()
     if body.access_code is None and not locked:
         return None
@@ -97,19 +97,19 @@ def _category_code_refusal(context: Context, body: Register) -> Decided | None:
 def invitation_refusal(context: Context, body: Register) -> Decided | None:
     """Why an invitation is missing, or cannot be accepted."""
     if body.invitation is UNSET:
-        if context.event.event.spec.invited_only and context.enforces(Policy.INVITATION):
+        if context.event.spec.invited_only and context.enforces(Policy.INVITATION):
             return refused(Refusal.NOT_INVITED, "registration needs an invitation")
-    elif is_invitation_used(context.event.code_uses, body.invitation.number):
+    elif is_invitation_used(context.event_state.code_uses, body.invitation.number):
         return refused(Refusal.INVITATION_USED, f"invitation {body.invitation.number} has a registration")
     return None
 
 
-def ticket_code(context: Context, order: Registration, ticket: Seat) -> AccessCode | None:
+def ticket_code(context: Context, order: Registration, ticket: Ticket) -> AccessCode | None:
     """The access code that a ticket or its group used, if it is still valid."""
-    return ticket_code_at(context.event.event.spec, order.group_of(ticket)[0], context.now_ms)
+    return ticket_code_at(context.event.spec, order.group_of(ticket)[0], context.now_ms)
 
 
-def ticket_code_at(spec: EventSpec, ticket: Seat, now_ms: int) -> AccessCode | None:
+def ticket_code_at(spec: EventSpec, ticket: Ticket, now_ms: int) -> AccessCode | None:
     code = None if ticket.code is UNSET else find_code(spec, ticket.code)
     if code is None or (code.valid is not None and not code.valid.contains(now_ms)):
         return None
@@ -118,7 +118,7 @@ def ticket_code_at(spec: EventSpec, ticket: Seat, now_ms: int) -> AccessCode | N
 
 def waitlist_refusal(context: Context, tickets: tuple[str, ...]) -> Decided | None:
     """Why a party that gets no seats cannot wait for them."""
-    event, waitlist = context.event, context.event.event.spec.waitlist
+    event, waitlist = context.event_state, context.event.spec.waitlist
     if waitlist is None or not could_ever_fit(event, event.need_of(tickets)):
         return refused(Refusal.FULL, "there is no room, and no waitlist that could help")
     if event.waiting.parties - event.waiting.addons >= waitlist.size:
@@ -127,13 +127,13 @@ def waitlist_refusal(context: Context, tickets: tuple[str, ...]) -> Decided | No
 
 
 def entries_refusal(context: Context) -> Decided | None:
-    if len(context.event.entries.undecided) < limits.DRAW_ENTRIES_MAX:
+    if len(context.event_state.entries.undecided) < limits.DRAW_ENTRIES_MAX:
         return None
     return refused(Refusal.FULL, f"the draw has {limits.DRAW_ENTRIES_MAX} entries already")
 
 
 def form_refusal(context: Context, version: int) -> Decided | None:
-    form = context.event.event.spec.form
+    form = context.event.spec.form
     if not form.min_version <= version <= form.version:
         return refused(
             Refusal.FORM_VERSION_OUTDATED,
@@ -144,15 +144,19 @@ def form_refusal(context: Context, version: int) -> Decided | None:
 
 def party_refusal(context: Context, body: Register) -> Decided | None:
     """Why the categories are not on sale, or the number of tickets is not allowed."""
-    if body.addons is UNSET and body.invitation is UNSET and context.event.always_offers(body.categories):
+    if (
+        body.addons is UNSET
+        and body.invitation is UNSET
+        and context.event_state.always_offers(body.categories)
+    ):
         return None
-    spec = context.event.event.spec
+    spec = context.event.spec
     off_sale: str | None = None
     for key in (*body.categories, *(addon.category for addon in body.addons or ())):
-        category = spec.category(key)
-        if category is None:
+        ticket_type = spec.category(key)
+        if ticket_type is None:
             return refused(Refusal.UNKNOWN_CATEGORY, f"there is no category {key!r}")
-        if not is_on_sale(context, category, context.channel):
+        if not is_on_sale(context, ticket_type, context.channel):
             off_sale = key
     if off_sale is not None:
         return refused(Refusal.CATEGORY_NOT_ON_SALE, f"category {off_sale!r} is not on sale now")
@@ -172,35 +176,37 @@ def party_refusal(context: Context, body: Register) -> Decided | None:
 
 def category_refusal(context: Context, key: str, code: AccessCode | None) -> Decided | None:
     """Why an existing ticket with this access code cannot get a seat of the category."""
-    category = context.event.event.spec.category(key)
-    if category is None:
+    ticket_type = context.event.spec.category(key)
+    if ticket_type is None:
         return refused(Refusal.UNKNOWN_CATEGORY, f"there is no category {key!r}")
-    has_ended = context.has(Fix.ONE_ADMISSION) and context.event.event.spec.ends_ms() <= context.now_ms
+    has_ended = context.has(Fix.ONE_ADMISSION) and context.event.spec.ends_ms() <= context.now_ms
     if (has_ended and context.enforces(Policy.PAST_PERIOD)) or not is_on_sale(
-        context, category, context.channel
+        context, ticket_type, context.channel
     ):
         return refused(Refusal.CATEGORY_NOT_ON_SALE, f"category {key!r} is not on sale now")
-    needs_code = key in context.event.locked and context.enforces(Policy.ACCESS_CODE)
+    needs_code = key in context.event_state.locked and context.enforces(Policy.ACCESS_CODE)
     if needs_code and (code is None or not code.unlocks((key,))):
         detail = f"category {key!r} is only for people with a code for it"
         return refused(Refusal.CATEGORY_NOT_ON_SALE, detail)
     return None
 
 
-def is_on_sale(context: Context, category: Category, channel: SalesChannel = SalesChannel.CHECKOUT) -> bool:
+def is_on_sale(
+    context: Context, ticket_type: TicketType, channel: SalesChannel = SalesChannel.CHECKOUT
+) -> bool:
     """`policies.is_offered` by the partition's rules version."""
-    event, now_ms = context.event, context.now_ms
+    event, now_ms = context.event_state, context.now_ms
     if context.has(Fix.ONE_ADMISSION):
-        is_over = event.lapses.offered_until_ms(category.key, channel) <= now_ms
+        is_over = event.lapses.offered_until_ms(ticket_type.key, channel) <= now_ms
     else:
         checks_days = channel is SalesChannel.CHECKOUT and context.has(Fix.DAY_TICKETS)
-        is_over = checks_days and has_no_day_left(event.event.spec, category, now_ms)
-    return not is_over and is_in_window(category, now_ms, channel)
+        is_over = checks_days and has_no_day_left(event.event.spec, ticket_type, now_ms)
+    return not is_over and is_in_window(ticket_type, now_ms, channel)
 
 
-def has_lapsed(context: Context, order: Registration, seat: Seat, channel: SalesChannel) -> bool:
+def has_lapsed(context: Context, order: Registration, ticket: Ticket, channel: SalesChannel) -> bool:
     """Whether the seat's days or its slot rule out that it gains a place."""
-    until_ms = context.event.lapses.seat_until_ms(order, seat, channel)
+    until_ms = context.event_state.lapses.seat_until_ms(order, ticket, channel)
     return until_ms <= context.now_ms and context.has(Fix.ONE_ADMISSION)
 
 
@@ -221,12 +227,12 @@ def price_refusal(context: Context, body: Register) -> Decided | None:
     if body.prices is UNSET:
         return None
     for key, price_minor in zip(body.categories, body.prices, strict=False):
-        category = context.event.event.spec.category(key)
-        if price_minor is None or category is None:
+        ticket_type = context.event.spec.category(key)
+        if price_minor is None or ticket_type is None:
             continue
-        if category.minimum_minor is None and not states_prices(context, body):
+        if ticket_type.minimum_minor is None and not states_prices(context, body):
             return refused(Refusal.PRICE_REFUSED, f"category {key!r} has a fixed price")
-        minimum_minor = (category.minimum_minor or 0) if context.enforces(Policy.LIST_PRICE) else 0
+        minimum_minor = (ticket_type.minimum_minor or 0) if context.enforces(Policy.LIST_PRICE) else 0
         if not minimum_minor <= price_minor <= limits.PRICE_MAX_MINOR:
             return refused(Refusal.PRICE_REFUSED, f"category {key!r} costs at least {minimum_minor}")
     return None
@@ -240,7 +246,7 @@ def payment_method_refusal(context: Context, body: Register) -> Decided | None:
         body.visit is UNSET
         and bank_transfers_ended(context)
         and context.enforces(Policy.TRANSFER_CALENDAR)
-        and any(ordered_minor(context.event.event.spec, body, context.now_ms))
+        and any(ordered_minor(context.event.spec, body, context.now_ms))
     ):
         return refused(Refusal.PAYMENT_REFUSED, "it is too late for a transfer")
     return None
@@ -248,7 +254,7 @@ def payment_method_refusal(context: Context, body: Register) -> Decided | None:
 
 def _may_transfer_late(context: Context, body: Register) -> bool:
     """The calendar binds neither the organizer nor an order that is rebooked."""
-    spec = context.event.event.spec
+    spec = context.event.spec
     transfer = spec.payment.transfer if spec.payment and body.payment is PaymentMethod.TRANSFER else None
     is_purchase = context.enforces(Policy.TRANSFER_CALENDAR) and body.order is UNSET
     return not is_purchase and transfer is not None and transfer.offered(context.now_ms, spec.starts_ms())
@@ -256,7 +262,7 @@ def _may_transfer_late(context: Context, body: Register) -> bool:
 
 def offered_methods(context: Context) -> list[PaymentMethod]:
     """The payment methods that are offered now. The first one is the default."""
-    spec = context.event.event.spec
+    spec = context.event.spec
     terms, methods = spec.payment, []
     if terms is None:
         return []
@@ -277,20 +283,20 @@ def applicants_method(context: Context) -> PaymentMethod | None:
 
 def bank_transfers_ended(context: Context) -> bool:
     """Whether bank transfer was the only payment method, and it is too late for one."""
-    terms = context.event.event.spec.payment
+    terms = context.event.spec.payment
     if terms is None or terms.transfer is None or terms.at_door or terms.online is not None:
         return False
-    return not offers_transfer(context.event.event.spec, context.now_ms)
+    return not offers_transfer(context.event.spec, context.now_ms)
 
 
 def person_limit_refusal(
     context: Context, person: str, tickets: int, replaced: Sequence[Registration] = ()
 ) -> Decided | None:
     """Why the person cannot get so many more tickets, if their `replaced` registrations end."""
-    spec = context.event.event.spec
+    spec = context.event.spec
     if not (spec.limits_people and context.enforces(Policy.TICKET_LIMITS)):
         return None
-    holdings = context.event.person(person)
+    holdings = context.event_state.person(person)
     if spec.one_per_email and holdings.registrations > len(replaced):
         return refused(Refusal.ALREADY_REGISTERED, "this e-mail address has a registration")
     held = holdings.seats - sum(len(registration.tickets()) for registration in replaced)
@@ -301,15 +307,15 @@ def person_limit_refusal(
 
 
 def second_application_refusal(context: Context, person: str) -> Decided | None:
-    spec = context.event.event.spec
-    if spec.one_application and spec.takes_applications and context.event.person(person).registrations:
+    spec = context.event.spec
+    if spec.one_application and spec.takes_applications and context.event_state.person(person).registrations:
         return refused(Refusal.ALREADY_REGISTERED, "this e-mail address has applied or registered")
     return None
 
 
 def mailbox_refusal(context: Context, mailbox: str, more: int) -> Decided | None:
     """Why the mailbox cannot get so many more unpaid tickets (`money/unpaid.py`)."""
-    spec, unpaid = context.event.event.spec, context.event.unpaid[mailbox]
+    spec, unpaid = context.event.spec, context.event_state.unpaid[mailbox]
     if spec.unpaid_limit is None or more <= 0:
         return None
     allowance = mailbox_allowance(spec, spec.unpaid_limit)
@@ -327,7 +333,7 @@ def network_refusal(
     context: Context, origin: Origin, more: int, *, provisional: bool = False
 ) -> Decided | None:
     """The same for an order's network."""
-    spec, unpaid = context.event.event.spec, context.event.unpaid[origin.network]
+    spec, unpaid = context.event.spec, context.event_state.unpaid[origin.network]
     if (
         spec.unpaid_limit is None
         or origin.verified
@@ -342,7 +348,7 @@ def network_refusal(
 
 def exceeds_network_share(context: Context, origin: Origin, more: int) -> bool:
     """Whether so many more unpaid tickets are beyond the network's share. Its only order never is."""
-    spec, unpaid = context.event.event.spec, context.event.unpaid[origin.network]
+    spec, unpaid = context.event.spec, context.event_state.unpaid[origin.network]
     if spec.unpaid_limit is None or origin.verified or more <= 0 or not unpaid:
         return False
     return unpaid + more > network_share(spec, spec.unpaid_limit)

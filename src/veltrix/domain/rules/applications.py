@@ -12,9 +12,9 @@ from msgspec import UNSET
 
 from veltrix.domain.commands import Approve, Decline
 from veltrix.domain.facts import APPROVED, FactKind
+from veltrix.domain.orders.registration import Registration, RegistrationStatus
 from veltrix.domain.outcomes import Decided, Refusal
 from veltrix.domain.policies import SalesChannel
-from veltrix.domain.registration import Registration, RegistrationStatus
 from veltrix.domain.rules.admission import (
     applicants_method,
     offered_methods,
@@ -54,7 +54,7 @@ def decline(context: Context, body: Decline) -> Decided:
 def _find_application(
     context: Context, registration_id: str, declined_person: str = ""
 ) -> Registration | Decided:
-    event = context.event.event
+    event = context.event
     if refusal := finished_refusal(event):
         return refusal
     if context.now_ms >= event.spec.ends_ms():

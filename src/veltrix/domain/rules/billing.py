@@ -10,13 +10,13 @@ from dataclasses import replace
 
 from msgspec import UNSET
 
-from veltrix.domain.account import Account, Pot, RefundStatus, SeatCharge
-from veltrix.domain.amounts import spread
-from veltrix.domain.event import Event, EventSpec, EventStatus
+from veltrix.domain.accounts.account import Account, Pot, RefundStatus, TicketCharge
+from veltrix.domain.accounts.amounts import spread
+from veltrix.domain.events.event import Event, EventSpec, EventStatus
 from veltrix.domain.money.allocation import is_charged, settle
 from veltrix.domain.money.invoicing import Charged, part_prices
 from veltrix.domain.money.orders import order_of_holder
-from veltrix.domain.registration import Invoice, InvoiceLine, Registration
+from veltrix.domain.orders.registration import Invoice, InvoiceLine, Registration
 from veltrix.domain.rules.bridge.accounts import account_of, open_account, order_of_invoice
 
 
@@ -59,20 +59,20 @@ def charged_to(
     charges = [charge for charge in account.charges if charge.order == order]
     if order == account.order and not is_cancelled:
         charges += [
-            SeatCharge(seat.number, order, Pot.PRICE, 0, seat.category, ((0, 1),))
-            for seat in registration.seats
-            if seat.part_of is UNSET
-            and not seat.price_minor
-            and not seat.covered_minor
-            and is_charged(registration, seat)
+            TicketCharge(ticket.number, order, Pot.PRICE, 0, ticket.category, ((0, 1),))
+            for ticket in registration.seats
+            if ticket.part_of is UNSET
+            and not ticket.price_minor
+            and not ticket.covered_minor
+            and is_charged(registration, ticket)
         ]
     downgraded = {
-        seat.number
-        for seat in registration.seats
-        if seat.downgrade_fee_minor and is_charged(registration, seat)
+        ticket.number
+        for ticket in registration.seats
+        if ticket.downgrade_fee_minor and is_charged(registration, ticket)
     }
     seats: dict[InvoiceLine, list[int]] = {}
-    swapped = {seat.number: seat.invoiced_as for seat in registration.seats if seat.invoiced_as}
+    swapped = {ticket.number: ticket.invoiced_as for ticket in registration.seats if ticket.invoiced_as}
     for charge in sorted(charges, key=lambda charge: charge.seat):
         for line in _lines_of(event.spec, charge, language):
             if charge.pot is Pot.PRICE and not is_cancelled:
@@ -116,23 +116,23 @@ def _retained(line: InvoiceLine, pot: Pot) -> InvoiceLine:
     return replace(line, worth_minor=worth_minor, kept=True, undecided=pot is not Pot.FEE or UNSET)
 
 
-def _lines_of(spec: EventSpec, charge: SeatCharge, language: str) -> list[InvoiceLine]:
+def _lines_of(spec: EventSpec, charge: TicketCharge, language: str) -> list[InvoiceLine]:
     """The lines of a charge, without seats: one, or one for each part with a tax rate of its own.
 
     They have the category's present rates, so that an organizer can correct a wrong one.
     """
-    key, price_minor, category = charge.category, charge.amount_minor, spec.category(charge.category)
-    if category is None:
+    key, price_minor, ticket_type = charge.category, charge.amount_minor, spec.category(charge.category)
+    if ticket_type is None:
         parts = spread(price_minor, dict(charge.rates))
         return [InvoiceLine(key, key, (), part_minor, tax_bp) for tax_bp, part_minor in parts.items()]
-    title = category.title.best(language)
-    worth_minor = UNSET if category.worth_minor is None else min(category.worth_minor, price_minor)
+    title = ticket_type.title.best(language)
+    worth_minor = UNSET if ticket_type.worth_minor is None else min(ticket_type.worth_minor, price_minor)
     lines = [
         InvoiceLine(f"{title} – {part.title.best(language)}", key, (), part_minor, part.rate_bp)
-        for part, part_minor in zip(category.tax_parts, part_prices(category, price_minor), strict=True)
+        for part, part_minor in zip(ticket_type.tax_parts, part_prices(ticket_type, price_minor), strict=True)
         if part_minor
     ]
     rest_minor = price_minor - sum(line.price_minor for line in lines)
     if rest_minor or not lines:
-        lines.insert(0, InvoiceLine(title, key, (), rest_minor, category.tax_bp, worth_minor=worth_minor))
+        lines.insert(0, InvoiceLine(title, key, (), rest_minor, ticket_type.tax_bp, worth_minor=worth_minor))
     return lines

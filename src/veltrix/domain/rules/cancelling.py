@@ -20,9 +20,9 @@ from veltrix.domain.money.course_fees import with_fee
 from veltrix.domain.money.fees import charge_cancellation_fees, promise_refunds, waive_called_off
 from veltrix.domain.money.paid_elsewhere import retain_fees_elsewhere
 from veltrix.domain.money.refunds import may_return
+from veltrix.domain.orders.passes import cards_of, is_late
+from veltrix.domain.orders.registration import ACTIVE, Registration, RegistrationStatus, Ticket
 from veltrix.domain.outcomes import Decided, Refusal
-from veltrix.domain.passes import cards_of, is_late
-from veltrix.domain.registration import ACTIVE, Registration, RegistrationStatus, Seat
 from veltrix.domain.rules.changes import Fix
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.holds import ask_to_confirm
@@ -52,33 +52,34 @@ def cancel(context: Context, body: Cancel) -> Decided:
         return not_active(registration)
     if body.unless_confirmed:
         return ask_to_confirm(context, registration)
-    seats = _requested_seats(context, registration, body.seat)
-    if context.by_registrant and not isinstance(seats, Decided):
-        seats = _cancellable_by_registrant(context, registration, seats, body.seat)
-    if isinstance(seats, Decided):
-        return seats
-    if not seats:
+    tickets = _requested_seats(context, registration, body.seat)
+    if context.by_registrant and not isinstance(tickets, Decided):
+        tickets = _cancellable_by_registrant(context, registration, tickets, body.seat)
+    if isinstance(tickets, Decided):
+        return tickets
+    if not tickets:
         return accepted()
 
-    numbers = {seat.number for seat in seats}
+    numbers = {ticket.number for ticket in tickets}
     after = next_version(context, registration)
     if all(ticket.number in numbers for ticket in registration.tickets()):
         kind, seat_number = FactKind.REGISTRATION_CANCELLED, None
         after.status, after.hold_deadline_ms = RegistrationStatus.CANCELLED, None
     else:
-        kind, seat_number = FactKind.REGISTRATION_SEAT_CANCELLED, seats[0].number
+        kind, seat_number = FactKind.REGISTRATION_SEAT_CANCELLED, tickets[0].number
         after.seats = tuple(
-            replace(seat, active=False) if seat.number in numbers else seat for seat in registration.seats
+            replace(ticket, active=False) if ticket.number in numbers else ticket
+            for ticket in registration.seats
         )
     _apply_refund_terms(
         context, registration, after, numbers, by_buyer=context.by_registrant or body.returned is True
     )
     if body.fee_minor is not UNSET and after.status is RegistrationStatus.CANCELLED:
         _apply_course_fee(context, registration, after, body.fee_minor)
-    settle(context.event.event, after)
+    settle(context.event, after)
     grant_paid_addons(context, after)
     reason = DATE_CHANGED if body.moved else INVITATION_DECLINED if body.declines else None
-    reason = called_off_reason(context.event.event.spec, registration, numbers) or reason
+    reason = called_off_reason(context.event.spec, registration, numbers) or reason
     if body.suspicious:
         reason = SUSPICIOUS
         _mark_suspicious(after)
@@ -86,7 +87,7 @@ def cancel(context: Context, body: Cancel) -> Decided:
         reason = APPLICATION_WITHDRAWN
     if registration.status is RegistrationStatus.ENTERED and kind is FactKind.REGISTRATION_CANCELLED:
         reason = ENTRY_WITHDRAWN
-        if context.event.event.draw is None:  # a fixed list never changes
+        if context.event.draw is None:  # a fixed list never changes
             after.entry = after.entry and replace(after.entry, listed=False)
     fact = context.fact(kind, after, seat=seat_number, reason=reason)
     return accepted(fact, *confirm_if_paid(context, after, reason))
@@ -100,45 +101,47 @@ def _mark_suspicious(after: Registration) -> None:
 
 def _requested_seats(
     context: Context, registration: Registration, number: int | None
-) -> list[Seat] | Decided:
+) -> list[Ticket] | Decided:
     """The seat with this number, its group and their add-ons; without a number, all active seats."""
     if number is None:
         if context.envelope.seat is not None:
             return refused(Refusal.UNKNOWN_SEAT, "a ticket's link cancels only that ticket; name its seat")
         return registration.active_seats()
-    seat = active_seat(registration, number)
-    if seat is None or not link_covers(context, seat):
+    ticket = active_seat(registration, number)
+    if ticket is None or not link_covers(context, ticket):
         return refused(Refusal.UNKNOWN_SEAT, f"the registration has no active seat {number}")
-    if context.envelope.seat is not None and len(registration.group_of(seat)) > 1:
+    if context.envelope.seat is not None and len(registration.group_of(ticket)) > 1:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the contact returns a group ticket")
-    return registration.returned_with(seat)
+    return registration.returned_with(ticket)
 
 
 def _cancellable_by_registrant(
-    context: Context, registration: Registration, seats: list[Seat], number: int | None
-) -> list[Seat] | Decided:
+    context: Context, registration: Registration, tickets: list[Ticket], number: int | None
+) -> list[Ticket] | Decided:
     """Those of the requested seats that a registrant may cancel, or a refusal.
 
     Anybody may leave a waitlist or give up a hold. The contact cannot cancel tickets that were transferred.
     A pass can only be withdrawn from, because its visits count.
     """
-    spec = context.event.event.spec
+    spec = context.event.spec
     is_confirmed = registration.status is RegistrationStatus.CONFIRMED
-    has_confirmed_seat = is_confirmed and any(seat.has_place and seat.held_until_ms is None for seat in seats)
+    has_confirmed_seat = is_confirmed and any(
+        ticket.has_place and ticket.held_until_ms is None for ticket in tickets
+    )
     if has_confirmed_seat and not may_return(spec, registration, context.now_ms):
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the organizer cancels tickets of this event")
-    if any(seat.checked_in_ms is not None for seat in seats):
+    if any(ticket.checked_in_ms is not None for ticket in tickets):
         return refused(Refusal.SEAT_CHECKED_IN, "a seat that was checked in cannot be given back")
-    if has_confirmed_seat and has_begun_slot(spec, seats, context.now_ms):
+    if has_confirmed_seat and has_begun_slot(spec, tickets, context.now_ms):
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the organizer cancels a slot that has begun")
     if context.envelope.seat is None:
         transferred = _transferred_seats(registration)
         if number in transferred:
             return refused(Refusal.UNKNOWN_SEAT, f"ticket {number} was passed on")
-        seats = [seat for seat in seats if seat.number not in transferred]
-    if seats and is_confirmed and cards_of(spec, registration):
+        tickets = [ticket for ticket in tickets if ticket.number not in transferred]
+    if tickets and is_confirmed and cards_of(spec, registration):
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the organizer takes back cards")
-    return seats
+    return tickets
 
 
 def _transferred_seats(registration: Registration) -> set[int]:
@@ -159,23 +162,23 @@ def _apply_refund_terms(
     A registrant pays the fee of the terms, and loses the visit of a pass by cancelling late. If the organizer
     cancels, the promised refund is due and the organizer decides about the rest; a pass has no such promise.
     """
-    spec, now_ms = context.event.event.spec, context.now_ms
-    numbers = waive_called_off(context.event.event, before, after, numbers)
+    spec, now_ms = context.event.spec, context.now_ms
+    numbers = waive_called_off(context.event, before, after, numbers)
     if by_buyer:
-        charge_cancellation_fees(context.event.event, before, after, numbers, now_ms)
+        charge_cancellation_fees(context.event, before, after, numbers, now_ms)
         was_confirmed = before.status is RegistrationStatus.CONFIRMED
         if was_confirmed and context.has(Fix.FEES_ELSEWHERE):
             retain_fees_elsewhere(spec, after, numbers, now_ms)
         if before.visit is not UNSET and was_confirmed and is_late(spec, before, now_ms):
             after.visit = replace(before.visit, spent=True)
     elif not cards_of(spec, before):
-        promise_refunds(context.event.event, before, after, numbers, now_ms)
+        promise_refunds(context.event, before, after, numbers, now_ms)
 
 
 def _apply_course_fee(context: Context, before: Registration, after: Registration, fee_minor: int) -> None:
     """Let the confirmed seats bear this occurrence's share of the fee for a course, instead of their own."""
     charged = with_fee(before, fee_minor, decides=context.by_registrant)
     after.seats = tuple(
-        seat if charged_seat is original else charged_seat
-        for original, charged_seat, seat in zip(before.seats, charged, after.seats, strict=True)
+        ticket if charged_seat is original else charged_seat
+        for original, charged_seat, ticket in zip(before.seats, charged, after.seats, strict=True)
     )

@@ -18,7 +18,7 @@ from veltrix.domain.commands import (
     BeginRefund,
     Cancel,
     ChangeEvent,
-    ChangeSpots,
+    ChangeSeats,
     ChooseAddOn,
     Command,
     ConfirmPublication,
@@ -37,7 +37,7 @@ from veltrix.domain.commands import (
     SettleAccount,
 )
 from veltrix.domain.draws.model import Draw
-from veltrix.domain.event import SETTINGS, Category, EventSpec, Question, QuestionKind
+from veltrix.domain.events.event import SETTINGS, EventSpec, Question, QuestionKind, TicketType
 from veltrix.domain.events.programme import ProgrammeItem, SlotRow
 from veltrix.domain.limits import BASE_RULES
 
@@ -81,7 +81,7 @@ class Since:
 NEW_COMMANDS: Final[dict[type[Command], int]] = {
     FixRound: 12,
     FollowEvent: 13,
-    ChangeSpots: 12,
+    ChangeSeats: 12,
     ConfirmPublication: 12,
     RecordDispute: Since.DISPUTES,
 }
@@ -106,7 +106,7 @@ NEW_FIELDS: Final[dict[type, dict[str, int]]] = {
         "paid_by": 12,
         "device": 12,
     },
-    Category: {"valid_days": 12, "withdrawn": 13, "admits": 13},
+    TicketType: {"valid_days": 12, "withdrawn": 13, "admits": 13},
     JoinOccurrence: {"discounts": 13, "terms": 13, "test_payments": 13},
     ChooseAddOn: {"slot": 12},
     Move: {"slot": 12, "together": 12},

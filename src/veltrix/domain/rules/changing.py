@@ -9,10 +9,9 @@ from msgspec import UNSET, UnsetType
 
 from veltrix.domain import limits
 from veltrix.domain.commands import AddTicket, ChangeAnswers, Move
-from veltrix.domain.event import AccessCode, Category, Event
+from veltrix.domain.events.event import AccessCode, Event, TicketType
 from veltrix.domain.events.programme import seat_kind, split_seat_kind
 from veltrix.domain.facts import TICKET_ADDED, TICKET_CLAIMED, FactKind
-from veltrix.domain.groups import seat_count
 from veltrix.domain.money.allocation import rates_of, settle
 from veltrix.domain.money.day_refunds import record_refunded_days
 from veltrix.domain.money.fees import charge_downgrade_fee
@@ -23,9 +22,10 @@ from veltrix.domain.money.repricing import (
     share_quantity_discount,
 )
 from veltrix.domain.money.unpaid import unpaid_tickets
+from veltrix.domain.orders.groups import seat_count
+from veltrix.domain.orders.passes import cards_of
+from veltrix.domain.orders.registration import SEATED, UNDECIDED, Registration, RegistrationStatus, Ticket
 from veltrix.domain.outcomes import Decided, Refusal
-from veltrix.domain.passes import cards_of
-from veltrix.domain.registration import SEATED, UNDECIDED, Registration, RegistrationStatus, Seat
 from veltrix.domain.rules.addons import move_conflict
 from veltrix.domain.rules.admission import (
     category_refusal,
@@ -42,8 +42,8 @@ from veltrix.domain.rules.lookup import active_seat, find_active_registration, n
 from veltrix.domain.rules.settlement import confirm_if_paid, grant_paid_addons
 from veltrix.domain.rules.slots.choosing import chosen_slot
 from veltrix.domain.rules.transfers import with_new_code
-from veltrix.domain.seating import can_seat, hold_s, seated_addon
 from veltrix.domain.slots.timetable import find_slot
+from veltrix.domain.waitlist.promotion import can_seat, hold_s, seated_addon
 
 
 def move(context: Context, body: Move) -> Decided:
@@ -58,7 +58,7 @@ def move(context: Context, body: Move) -> Decided:
     if context.envelope.seat is not None:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the contact chooses what costs more")
     after, taken = next_version(context, registration), Counter[str]()
-    firsts = {seat.number: seat.part_of for seat in registration.seats if seat.part_of}
+    firsts = {ticket.number: ticket.part_of for ticket in registration.seats if ticket.part_of}
     numbers = [firsts.get(number, number) for number in (body.seat, *(body.together or ()))]
     body = replace(body, seat=numbers[0])
     for number in dict.fromkeys(numbers + [number for number, first in firsts.items() if first in numbers]):
@@ -70,12 +70,12 @@ def move(context: Context, body: Move) -> Decided:
         return accepted()
     old, new = (active_seat(side, body.seat) for side in (registration, after))
     if context.by_registrant and old and new and old.category != new.category:
-        before = reprice_after_change(context.event.event, registration, after, old, new)
-        charge_downgrade_fee(context.event.event, before, after, body.seat, context.now_ms)
+        before = reprice_after_change(context.event, registration, after, old, new)
+        charge_downgrade_fee(context.event, before, after, body.seat, context.now_ms)
     if old and new and old.category != new.category and context.has(Fix.ONE_ADMISSION):
-        share_quantity_discount(context.event.event, after)
-    record_refunded_days(context.event.event, registration, after, as_deducted=context.has(Fix.DEDUCTED_DAYS))
-    settle(context.event.event, after)
+        share_quantity_discount(context.event, after)
+    record_refunded_days(context.event, registration, after, as_deducted=context.has(Fix.DEDUCTED_DAYS))
+    settle(context.event, after)
     if not _is_exempt_from_unpaid_limit(registration):
         after.origin = registration.origin or body.origin
     if context.by_registrant and after.origin is not UNSET:
@@ -92,7 +92,7 @@ def move(context: Context, body: Move) -> Decided:
 
 def _move_seat(
     context: Context, registration: Registration, number: int, body: Move, taken: Counter[str]
-) -> Seat | Decided:
+) -> Ticket | Decided:
     """One seat after the move. `taken` counts what the command's seats need in addition, by pool."""
     seat = active_seat(registration, number)
     if seat is None:
@@ -114,38 +114,38 @@ def _move_seat(
     if conflict := move_conflict(context, registration, ticket, seat, kind):
         return refused(Refusal.ADDON_NOT_ALLOWED, conflict)
     is_limited = context.by_registrant and not is_swap
-    if is_limited and "" in context.event.locked and code is not None and not code.opens((key,)):
+    if is_limited and "" in context.event_state.locked and code is not None and not code.opens((key,)):
         return refused(Refusal.ACCESS_CODE_INVALID, "the access code is not for this category")
     moved = _moved_seat(context, registration, seat, kind, code, taken)
     if (
         is_limited
-        and isinstance(moved, Seat)
+        and isinstance(moved, Ticket)
         and (reason := _why_organizer_moves(context, registration, key))
     ):
         return refused(Refusal.ORGANIZER_MUST_CHANGE, reason)
     return moved
 
 
-def _kind_after_move(context: Context, seat: Seat, key: str, wanted: str | UnsetType) -> str | Decided:
+def _kind_after_move(context: Context, ticket: Ticket, key: str, wanted: str | UnsetType) -> str | Decided:
     """A seat keeps its slot if it can. Only the organizer takes a seat out of a slot that has begun."""
-    old = find_slot(context.event.event.spec, seat.slot)
-    if wanted in (UNSET, seat.slot) and (key == seat.category or (old and key in old.row.categories)):
-        return seat_kind(key, seat.slot)
-    if context.by_registrant and old and seat.has_place and old.starts_ms <= context.now_ms:
+    old = find_slot(context.event.spec, ticket.slot)
+    if wanted in (UNSET, ticket.slot) and (key == ticket.category or (old and key in old.row.categories)):
+        return seat_kind(key, ticket.slot)
+    if context.by_registrant and old and ticket.has_place and old.starts_ms <= context.now_ms:
         return refused(Refusal.SLOT_NOT_OFFERED, f"slot {old.key!r} has begun")
     slot = chosen_slot(context, key, wanted)
     return slot if isinstance(slot, Decided) else seat_kind(key, slot)
 
 
-def _is_even_swap(seat: Seat, moved: Seat, source: Category, target: Category) -> bool:
+def _is_even_swap(ticket: Ticket, moved: Ticket, source: TicketType, target: TicketType) -> bool:
     """Whether an add-on is replaced by an alternative with the same price and tax."""
-    are_alternatives = bool(seat.slot and moved.slot) or (
+    are_alternatives = bool(ticket.slot and moved.slot) or (
         source.group is not None and source.group == target.group
     )
     return (
-        seat.addon is not UNSET
+        ticket.addon is not UNSET
         and are_alternatives
-        and (seat.price_minor, rates_of(source)) == (moved.price_minor, rates_of(target))
+        and (ticket.price_minor, rates_of(source)) == (moved.price_minor, rates_of(target))
     )
 
 
@@ -157,11 +157,11 @@ def _is_exempt_from_unpaid_limit(registration: Registration) -> bool:
 
 def _why_organizer_moves(context: Context, registration: Registration, key: str) -> str | None:
     """An approval for the event covers all its tickets, except those with an approval of their own."""
-    spec = context.event.event.spec
+    spec = context.event.spec
     if registration.visit is not UNSET or cards_of(spec, registration):
         return "a card is for one kind of ticket"
-    category, is_decided = spec.category(key), registration.status is not RegistrationStatus.APPLIED
-    if is_decided and category is not None and category.needs_approval:
+    ticket_type, is_decided = spec.category(key), registration.status is not RegistrationStatus.APPLIED
+    if is_decided and ticket_type is not None and ticket_type.needs_approval:
         return f"people apply for category {key!r}"
     return None
 
@@ -169,31 +169,31 @@ def _why_organizer_moves(context: Context, registration: Registration, key: str)
 def _moved_seat(
     context: Context,
     registration: Registration,
-    seat: Seat,
+    ticket: Ticket,
     kind: str,
     code: AccessCode | None,
     taken: Counter[str],
-) -> Seat | Decided:
+) -> Ticket | Decided:
     """The seat in its new category or slot, or why it cannot move there."""
-    event, spec, (key, slot) = context.event, context.event.event.spec, split_seat_kind(kind)
-    source, target = spec.category(seat.category), spec.category(key)
+    event, spec, (key, slot) = context.event_state, context.event.spec, split_seat_kind(kind)
+    source, target = spec.category(ticket.category), spec.category(key)
     assert source is not None, "a published event keeps its categories"
     assert target is not None, "an unknown category is refused"
-    moved = replace(seat, slot=slot or UNSET)
+    moved = replace(ticket, slot=slot or UNSET)
     if target is not source:
         moved = repriced(event.event, registration, moved, target, code)
-        keeps_invoice = context.has(Fix.SWAP_KEEPS_INVOICE) and _is_even_swap(seat, moved, source, target)
-        moved.invoiced_as = (seat.invoiced_as or seat.category) if keeps_invoice else UNSET
-    if target is not source and seat.addon is not UNSET:
+        keeps_invoice = context.has(Fix.SWAP_KEEPS_INVOICE) and _is_even_swap(ticket, moved, source, target)
+        moved.invoiced_as = (ticket.invoiced_as or ticket.category) if keeps_invoice else UNSET
+    if target is not source and ticket.addon is not UNSET:
         moved.code = code.hash if code is not None and code.opens((key,)) else UNSET
-    if not seat.has_place or registration.status not in SEATED:
-        if seat.addon is not UNSET:  # it joins another waitlist, at the end
-            moved.addon = replace(seat.addon, arrival=context.arrival)
+    if not ticket.has_place or registration.status not in SEATED:
+        if ticket.addon is not UNSET:  # it joins another waitlist, at the end
+            moved.addon = replace(ticket.addon, arrival=context.arrival)
         return moved
-    extra_minor = moved.price_minor - seat.price_minor
+    extra_minor = moved.price_minor - ticket.price_minor
     if (
         context.by_registrant
-        and seat.addon is UNSET
+        and ticket.addon is UNSET
         and registration.status is RegistrationStatus.CONFIRMED
         and spec.payment is not None
         and extra_minor > 0
@@ -201,10 +201,10 @@ def _moved_seat(
     ):
         detail = "only the organizer moves a confirmed ticket that then costs more"
         return refused(Refusal.PAYMENT_REFUSED, detail)
-    taken.update(dict(event.need_of((kind,))).keys() - dict(event.need_of((seat.kind,))).keys())
+    taken.update(dict(event.need_of((kind,))).keys() - dict(event.need_of((ticket.kind,))).keys())
     if not can_seat(event, tuple(sorted(taken.items()))):
         return refused(Refusal.FULL, f"there is no room in {'slot' if slot else 'category'} {slot or key!r}")
-    if seat.addon is UNSET or seat.held_until_ms is not None:
+    if ticket.addon is UNSET or ticket.held_until_ms is not None:
         return moved
     return seated_addon(event, registration, moved, extra_minor, context.now_ms)
 
@@ -217,30 +217,30 @@ def add_ticket(context: Context, body: AddTicket) -> Decided:
         return registration
     if context.by_registrant and (refusal := _companion_refusal(context, registration, body)):
         return refusal
-    event = context.event
-    category = event.event.spec.category(body.category)
-    if category is None or category.addon_to is not None:
+    event = context.event_state
+    ticket_type = event.event.spec.category(body.category)
+    if ticket_type is None or ticket_type.addon_to is not None:
         return refused(Refusal.UNKNOWN_CATEGORY, f"there is no ticket {body.category!r}")
     if refusal := category_refusal(context, body.category, None):
         return refusal
-    if len(registration.tickets()) + category.seat_count > limits.SEATS_PER_REGISTRATION_MAX:
+    if len(registration.tickets()) + ticket_type.seat_count > limits.SEATS_PER_REGISTRATION_MAX:
         return refused(Refusal.SEATS_PER_PERSON, f"it has {limits.SEATS_PER_REGISTRATION_MAX} tickets")
     slot = chosen_slot(
         context,
         body.category,
-        body.slot or _slot_of_party(event.event, registration, category),
-        category.seat_count,
+        body.slot or _slot_of_party(event.event, registration, ticket_type),
+        ticket_type.seat_count,
     )
     if isinstance(slot, Decided):
         return slot
-    need = event.need_of((seat_kind(body.category, slot),) * category.seat_count)
+    need = event.need_of((seat_kind(body.category, slot),) * ticket_type.seat_count)
     if registration.status in SEATED and not can_seat(event, need):
         return refused(Refusal.FULL, f"there is no room in category {body.category!r}")
-    ticket = Seat(event.next_seat, body.category, category.price_minor, category.currency)
+    ticket = Ticket(event.next_seat, body.category, ticket_type.price_minor, ticket_type.currency)
     ticket.slot = slot or UNSET
     after = next_version(context, registration)
     as_checkout = context.has(Fix.ONE_ADMISSION)
-    add_priced_ticket(event.event, after, ticket, category, context.now_ms, as_checkout=as_checkout)
+    add_priced_ticket(event.event, after, ticket, ticket_type, context.now_ms, as_checkout=as_checkout)
     record_refunded_days(event.event, registration, after, as_deducted=context.has(Fix.DEDUCTED_DAYS))
     fact = context.fact(FactKind.REGISTRATION_CHANGED, after, reason=TICKET_ADDED)
     if after.total_minor() >= registration.total_minor():
@@ -253,7 +253,8 @@ def add_ticket(context: Context, body: AddTicket) -> Decided:
 def party_size(registration: Registration) -> int:
     """Its tickets, including those that were transferred to others."""
     return sum(
-        seat.addon is UNSET and (seat.active or seat.passed_on is not UNSET) for seat in registration.seats
+        ticket.addon is UNSET and (ticket.active or ticket.passed_on is not UNSET)
+        for ticket in registration.seats
     )
 
 
@@ -263,7 +264,7 @@ def _companion_refusal(context: Context, registration: Registration, body: AddTi
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the organizer adds tickets")
     if refusal := closed_refusal(context) or category_refusal(context, body.category, None):
         return refusal
-    added = seat_count(context.event.event.spec, body.category)
+    added = seat_count(context.event.spec, body.category)
     if party_size(registration) + added > 1 + allowance.companions:
         return refused(Refusal.PARTY_TOO_LARGE, f"the invitation allows {allowance.companions} companions")
     return person_limit_refusal(
@@ -271,9 +272,9 @@ def _companion_refusal(context: Context, registration: Registration, body: AddTi
     )
 
 
-def _slot_of_party(event: Event, registration: Registration, category: Category) -> str | None:
+def _slot_of_party(event: Event, registration: Registration, ticket_type: TicketType) -> str | None:
     slots = (find_slot(event.spec, ticket.slot) for ticket in registration.tickets())
-    return next((slot.key for slot in slots if slot and category.key in slot.row.categories), None)
+    return next((slot.key for slot in slots if slot and ticket_type.key in slot.row.categories), None)
 
 
 def change_answers(context: Context, body: ChangeAnswers) -> Decided:
@@ -291,7 +292,7 @@ def change_answers(context: Context, body: ChangeAnswers) -> Decided:
     if number is None:
         after = next_version(context, registration, box=body.box)
         return accepted(context.fact(FactKind.REGISTRATION_CHANGED, after))
-    ticket = next(seat for seat in registration.seats if seat.number == number)
+    ticket = next(ticket for ticket in registration.seats if ticket.number == number)
     changed, reason = replace(ticket, box=body.box), None
     if ticket.box is None:
         changed.person, reason = body.person, TICKET_CLAIMED

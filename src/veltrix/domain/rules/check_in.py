@@ -7,10 +7,10 @@ from dataclasses import replace
 from msgspec import UNSET
 
 from veltrix.domain.commands import CheckIn
-from veltrix.domain.event import EventStatus
+from veltrix.domain.events.event import EventStatus
 from veltrix.domain.facts import FactKind
+from veltrix.domain.orders.registration import Registration, RegistrationStatus, Ticket, Visits
 from veltrix.domain.outcomes import Decided, Refusal
-from veltrix.domain.registration import Registration, RegistrationStatus, Seat, Visits
 from veltrix.domain.rules.changes import Fix
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.events import spanned
@@ -29,12 +29,12 @@ def check_in(context: Context, body: CheckIn) -> Decided:
     registration, ticket = scanned
     at_ms = context.now_ms if body.scanned_at_ms is None else min(body.scanned_at_ms, context.now_ms)
     kind = FactKind.SEAT_CHECK_IN_UNDONE if body.undo else FactKind.SEAT_CHECKED_IN
-    revalidated_ms = context.event.event.moves.revalidated_ms
+    revalidated_ms = context.event.moves.revalidated_ms
     if at_ms == context.now_ms:  # a scan after a rescheduling counts, even in the same millisecond
         at_ms = max(at_ms, revalidated_ms)
     if 0 <= at_ms < revalidated_ms:  # an offline door reports the previous date
         return _recorded(context, kind, registration, ticket, body)
-    spec = context.event.event.spec
+    spec = context.event.spec
     spec = spanned(context, spec) if spec.days else spec
     day = spec.current_day(at_ms) if body.list_key is UNSET else None
     if day is not None:
@@ -68,7 +68,7 @@ def check_in(context: Context, body: CheckIn) -> Decided:
 
 
 def _recorded(
-    context: Context, kind: FactKind, registration: Registration, ticket: Seat, body: CheckIn
+    context: Context, kind: FactKind, registration: Registration, ticket: Ticket, body: CheckIn
 ) -> Decided:
     after = next_version(context, registration, seats=seats_with(registration, ticket))
     fact = context.fact(kind, after, seat=ticket.number)
@@ -76,9 +76,9 @@ def _recorded(
     return accepted(fact)
 
 
-def _why_not_on_list(context: Context, registration: Registration, ticket: Seat, key: str) -> str:
+def _why_not_on_list(context: Context, registration: Registration, ticket: Ticket, key: str) -> str:
     """On a wrong day, the explanation ends with the ticket's own days."""
-    spec, explanation = context.event.event.spec, f"the ticket is not valid for {key!r}"
+    spec, explanation = context.event.spec, f"the ticket is not valid for {key!r}"
     if not context.has(Fix.DAY_TICKETS) or spec.day(key) is None:
         return explanation
     own = {entry.day for entry in ticket_schedule(spec, registration, ticket)}
@@ -86,15 +86,15 @@ def _why_not_on_list(context: Context, registration: Registration, ticket: Seat,
     return f"{explanation}; its days are {days}" if days and key not in days else explanation
 
 
-def _scanned_ticket(context: Context, body: CheckIn) -> tuple[Registration, Seat] | Decided:
+def _scanned_ticket(context: Context, body: CheckIn) -> tuple[Registration, Ticket] | Decided:
     """The confirmed ticket that was scanned, with its registration; or why it is not valid."""
-    event = context.event
+    event = context.event_state
     if event.event.status is EventStatus.CANCELLED:
         return refused(Refusal.EVENT_CANCELLED, "the event is cancelled")
     owner = event.seat_owners.get(body.seat)
     registration = event.registrations.get(owner) if owner else None
-    seats = () if registration is None else registration.seats
-    ticket = next((seat for seat in seats if seat.number == body.seat), None)
+    tickets = () if registration is None else registration.seats
+    ticket = next((ticket for ticket in tickets if ticket.number == body.seat), None)
     if ticket is not None and ticket.passed_on is not UNSET:
         return refused(Refusal.TICKET_REPLACED, "the ticket was passed on, and its new holder has another")
     if ticket is not None and ticket.addon is not UNSET:
@@ -110,7 +110,7 @@ def _scanned_ticket(context: Context, body: CheckIn) -> tuple[Registration, Seat
     return registration, ticket
 
 
-def _checked_in(ticket: Seat, visits: Visits, body: CheckIn) -> Seat:
+def _checked_in(ticket: Ticket, visits: Visits, body: CheckIn) -> Ticket:
     first_ms = visits.at_ms if ticket.checked_in_ms is None else ticket.checked_in_ms
     changed = replace(ticket, checked_in_ms=first_ms)
     if body.list_key is not UNSET or visits.device:
@@ -118,7 +118,7 @@ def _checked_in(ticket: Seat, visits: Visits, body: CheckIn) -> Seat:
     return changed
 
 
-def _undone(ticket: Seat, earlier: Visits, body: CheckIn) -> Seat:
+def _undone(ticket: Ticket, earlier: Visits, body: CheckIn) -> Ticket:
     """The ticket without its last check-in on the list; if the command names no list, without any."""
     visits: tuple[Visits, ...] = ()
     if body.list_key is not UNSET:
@@ -128,5 +128,5 @@ def _undone(ticket: Seat, earlier: Visits, body: CheckIn) -> Seat:
     return replace(ticket, visits=visits or UNSET, checked_in_ms=ticket.checked_in_ms if visits else None)
 
 
-def _visits_of_other_lists(ticket: Seat, key: str) -> tuple[Visits, ...]:
+def _visits_of_other_lists(ticket: Ticket, key: str) -> tuple[Visits, ...]:
     return tuple(visits for visits in ticket.visits or () if visits.list_key != key)

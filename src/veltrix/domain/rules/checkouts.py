@@ -15,14 +15,14 @@ from veltrix.domain.commands import Actor, ClosePayment, OpenPayment
 from veltrix.domain.facts import PAYMENT_OPENED, FactKind
 from veltrix.domain.money.bookings import is_incomplete
 from veltrix.domain.money.invoicing import passed_seats
+from veltrix.domain.orders.registration import OpenedPayment, Registration
 from veltrix.domain.outcomes import Decided, Refusal
-from veltrix.domain.registration import OpenedPayment, Registration
 from veltrix.domain.rules.bridge.accounts import account_of
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.deadlines import set_next_deadline
 from veltrix.domain.rules.lookup import find_for_bookkeeping, find_registration, next_version, payment_of
-from veltrix.domain.rules.practice import practice_refusal
-from veltrix.domain.seating import hold_end_ms
+from veltrix.domain.rules.test_mode import practice_refusal
+from veltrix.domain.waitlist.promotion import hold_end_ms
 
 
 def open_payment(context: Context, body: OpenPayment) -> Decided:
@@ -31,13 +31,13 @@ def open_payment(context: Context, body: OpenPayment) -> Decided:
     The system repeats the command if the payer had to wait for the provider. They then get some time to pay,
     even if their deadline has passed meanwhile. A checkout that was closed meanwhile is not reopened.
     """
-    stored = context.event.registrations.get(body.registration)
+    stored = context.event_state.registrations.get(body.registration)
     if body.longer and stored is not None and _open_checkout(stored, body.payment) is None:
         return refused(Refusal.PAYMENT_REFUSED, f"{body.payment} cannot be paid any more")
     registration = find_registration(context, body.registration)
     if isinstance(registration, Decided):
         return registration
-    terms, payment = context.event.event.spec.payment, payment_of(registration)
+    terms, payment = context.event.spec.payment, payment_of(registration)
     if is_incomplete(registration) and body.booking != registration.booking:
         return refused(Refusal.PAYMENT_REFUSED, "it is paid with the dates that it was booked with")
     if terms is None or terms.online is None:
@@ -51,7 +51,7 @@ def open_payment(context: Context, body: OpenPayment) -> Decided:
             return refused(Refusal.PAYMENT_REFUSED, f"{payment.opened.id} can still be paid")
         by_system = context.envelope.actor is Actor.SYSTEM
         return _give_time_to_pay(context, registration, payment.opened) if by_system else accepted()
-    due_minor = account_of(context.event.event.spec, registration).due_minor()
+    due_minor = account_of(context.event.spec, registration).due_minor()
     if due_minor <= 0:
         return refused(Refusal.PAYMENT_REFUSED, "nothing is owed")
     if registration.hold_deadline_ms is not None and registration.hold_deadline_ms <= context.now_ms:
@@ -90,7 +90,7 @@ def hold_until_closed(
 
 
 def _give_time_to_pay(context: Context, registration: Registration, checkout: OpenedPayment) -> Decided:
-    until_ms = hold_end_ms(context.event, context.now_ms + limits.PAYMENT_LEAST_S * 1000)
+    until_ms = hold_end_ms(context.event_state, context.now_ms + limits.PAYMENT_LEAST_S * 1000)
     if registration.hold_deadline_ms is None or registration.hold_deadline_ms >= until_ms:
         return accepted()
     return _extend_hold(context, registration, replace(checkout, closing_until_ms=UNSET), until_ms)

@@ -7,11 +7,11 @@ from dataclasses import dataclass
 from msgspec import UNSET, UnsetType
 
 from veltrix.domain.commands import Envelope, Register
-from veltrix.domain.event import Event
+from veltrix.domain.events.event import Event
 from veltrix.domain.facts import Fact, FactKind
+from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import Decided, Refusal
 from veltrix.domain.policies import OVERRIDES, Policy, SalesChannel
-from veltrix.domain.registration import Registration
 from veltrix.domain.rules.changes import Fix
 from veltrix.domain.state import EventState, PartitionState
 
@@ -20,16 +20,20 @@ from veltrix.domain.state import EventState, PartitionState
 class Context:
     """A command in its context: the state before it, its arrival number and its log time.
 
-    `event` is the command's event; only `create_event` has none, and does not use it.
+    `event_state` is the state of the command's event; only `create_event` has none, and does not use it.
     `by_registrant`: the command comes from the person, not from the organizer or Veltrix.
     """
 
     state: PartitionState
-    event: EventState
+    event_state: EventState
     envelope: Envelope
     arrival: int
     now_ms: int
     by_registrant: bool
+
+    @property
+    def event(self) -> Event:
+        return self.event_state.event
 
     def has(self, fix: Fix) -> bool:
         return self.state.rules_version >= fix.since
@@ -61,7 +65,7 @@ class Context:
         reason: str | None = None,
     ) -> Fact:
         """A fact about a registration of this event."""
-        event = self.event.event
+        event = self.event
         return Fact(kind, event.id, event.organizer, registration, None, seat, None, None, reason)
 
     def event_fact(self, kind: FactKind, after: Event, *, reason: str | None = None) -> Fact:

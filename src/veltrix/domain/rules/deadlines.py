@@ -13,18 +13,18 @@ from dataclasses import replace
 from msgspec import UNSET
 
 from veltrix.domain import limits
-from veltrix.domain.event import EventSpec
+from veltrix.domain.events.event import EventSpec
 from veltrix.domain.money.bookings import is_incomplete
 from veltrix.domain.money.transfer_calendar import grace_end_ms
 from veltrix.domain.money.unpaid import is_provisional
+from veltrix.domain.orders.registration import PaymentMethod, Registration, RegistrationStatus, Ticket
 from veltrix.domain.policies import SalesChannel
-from veltrix.domain.registration import PaymentMethod, Registration, RegistrationStatus, Seat
 from veltrix.domain.rules.changes import Fix
 from veltrix.domain.rules.context import Context
 from veltrix.domain.rules.lookup import payment_of, seats_with
 from veltrix.domain.rules.settlement import firm_total_minor
-from veltrix.domain.seating import hold_end_ms
 from veltrix.domain.state import EventState
+from veltrix.domain.waitlist.promotion import hold_end_ms
 
 
 def move_deadlines(after: Registration, new_deadline_ms: Callable[[int], int]) -> None:
@@ -34,10 +34,10 @@ def move_deadlines(after: Registration, new_deadline_ms: Callable[[int], int]) -
         after.hold_deadline_ms = new_deadline_ms(after.hold_deadline_ms)
     after.set_seats(
         tuple(
-            seat
-            if seat.held_until_ms is None
-            else addon_held_until(seat, new_deadline_ms(seat.held_until_ms))
-            for seat in after.seats
+            ticket
+            if ticket.held_until_ms is None
+            else addon_held_until(ticket, new_deadline_ms(ticket.held_until_ms))
+            for ticket in after.seats
         )
     )
 
@@ -52,9 +52,9 @@ def set_next_deadline(after: Registration, until_ms: int) -> None:
         move_deadlines(after, lambda deadline_ms: until_ms if deadline_ms == first_ms else deadline_ms)
 
 
-def addon_held_until(seat: Seat, until_ms: int) -> Seat:
-    assert seat.addon is not UNSET, "tickets are held with their registration"
-    return replace(seat, addon=replace(seat.addon, until_ms=until_ms))
+def addon_held_until(ticket: Ticket, until_ms: int) -> Ticket:
+    assert ticket.addon is not UNSET, "tickets are held with their registration"
+    return replace(ticket, addon=replace(ticket.addon, until_ms=until_ms))
 
 
 def limit_holds(event: EventState, after: Registration, now_ms: int) -> None:
@@ -66,40 +66,40 @@ def limit_holds(event: EventState, after: Registration, now_ms: int) -> None:
         until_ms = _usable_until_ms(event, after, after.tickets())
         if now_ms < until_ms < (after.hold_deadline_ms or 0):
             after.hold_deadline_ms = until_ms
-    for seat in after.seats:
+    for ticket in after.seats:
         if (
-            seat.held_until_ms
-            and now_ms < (until_ms := _usable_until_ms(event, after, [seat])) < seat.held_until_ms
+            ticket.held_until_ms
+            and now_ms < (until_ms := _usable_until_ms(event, after, [ticket])) < ticket.held_until_ms
         ):
-            after.set_seats(seats_with(after, addon_held_until(seat, until_ms)))
+            after.set_seats(seats_with(after, addon_held_until(ticket, until_ms)))
 
 
-def _usable_until_ms(event: EventState, order: Registration, seats: list[Seat]) -> int:
+def _usable_until_ms(event: EventState, order: Registration, tickets: list[Ticket]) -> int:
     return max(
-        [event.lapses.seat_until_ms(order, seat, SalesChannel.RESERVATION) for seat in seats], default=0
+        [event.lapses.seat_until_ms(order, ticket, SalesChannel.RESERVATION) for ticket in tickets], default=0
     )
 
 
 def grant_grace(context: Context, after: Registration) -> bool:
     """Continue the holds whose bank transfer has just become overdue. True if there are any."""
-    spec, payment, due_ms = context.event.event.spec, after.payment, after.hold_deadline_ms
+    spec, payment, due_ms = context.event.spec, after.payment, after.hold_deadline_ms
     if not (spec.transfer_grace_days and due_ms and payment and payment.method is PaymentMethod.TRANSFER):
         return False
     until_ms = grace_end_ms(spec, due_ms)
     if context.has(Fix.ONE_ADMISSION):
-        due_addons = [seat for seat in after.seats if seat.held_until_ms == due_ms]
+        due_addons = [ticket for ticket in after.seats if ticket.held_until_ms == due_ms]
         held = after.tickets() if after.status is RegistrationStatus.HELD else due_addons
-        until_ms = min(until_ms, _usable_until_ms(context.event, after, held))
+        until_ms = min(until_ms, _usable_until_ms(context.event_state, after, held))
     is_excluded = is_incomplete(after) and not context.has(Fix.BOOKING_BY_TRANSFER)
     if until_ms <= context.now_ms or is_provisional(after) or is_excluded:
         return False
     if after.status is not RegistrationStatus.HELD:
         after.set_seats(
             tuple(
-                replace(seat, addon=replace(seat.addon, until_ms=until_ms, missed_ms=due_ms))
-                if seat.addon and seat.held_until_ms == due_ms and not seat.overdue_since_ms
-                else seat
-                for seat in after.seats
+                replace(ticket, addon=replace(ticket.addon, until_ms=until_ms, missed_ms=due_ms))
+                if ticket.addon and ticket.held_until_ms == due_ms and not ticket.overdue_since_ms
+                else ticket
+                for ticket in after.seats
             )
         )
     elif not payment.missed_ms:
@@ -113,12 +113,12 @@ def forget_missed_deadlines(after: Registration) -> None:
     if after.payment is not UNSET:
         after.payment = replace(after.payment, missed_ms=UNSET)
     after.seats = tuple(
-        replace(seat, addon=replace(seat.addon, missed_ms=UNSET)) if seat.addon else seat
-        for seat in after.seats
+        replace(ticket, addon=replace(ticket.addon, missed_ms=UNSET)) if ticket.addon else ticket
+        for ticket in after.seats
     )
 
 
-def overdue_until_ms(spec: EventSpec, registration: Registration, addon: Seat | None = None) -> int:
+def overdue_until_ms(spec: EventSpec, registration: Registration, addon: Ticket | None = None) -> int:
     """Until when the registration's hold, or that of one add-on, continues as overdue; 0 if it does not."""
     payment = payment_of(registration)
     if payment.questions:
@@ -139,10 +139,10 @@ def _nearly_paid_addons(registration: Registration) -> set[int]:
     """The seat numbers of the held add-ons that are nearly paid."""
     spare_minor = registration.spendable_minor() - firm_total_minor(registration)
     numbers: set[int] = set()
-    for seat in registration.seats:
-        if seat.held_until_ms is not None and _is_nearly_paid(spare_minor, seat.price_minor):
-            numbers.add(seat.number)
-            spare_minor -= min(spare_minor, seat.price_minor)
+    for ticket in registration.seats:
+        if ticket.held_until_ms is not None and _is_nearly_paid(spare_minor, ticket.price_minor):
+            numbers.add(ticket.number)
+            spare_minor -= min(spare_minor, ticket.price_minor)
     return numbers
 
 
@@ -151,16 +151,13 @@ def review_overdue_hold(context: Context, after: Registration) -> bool:
     payment = after.payment
     if payment is UNSET or not payment.overdue:
         return False
-    if (
-        after.hold_deadline_ms is not None
-        and overdue_until_ms(context.event.event.spec, after) > context.now_ms
-    ):
+    if after.hold_deadline_ms is not None and overdue_until_ms(context.event.spec, after) > context.now_ms:
         return False
     after.payment = replace(payment, overdue=UNSET)
     if after.hold_deadline_ms is None:
         return False
     grace_ms = limits.HOLD_AFTER_QUESTION_DAYS * limits.PAYMENT_DAY_S * 1000
-    until_ms = hold_end_ms(context.event, context.now_ms + grace_ms)
+    until_ms = hold_end_ms(context.event_state, context.now_ms + grace_ms)
     move_deadlines(after, lambda deadline_ms: min(deadline_ms, until_ms))
     if after.status is RegistrationStatus.HELD:
         after.hold_deadline_ms = until_ms

@@ -8,10 +8,10 @@ from msgspec import UNSET
 
 from veltrix.domain import limits
 from veltrix.domain.commands import AttributeKey, Cancel, ErasePerson, RemoveAttendee
-from veltrix.domain.event import EventStatus
+from veltrix.domain.events.event import EventStatus
 from veltrix.domain.facts import ERASURE, Fact, FactKind
+from veltrix.domain.orders.registration import RegistrationStatus
 from veltrix.domain.outcomes import Decided, Refusal
-from veltrix.domain.registration import RegistrationStatus
 from veltrix.domain.rules.cancelling import cancel
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.lookup import find_registration, next_version
@@ -19,11 +19,11 @@ from veltrix.domain.rules.lookup import find_registration, next_version
 
 def erase_person(context: Context, body: ErasePerson) -> Decided:
     """Also withdraws their applications and entries without seats, because nobody could use the seats."""
-    event = context.event.event
+    event = context.event
     facts = [Fact(FactKind.PERSON_ERASED, event.id, event.organizer, person=body.person)]
     for entry in _entries_without_seats(context, body.person)[: limits.ENTRIES_PER_ERASURE]:
         facts += cancel(context, Cancel(entry)).facts
-    for order in map(context.event.registrations.get, dict.fromkeys(body.applications or ())):
+    for order in map(context.event_state.registrations.get, dict.fromkeys(body.applications or ())):
         if order and order.status is RegistrationStatus.APPLIED and order.person == body.person:
             facts += cancel(context, Cancel(order.id)).facts
     return accepted(*facts)
@@ -31,12 +31,12 @@ def erase_person(context: Context, body: ErasePerson) -> Decided:
 
 def _entries_without_seats(context: Context, person: str) -> list[str]:
     """All of them are loaded while the event is open or closed."""
-    event = context.event.event
+    event = context.event
     if event.spec.draw is None or event.status not in (EventStatus.OPEN, EventStatus.CLOSED):
         return []
     return sorted(
         registration.id
-        for registration in context.event.registrations.values()
+        for registration in context.event_state.registrations.values()
         if registration is not None
         and registration.person == person
         and registration.entry is not UNSET
@@ -62,14 +62,15 @@ def remove_attendee(context: Context, body: RemoveAttendee) -> Decided:
         after.box = body.box
     else:
         after.seats = tuple(
-            replace(seat, box=body.box) if seat.number == number else seat for seat in registration.seats
+            replace(ticket, box=body.box) if ticket.number == number else ticket
+            for ticket in registration.seats
         )
     return accepted(context.fact(FactKind.REGISTRATION_CHANGED, after, seat=number, reason=ERASURE))
 
 
 def attribute_key(context: Context, body: AttributeKey) -> Decided:
     """Record a key's owner. Refused while a registration uses the key for other people's data too."""
-    registration = context.event.registrations.get(body.registration)
+    registration = context.event_state.registrations.get(body.registration)
     boxes = () if registration is None or body.whole else registration.boxes()
     if registration is not None and any(box.key_id == body.key_id for box in boxes):
         detail = f"registration {registration.id} is sealed under this key"

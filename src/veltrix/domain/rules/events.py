@@ -24,8 +24,10 @@ from veltrix.domain.commands import (
     Rescheduling,
 )
 from veltrix.domain.draws.model import Draw, DrawPhase
-from veltrix.domain.event import Category, Day, DayRefund, Event, EventSpec, EventStatus, FullRefund
-from veltrix.domain.event_validation import (
+from veltrix.domain.events.event import Day, DayRefund, Event, EventSpec, EventStatus, FullRefund, TicketType
+from veltrix.domain.events.recorded_faults import recorded
+from veltrix.domain.events.rescheduling import has_just_ended, with_following_slots
+from veltrix.domain.events.validation import (
     Fault,
     check_booked_slots,
     check_change,
@@ -38,14 +40,12 @@ from veltrix.domain.facts import DRAW_TIME, MOVED_ROW, OPEN_APPLICATIONS, SILENT
 from veltrix.domain.identifiers import EVENT, entity_id
 from veltrix.domain.mail.announcements import announced_changes, previous_times
 from veltrix.domain.outcomes import Decided, Refusal
-from veltrix.domain.recorded_faults import recorded
-from veltrix.domain.rescheduling import has_just_ended, with_following_slots
 from veltrix.domain.rules.changes import Fix
 from veltrix.domain.rules.context import Context, accepted, refused
+from veltrix.domain.seats.validation import check_taken_spots
 from veltrix.domain.slots.cancelled_days import with_lifted_day_limits
 from veltrix.domain.slots.spanning import spanning, with_earlier_start
 from veltrix.domain.slots.timetable import moved_rows
-from veltrix.domain.spots.validation import check_taken_spots
 
 _DELETABLE: Final = frozenset({EventStatus.DRAFT, EventStatus.CANCELLED})
 
@@ -73,7 +73,7 @@ def change_event(context: Context, body: ChangeEvent) -> Decided:
 
     A new offer of full refunds applies to everybody who has registered by now.
     """
-    event, spec = context.event.event, body.spec
+    event, spec = context.event, body.spec
     if event.version != body.if_version and not (
         body.rescheduling and _has_only_ticked(event, body.if_version)
     ):
@@ -86,7 +86,8 @@ def change_event(context: Context, body: ChangeEvent) -> Decided:
         spec = replace(
             spec,
             categories=tuple(
-                replace(category, withdrawn=_is_withdrawn(context, category)) for category in spec.categories
+                replace(ticket_type, withdrawn=_is_withdrawn(context, ticket_type))
+                for ticket_type in spec.categories
             ),
         )
     changed = _changed_fields(event.spec, spec)
@@ -134,9 +135,9 @@ def spanned(context: Context, spec: EventSpec) -> EventSpec:
     return spanning(spec) if context.has(Fix.RESCHEDULING) else spec
 
 
-def _is_withdrawn(context: Context, changed: Category) -> bool:
+def _is_withdrawn(context: Context, changed: TicketType) -> bool:
     """Whether this change or an earlier one has cut the category's sale short."""
-    stored = context.event.event.spec.category(changed.key)
+    stored = context.event.spec.category(changed.key)
     closes_ms = changed.window.closes_ms if changed.window else None
     if stored is None or closes_ms is None or closes_ms > context.now_ms + limits.WITHDRAWAL_TOLERANCE_MS:
         return False
@@ -160,7 +161,7 @@ def _with_draw_protocol(context: Context, spec: EventSpec, before: Draw | None) 
 
 def _with_day_limits(context: Context, spec: EventSpec) -> EventSpec:
     """Cancelled days limit nothing. But pools are fixed during a draw, and once the event is finished."""
-    event = context.event.event
+    event = context.event
     is_drawing = event.draw_phase(context.now_ms) in (DrawPhase.CLOSED, DrawPhase.DRAWING)
     if not context.has(Fix.DAY_TICKETS) or is_drawing or finished_refusal(event):
         return spec
@@ -173,14 +174,14 @@ def _announced(
     if not context.has(Fix.ANNOUNCED_CHANGES):
         return next_event_version(context, spec=spec)
     changes = announced_changes(
-        context.event.event,
+        context.event,
         context.now_ms,
         spec,
         note,
         silent=silent,
         has_registrations=has_registrations(context),
     )
-    event = context.event.event
+    event = context.event
     moves = event.moves
     if context.has(Fix.RESCHEDULING):  # hours that only grow with the slots are news to nobody
         moves = replace(moves, previous=previous_times(event, spec))
@@ -190,15 +191,15 @@ def _announced(
 
 
 def change_faults(context: Context, spec: EventSpec) -> list[Fault]:
-    event = context.event.event
+    event = context.event
     faults = check_change(
         event.spec, spec, published=event.status is not EventStatus.DRAFT, pools_most=_pools_most(context)
     )
-    taken = {key: pool.taken for key, pool in context.event.pools.items()}
+    taken = {key: pool.taken for key, pool in context.event_state.pools.items()}
     if not faults and context.envelope.actor is not Actor.SYSTEM:
         faults = check_booked_slots(event.spec, spec, taken)
-    faults = faults or check_taken_spots(event.spec, spec, context.event.taken_spots, taken)
-    if context.event.counters.has_entries or event.draw is not None:
+    faults = faults or check_taken_spots(event.spec, spec, context.event_state.taken_spots, taken)
+    if context.event_state.counters.has_entries or event.draw is not None:
         faults += check_entered_draw(event, spec, context.now_ms)
     return faults + check_sold_days(event.spec, spec) if has_registrations(context) else faults
 
@@ -214,16 +215,16 @@ def open_event(context: Context, body: OpenEvent) -> Decided:
 
 
 def close_event(context: Context, body: CloseEvent) -> Decided:
-    if context.event.event.status is EventStatus.DRAFT:
+    if context.event.status is EventStatus.DRAFT:
         return refused(Refusal.NOT_OPEN, "a draft cannot be closed; open it first")
     return _change_status(context, EventStatus.CLOSED, FactKind.EVENT_CLOSED)
 
 
 def cancel_event(context: Context, body: CancelEvent) -> Decided:
     """Cancel the event with a single fact. The notices to all attendees follow from it."""
-    if context.event.event.status is EventStatus.CANCELLED:
+    if context.event.status is EventStatus.CANCELLED:
         return accepted()
-    if context.has(Fix.RESCHEDULING) and has_just_ended(context.event.event, context.now_ms):
+    if context.has(Fix.RESCHEDULING) and has_just_ended(context.event, context.now_ms):
         after = next_event_version(context, status=EventStatus.CANCELLED)
         return accepted(context.event_fact(FactKind.EVENT_CANCELLED, after))
     return _change_status(context, EventStatus.CANCELLED, FactKind.EVENT_CANCELLED)
@@ -232,7 +233,7 @@ def cancel_event(context: Context, body: CancelEvent) -> Decided:
 def end_event(context: Context, body: EndEvent) -> Decided:
     """Mark the event as ended, once log time has passed its end. An event that earlier rules stored with
     later slots is extended instead."""
-    event = context.event.event
+    event = context.event
     if event.status is EventStatus.ENDED:
         return accepted()
     if refusal := finished_refusal(event):
@@ -248,7 +249,7 @@ def end_event(context: Context, body: EndEvent) -> Decided:
         after = next_event_version(context, spec=spec, moves=moves)
         return accepted(context.event_fact(FactKind.EVENT_CHANGED, after, reason=changed))
     after = next_event_version(context, status=EventStatus.ENDED)
-    reason = OPEN_APPLICATIONS if context.event.counters.open_applications else None
+    reason = OPEN_APPLICATIONS if context.event_state.counters.open_applications else None
     return accepted(context.event_fact(FactKind.EVENT_ENDED, after, reason=reason))
 
 
@@ -257,7 +258,7 @@ def delete_event(context: Context, body: DeleteEvent) -> Decided:
 
     Its slug is replaced by one that nobody can choose, so that another event can use it.
     """
-    event = context.event.event
+    event = context.event
     if event.status not in _DELETABLE:
         return refused(Refusal.NOT_DELETABLE, f"the event is {event.status}")
     if has_registrations(context):
@@ -274,7 +275,7 @@ def remind(context: Context, body: Remind) -> Decided:
     With days, it is about the next one. If only those of days that have begun are due, the fact names no day
     and notifies nobody: it only makes way for the later reminders.
     """
-    event, now_ms = context.event.event, context.now_ms
+    event, now_ms = context.event, context.now_ms
     spec, due_ms = event.spec, event.remind_ms()
     if due_ms is None or not due_ms <= now_ms < spec.last_start_ms():
         return accepted()
@@ -296,7 +297,7 @@ def cancel_day(context: Context, body: CancelDay) -> Decided:
 
 
 def _change_day(context: Context, body: MoveDay | CancelDay, kind: FactKind) -> Decided:
-    event = context.event.event
+    event = context.event
     spec = with_changed_day(
         event.spec, body, context.now_ms, follows_slots=context.has(Fix.DAY_REFUND_FOLLOWS_SLOTS)
     )
@@ -368,7 +369,7 @@ def with_full_refund(spec: EventSpec, now_ms: int) -> EventSpec:
 
 
 def has_registrations(context: Context) -> bool:
-    return context.event.next_seat > 1 + context.event.counters.seats_skipped
+    return context.event_state.next_seat > 1 + context.event_state.counters.seats_skipped
 
 
 def has_passed(event: Event, now_ms: int) -> bool:
@@ -400,13 +401,13 @@ def _changed_fields(before: EventSpec, after: EventSpec) -> str:
 
 
 def _change_status(context: Context, status: EventStatus, kind: FactKind) -> Decided:
-    if refusal := finished_refusal(context.event.event):
+    if refusal := finished_refusal(context.event):
         return refusal
-    if context.event.event.status is status:
+    if context.event.status is status:
         return accepted()
     return accepted(context.event_fact(kind, next_event_version(context, status=status)))
 
 
 def next_event_version(context: Context, **changes: Any) -> Event:
-    event = context.event.event
+    event = context.event
     return replace(event, version=event.version + 1, changed_ms=context.now_ms, **changes)

@@ -12,25 +12,25 @@ from dataclasses import replace
 
 from msgspec import UNSET
 
-from veltrix.domain import seating
-from veltrix.domain.codes import find_code, is_invitation_used, times_used
-from veltrix.domain.event import EventStatus
+from veltrix.domain.events.codes import find_code, is_invitation_used, times_used
+from veltrix.domain.events.event import EventStatus
 from veltrix.domain.facts import LAPSED, Fact, FactKind
 from veltrix.domain.money.day_refunds import apply_missed_reductions
 from veltrix.domain.money.fees import set_fees
 from veltrix.domain.money.pricing import seats_across_steps
 from veltrix.domain.money.repricing import prorate_waiting_tickets
+from veltrix.domain.orders.registration import ACTIVE, Registration, RegistrationStatus, Ticket
 from veltrix.domain.outcomes import Decided, Refusal
 from veltrix.domain.policies import OVERRIDES, Policy, SalesChannel
-from veltrix.domain.registration import ACTIVE, Registration, RegistrationStatus, Seat
 from veltrix.domain.rules.addons import redecide_addons
 from veltrix.domain.rules.admission import person_limit_refusal, waitlist_refusal
 from veltrix.domain.rules.changes import Fix
 from veltrix.domain.rules.context import Context, accepted, refused
-from veltrix.domain.seating import can_seat, give_seats, take_seats
 from veltrix.domain.slots.cancelled_days import called_off_reason, seats_on_cancelled_days
 from veltrix.domain.slots.schedule import closed_slots
 from veltrix.domain.state import EventState
+from veltrix.domain.waitlist import promotion
+from veltrix.domain.waitlist.promotion import can_seat, give_seats, take_seats
 
 
 def readmit(
@@ -41,7 +41,7 @@ def readmit(
     `after` has an active status. An order that was inactive must also get back its code, its invitation and
     its person's allowance. `duplicate` is the refusal if the person has applied or entered again meanwhile.
     """
-    event, spec = context.event, context.event.event.spec
+    event, spec = context.event_state, context.event.spec
     before = event.registrations[after.id]
     assert before is not None, "the order is stored"
     if context.has(Fix.ONE_ADMISSION):
@@ -71,9 +71,9 @@ def _keep_usable_seats(event: EventState, after: Registration, now_ms: int, chan
     """Cancel the lapsed seats, and give the others the channel's price. False if no ticket remains."""
     if event.lapses.are_possible:
         lapsed = [
-            seat.number
-            for seat in after.active_seats()
-            if event.lapses.seat_until_ms(after, seat, channel) <= now_ms
+            ticket.number
+            for ticket in after.active_seats()
+            if event.lapses.seat_until_ms(after, ticket, channel) <= now_ms
         ]
         _cancel_without_fee(after, lapsed)
         if after.status is RegistrationStatus.CANCELLED:
@@ -86,16 +86,16 @@ def _keep_usable_seats(event: EventState, after: Registration, now_ms: int, chan
 def _cancel_without_fee(after: Registration, numbers: Collection[int]) -> None:
     """Cancel these seats with their add-ons. Cancelling all tickets cancels the order."""
     prices = {
-        seat.number: seat.price_minor
-        for seat in after.active_seats()
-        if seat.number in numbers or (seat.addon and seat.addon.ticket in numbers)
+        ticket.number: ticket.price_minor
+        for ticket in after.active_seats()
+        if ticket.number in numbers or (ticket.addon and ticket.addon.ticket in numbers)
     }
     set_fees(after, {number: 0 for number, price_minor in prices.items() if price_minor})
     if all(ticket.number in numbers for ticket in after.tickets()):
         after.status = RegistrationStatus.CANCELLED
     else:
         after.seats = tuple(
-            replace(seat, active=False) if seat.number in prices else seat for seat in after.seats
+            replace(ticket, active=False) if ticket.number in prices else ticket for ticket in after.seats
         )
 
 
@@ -113,7 +113,7 @@ def promotions(event: EventState, now_ms: int, most: int, *, offering: bool) -> 
     is_running = event.event.status in (EventStatus.OPEN, EventStatus.CLOSED)
     if is_running and event.lapses.are_possible and (order := event.first_lapsed(now_ms)):
         return [_leave_waitlist(event, order, now_ms)]
-    return seating.promotions(
+    return promotion.promotions(
         event,
         now_ms,
         most,
@@ -145,7 +145,7 @@ def seat_winner(context: Context, after: Registration, reason: str) -> Fact:
 def seat_or_waitlist(context: Context, after: Registration, reason: str) -> Decided:
     """Treat a readmitted order like a newcomer: it gets free seats that nobody waits for, or joins the end of
     the waitlist."""
-    event = context.event
+    event = context.event_state
     if not can_seat(event, event.need_of(after.ticket_kinds())):
         after.seats = _in_later_steps(context, after)
     if can_seat(event, event.need_of(after.ticket_kinds())):
@@ -155,7 +155,7 @@ def seat_or_waitlist(context: Context, after: Registration, reason: str) -> Deci
 
 def _seat_party(context: Context, after: Registration, reason: str) -> Fact:
     """Hold or confirm a registration whose tickets fit."""
-    event = context.event
+    event = context.event_state
     free = event.free_seats()
     take_seats(free, event.need_of(after.ticket_kinds()))
     after.seats = tuple(redecide_addons(context, after.seats, free))
@@ -171,12 +171,12 @@ def join_waitlist(context: Context, after: Registration, reason: str) -> Fact:
     return context.fact(FactKind.REGISTRATION_WAITLISTED, after, reason=reason)
 
 
-def _in_later_steps(context: Context, registration: Registration) -> tuple[Seat, ...]:
+def _in_later_steps(context: Context, registration: Registration) -> tuple[Ticket, ...]:
     """Tickets whose price step has run out take the seats of the next one, and keep their price."""
-    spec, tickets = context.event.event.spec, registration.tickets()
+    spec, tickets = context.event.spec, registration.tickets()
     code = next((find_code(spec, ticket.code) for ticket in tickets if ticket.code is not UNSET), None)
     keys = seats_across_steps(
-        spec, [ticket.category for ticket in tickets], context.now_ms, context.event.free_seats(), code
+        spec, [ticket.category for ticket in tickets], context.now_ms, context.event_state.free_seats(), code
     )
     steps = {ticket.number: replace(ticket, category=key) for ticket, key in zip(tickets, keys, strict=True)}
-    return tuple(steps.get(seat.number, seat) for seat in registration.seats)
+    return tuple(steps.get(ticket.number, ticket) for ticket in registration.seats)

@@ -24,8 +24,8 @@ from veltrix.domain.facts import (
 )
 from veltrix.domain.money.bookings import is_incomplete
 from veltrix.domain.money.unpaid import can_be_asked_to_confirm, needs_mail_code, unpaid_tickets
+from veltrix.domain.orders.registration import SEATED, Origin, PaymentMethod, Registration, RegistrationStatus
 from veltrix.domain.outcomes import Decided, Refusal
-from veltrix.domain.registration import SEATED, Origin, PaymentMethod, Registration, RegistrationStatus
 from veltrix.domain.rules.admission import mailbox_refusal
 from veltrix.domain.rules.checkouts import hold_until_closed
 from veltrix.domain.rules.context import Context, accepted, refused
@@ -39,12 +39,12 @@ from veltrix.domain.rules.deadlines import (
 )
 from veltrix.domain.rules.lookup import find_registration, next_version, payment_of
 from veltrix.domain.rules.settlement import expired_addon, granted_addon
-from veltrix.domain.seating import hold_end_ms, hold_s, new_deadline_ms
+from veltrix.domain.waitlist.promotion import hold_end_ms, hold_s, new_deadline_ms
 
 
 def confirm_hold(context: Context, body: ConfirmHold) -> Decided:
     """Confirm a held registration, or the held add-ons of a confirmed one."""
-    stored = context.event.registrations.get(body.registration)
+    stored = context.event_state.registrations.get(body.registration)
     if context.by_registrant and stored is not None and is_incomplete(stored):
         detail = "it is confirmed with the dates that it was booked with"
         return refused(Refusal.ORGANIZER_MUST_CONFIRM, detail)
@@ -63,7 +63,7 @@ def confirm_hold(context: Context, body: ConfirmHold) -> Decided:
     after = next_version(context, registration, status=RegistrationStatus.CONFIRMED)
     after.external_ref = body.external_ref or registration.external_ref
     after.set_seats(
-        tuple(seat if seat.held_until_ms is None else granted_addon(seat) for seat in after.seats)
+        tuple(ticket if ticket.held_until_ms is None else granted_addon(ticket) for ticket in after.seats)
     )
     return accepted(context.fact(FactKind.REGISTRATION_CONFIRMED, after))
 
@@ -79,7 +79,7 @@ def ask_to_confirm(context: Context, registration: Registration) -> Decided:
     after = next_version(context, registration, status=RegistrationStatus.HELD)
     after.origin = replace(registration.origin, provisional=True, asked=True)
     until_ms = min(until_ms, registration.hold_deadline_ms or until_ms)
-    set_next_deadline(after, hold_end_ms(context.event, until_ms))
+    set_next_deadline(after, hold_end_ms(context.event_state, until_ms))
     return accepted(context.fact(FactKind.REGISTRATION_HOLD_EXTENDED, after, reason=SUSPICIOUS))
 
 
@@ -96,18 +96,18 @@ def _verify_mailbox(context: Context, registration: Registration, mailbox: str) 
         return refusal
     after = next_version(context, registration)
     after.origin = Origin(origin.network, mailbox, verified=True)
-    if (ttl_s := hold_s(context.event, after)) is None:
+    if (ttl_s := hold_s(context.event_state, after)) is None:
         after.status = RegistrationStatus.CONFIRMED
         after.set_seats(after.seats)
         return accepted(context.fact(FactKind.REGISTRATION_CONFIRMED, after, reason=MAILBOX_VERIFIED))
     until_ms = max(context.now_ms + ttl_s * 1000, registration.hold_deadline_ms or 0)
     forget_missed_deadlines(after)
-    set_next_deadline(after, new_deadline_ms(context.event, after, context.now_ms, until_ms))
+    set_next_deadline(after, new_deadline_ms(context.event_state, after, context.now_ms, until_ms))
     return accepted(context.fact(FactKind.REGISTRATION_HOLD_EXTENDED, after, reason=MAILBOX_VERIFIED))
 
 
 def _organizer_must_confirm(context: Context, registration: Registration) -> bool:
-    spec = context.event.event.spec
+    spec = context.event.spec
     return (
         spec.payment is not None
         or registration.payment is not UNSET  # the event had payment terms earlier
@@ -125,7 +125,7 @@ def extend_hold(context: Context, body: ExtendHold) -> Decided:
     until_ms = context.now_ms + min(body.ttl_s, limits.HOLD_TTL_MAX_S) * 1000
     after = next_version(context, registration)
     forget_missed_deadlines(after)
-    move_deadlines(after, lambda deadline_ms: hold_end_ms(context.event, max(deadline_ms, until_ms)))
+    move_deadlines(after, lambda deadline_ms: hold_end_ms(context.event_state, max(deadline_ms, until_ms)))
     reason = AFTER_RESTORE if body.after_restore else None
     return accepted(context.fact(FactKind.REGISTRATION_HOLD_EXTENDED, after, reason=reason))
 
@@ -150,7 +150,9 @@ def _end_grace(context: Context, registration: Registration) -> Decided:
     if after.status is RegistrationStatus.HELD:
         after.status, after.hold_deadline_ms = RegistrationStatus.EXPIRED, None
         return accepted(context.fact(FactKind.REGISTRATION_EXPIRED, after))
-    after.set_seats(tuple(expired_addon(seat) if seat.overdue_since_ms else seat for seat in after.seats))
+    after.set_seats(
+        tuple(expired_addon(ticket) if ticket.overdue_since_ms else ticket for ticket in after.seats)
+    )
     return accepted(context.fact(FactKind.ADDON_EXPIRED, after))
 
 
@@ -163,7 +165,7 @@ def expire_hold(context: Context, body: ExpireHold) -> Decided:
 
     Does nothing if that hold is no longer the current one.
     """
-    registration = context.event.registrations.get(body.registration)
+    registration = context.event_state.registrations.get(body.registration)
     if (
         registration is None
         or registration.status not in SEATED
@@ -171,7 +173,7 @@ def expire_hold(context: Context, body: ExpireHold) -> Decided:
         or registration.hold_deadline_ms is None
     ):
         return accepted()
-    remaining_ms = hold_end_ms(context.event, registration.hold_deadline_ms) - context.now_ms
+    remaining_ms = hold_end_ms(context.event_state, registration.hold_deadline_ms) - context.now_ms
     if remaining_ms > 0:
         return refused(Refusal.HOLD_NOT_DUE, f"the hold stands for {remaining_ms} ms more")
     if registration.status is RegistrationStatus.HELD:
@@ -184,7 +186,7 @@ def expire_hold(context: Context, body: ExpireHold) -> Decided:
         return accepted(context.fact(FactKind.REGISTRATION_HOLD_EXTENDED, after, reason=reason))
     if grant_grace(context, overdue := next_version(context, registration)):
         return accepted(context.fact(FactKind.REGISTRATION_HOLD_EXTENDED, overdue, reason=TRANSFER_OVERDUE))
-    closing_ms = hold_end_ms(context.event, context.now_ms + limits.PAYMENT_CLOSING_S * 1000)
+    closing_ms = hold_end_ms(context.event_state, context.now_ms + limits.PAYMENT_CLOSING_S * 1000)
     if payment.opened is not UNSET and closing_ms > context.now_ms:
         last_ms = payment.opened.closing_until_ms
         if last_ms is UNSET or last_ms > context.now_ms:
@@ -195,7 +197,7 @@ def expire_hold(context: Context, body: ExpireHold) -> Decided:
 
 def _expire_registration(context: Context, registration: Registration) -> Registration:
     """A held registration after its deadline: expired or overdue."""
-    until_ms = overdue_until_ms(context.event.event.spec, registration)
+    until_ms = overdue_until_ms(context.event.spec, registration)
     if until_ms <= context.now_ms:
         return next_version(context, registration, status=RegistrationStatus.EXPIRED, hold_deadline_ms=None)
     after = next_version(context, registration, payment=replace(payment_of(registration), overdue=True))
@@ -205,23 +207,26 @@ def _expire_registration(context: Context, registration: Registration) -> Regist
 
 def _expire_addons(context: Context, registration: Registration) -> Registration:
     """A confirmed registration after its deadline: each add-on that is due is expired or overdue."""
-    after, seats = next_version(context, registration), list(registration.seats)
-    for index, seat in enumerate(seats):
-        if seat.held_until_ms is None or hold_end_ms(context.event, seat.held_until_ms) > context.now_ms:
+    after, tickets = next_version(context, registration), list(registration.seats)
+    for index, ticket in enumerate(tickets):
+        if (
+            ticket.held_until_ms is None
+            or hold_end_ms(context.event_state, ticket.held_until_ms) > context.now_ms
+        ):
             continue
-        until_ms = overdue_until_ms(context.event.event.spec, registration, seat)
+        until_ms = overdue_until_ms(context.event.spec, registration, ticket)
         if until_ms > context.now_ms:
-            seats[index] = addon_held_until(seat, until_ms)
+            tickets[index] = addon_held_until(ticket, until_ms)
             after.payment = replace(payment_of(registration), overdue=True)
         else:
-            seats[index] = expired_addon(seat)
-    after.set_seats(tuple(seats))
+            tickets[index] = expired_addon(ticket)
+    after.set_seats(tuple(tickets))
     return after
 
 
 def correct_hold(context: Context, body: CorrectHold) -> Decided:
     """Move back the deadlines of a hold that was made while log time was ahead. Does nothing to others."""
-    registration = context.event.registrations.get(body.registration)
+    registration = context.event_state.registrations.get(body.registration)
     if (
         registration is None
         or registration.hold_deadline_ms is None
@@ -229,13 +234,13 @@ def correct_hold(context: Context, body: CorrectHold) -> Decided:
         or registration.changed_ms <= context.now_ms
     ):
         return accepted()
-    usual_s = hold_s(context.event, registration)
+    usual_s = hold_s(context.event_state, registration)
 
     def corrected_ms(deadline_ms: int) -> int:
-        if usual_s is not None and deadline_ms == context.event.event.spec.ends_ms():  # that had cut it short
+        if usual_s is not None and deadline_ms == context.event.spec.ends_ms():  # that had cut it short
             deadline_ms = max(deadline_ms, registration.changed_ms + usual_s * 1000)
         shift_ms = max(body.ahead_ms, registration.changed_ms - context.now_ms)
-        return hold_end_ms(context.event, max(context.now_ms, deadline_ms - shift_ms))
+        return hold_end_ms(context.event_state, max(context.now_ms, deadline_ms - shift_ms))
 
     after = next_version(context, registration)
     move_deadlines(after, corrected_ms)

@@ -17,9 +17,8 @@ from msgspec import UNSET, UnsetType
 
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, IssueInvoice
-from veltrix.domain.event import EventSpec
+from veltrix.domain.events.event import EventSpec
 from veltrix.domain.facts import INVOICE_ISSUED, MISTAKEN, Fact, FactKind
-from veltrix.domain.holder_versions import earlier_versions
 from veltrix.domain.money.allocation import settle
 from veltrix.domain.money.day_refunds import refunded_days
 from veltrix.domain.money.invoicing import (
@@ -34,9 +33,9 @@ from veltrix.domain.money.invoicing import (
     without_seats,
 )
 from veltrix.domain.money.orders import order_of, order_of_holder
-from veltrix.domain.outcomes import Decided, Refusal
-from veltrix.domain.passes import service_time
-from veltrix.domain.registration import (
+from veltrix.domain.orders.holder_versions import earlier_versions
+from veltrix.domain.orders.passes import service_time
+from veltrix.domain.orders.registration import (
     ACTIVE,
     EncryptedPayload,
     Invoice,
@@ -46,6 +45,7 @@ from veltrix.domain.registration import (
     Registration,
     RegistrationStatus,
 )
+from veltrix.domain.outcomes import Decided, Refusal
 from veltrix.domain.rules.billing import charged_to, invoiced_orders, invoices_of, open_invoice, wished_order
 from veltrix.domain.rules.changes import Fix
 from veltrix.domain.rules.context import Context, accepted, refused
@@ -84,11 +84,13 @@ def issue_invoice(context: Context, body: IssueInvoice) -> Decided:
     others = Charged(body.others or (), body.others_paid_minor or 0)
     due_ms, elsewhere = body.others_due_ms or None, body.elsewhere or ()
     after = next_version(context, registration)
-    settle(context.event.event, after)
+    settle(context.event, after)
     draft = _Draft(body.order or "", body.prefix, body.language, body.box, others, due_ms, elsewhere)
-    _issue(context.event, after, context.now_ms, draft)
+    _issue(context.event_state, after, context.now_ms, draft)
     if after.invoices == registration.invoices:
-        if registration.status in ACTIVE and any(seat.covered_minor for seat in registration.active_seats()):
+        if registration.status in ACTIVE and any(
+            ticket.covered_minor for ticket in registration.active_seats()
+        ):
             return refused(Refusal.PAYMENT_REFUSED, "nothing is charged here for these tickets")
         return refused(
             Refusal.NOT_ACTIVE, f"the registration is {registration.status}, and nothing is charged"
@@ -108,7 +110,7 @@ def _wish_for_practice(context: Context, registration: Registration, body: Issue
 
 def _find_for_buyer(context: Context, body: IssueInvoice) -> Registration | Decided:
     """The billing registration. A link must be that of the order's buyer, who may be a former holder."""
-    stored, envelope = context.event.registrations.get(body.registration), context.envelope
+    stored, envelope = context.event_state.registrations.get(body.registration), context.envelope
     for former in () if stored is None else stored.former_holders or ():
         if (former.order, former.holder) == (body.order, envelope.holder):
             verified = replace(context, envelope=replace(envelope, holder=None), by_registrant=False)

@@ -5,26 +5,33 @@ from __future__ import annotations
 from msgspec import UNSET
 
 from veltrix.domain.commands import Actor
-from veltrix.domain.event import EventStatus
+from veltrix.domain.events.event import EventStatus
+from veltrix.domain.orders.registration import (
+    ACTIVE,
+    Payment,
+    PaymentMethod,
+    Registration,
+    RegistrationStatus,
+    Ticket,
+)
 from veltrix.domain.outcomes import Decided, Refusal
-from veltrix.domain.registration import ACTIVE, Payment, PaymentMethod, Registration, RegistrationStatus, Seat
 from veltrix.domain.rules.bridge.accounts import open_account
 from veltrix.domain.rules.context import Context, refused
 
 
 def find_any_registration(context: Context, registration_id: str) -> Registration | Decided:
     """The registration, even of a cancelled event, or a refusal. Registrants need a valid link."""
-    registration = context.event.registrations.get(registration_id)
+    registration = context.event_state.registrations.get(registration_id)
     if (
         registration is None
-        or registration.event != context.event.event.id
+        or registration.event != context.event.id
         or registration.status is RegistrationStatus.DELETED
     ):
         return unknown_registration(registration_id)
     envelope, holder = context.envelope, registration.holder
     if envelope.seat is not None:  # the link of a single ticket
-        seat = active_seat(registration, envelope.seat)
-        holder = 0 if seat is None else seat.holder
+        ticket = active_seat(registration, envelope.seat)
+        holder = 0 if ticket is None else ticket.holder
     if (context.by_registrant or envelope.holder is not None) and envelope.holder != holder:
         return refused(Refusal.LINK_REPLACED, "the registration was transferred; this link no longer counts")
     if envelope.version is not None and envelope.version != registration.version:
@@ -35,7 +42,7 @@ def find_any_registration(context: Context, registration_id: str) -> Registratio
 
 def find_registration(context: Context, registration_id: str) -> Registration | Decided:
     """Like `find_any_registration`, but only the system may act on a cancelled event."""
-    if context.envelope.actor is not Actor.SYSTEM and context.event.event.status is EventStatus.CANCELLED:
+    if context.envelope.actor is not Actor.SYSTEM and context.event.status is EventStatus.CANCELLED:
         return refused(Refusal.EVENT_CANCELLED, "the event is cancelled")
     return find_any_registration(context, registration_id)
 
@@ -50,15 +57,15 @@ def find_active_registration(context: Context, registration_id: str) -> Registra
 
 def find_for_bookkeeping(context: Context, registration_id: str, detail: str) -> Registration | Decided:
     """The registration in any status, even of a cancelled event. Registrants are refused with `detail`."""
-    registration = context.event.registrations.get(registration_id)
-    if registration is None or registration.event != context.event.event.id:
+    registration = context.event_state.registrations.get(registration_id)
+    if registration is None or registration.event != context.event.id:
         return unknown_registration(registration_id)
     return refused(Refusal.ORGANIZER_MUST_CONFIRM, detail) if context.by_registrant else registration
 
 
 def find_for_payment(context: Context, registration_id: str) -> Registration | Decided:
     """Like `find_for_bookkeeping`, but a deleted registration has no money."""
-    registration = context.event.registrations.get(registration_id)
+    registration = context.event_state.registrations.get(registration_id)
     if registration is not None and registration.status is RegistrationStatus.DELETED:
         return unknown_registration(registration_id)
     return find_for_bookkeeping(context, registration_id, "only the organizer records payments")
@@ -72,28 +79,28 @@ def not_active(registration: Registration) -> Decided:
     return refused(Refusal.NOT_ACTIVE, f"the registration is {registration.status}")
 
 
-def active_seat(registration: Registration, number: int) -> Seat | None:
-    return next((seat for seat in registration.seats if seat.active and seat.number == number), None)
+def active_seat(registration: Registration, number: int) -> Ticket | None:
+    return next((ticket for ticket in registration.seats if ticket.active and ticket.number == number), None)
 
 
-def addon_seats(registration: Registration, ticket: int) -> list[Seat]:
+def addon_seats(registration: Registration, ticket: int) -> list[Ticket]:
     """The active add-ons of the ticket with this number."""
     return [seat for seat in registration.seats if seat.active and is_addon_to(seat, ticket)]
 
 
-def is_addon_to(seat: Seat, ticket: int) -> bool:
+def is_addon_to(seat: Ticket, ticket: int) -> bool:
     return seat.addon is not UNSET and seat.addon.ticket == ticket
 
 
-def link_covers(context: Context, seat: Seat) -> bool:
+def link_covers(context: Context, seat: Ticket) -> bool:
     """Whether the sender may change the seat. A ticket's link covers only that ticket and its add-ons."""
     ticket = context.envelope.seat
     return ticket is None or seat.number == ticket or is_addon_to(seat, ticket)
 
 
-def seats_with(registration: Registration, changed: Seat) -> tuple[Seat, ...]:
+def seats_with(registration: Registration, changed: Ticket) -> tuple[Ticket, ...]:
     """The registration's seats, with `changed` instead of the seat of the same number."""
-    return tuple(changed if seat.number == changed.number else seat for seat in registration.seats)
+    return tuple(changed if ticket.number == changed.number else ticket for ticket in registration.seats)
 
 
 def payment_of(registration: Registration) -> Payment:
@@ -106,5 +113,5 @@ def next_version(context: Context, registration: Registration, **changes: object
     after = registration.following(context.now_ms)
     for name, value in changes.items():
         setattr(after, name, value)
-    open_account(context.event.event.spec, registration, after)
+    open_account(context.event.spec, registration, after)
     return after

@@ -1,4 +1,4 @@
-"""Rules for passes (`Card` in stored data): tickets for several visits to the occurrences of a series.
+"""Rules for passes (`Pass` in stored data): tickets for several visits to the occurrences of a series.
 
 The event that sells a pass counts its visits, because only one process may decide about the last one. A visit
 is taken here first, and then a seat at the occurrence. If there is no seat, the visit is returned.
@@ -11,10 +11,9 @@ from dataclasses import replace
 from msgspec import UNSET
 
 from veltrix.domain import limits
-from veltrix.domain.commands import CorrectCard, ReturnVisit, UseCard, Withdraw
+from veltrix.domain.commands import CorrectPass, ReturnVisit, UsePass, Withdraw
 from veltrix.domain.facts import CARD_CORRECTED, CARD_USED, WITHDRAWN, FactKind
-from veltrix.domain.outcomes import Decided, Refusal
-from veltrix.domain.passes import (
+from veltrix.domain.orders.passes import (
     cards_of,
     may_withdraw,
     set_withdrawn,
@@ -23,7 +22,15 @@ from veltrix.domain.passes import (
     visits_left,
     with_used_visits_charged,
 )
-from veltrix.domain.registration import ACTIVE, Card, CardUse, PaymentState, Registration, RegistrationStatus
+from veltrix.domain.orders.registration import (
+    ACTIVE,
+    Pass,
+    PassUse,
+    PaymentState,
+    Registration,
+    RegistrationStatus,
+)
+from veltrix.domain.outcomes import Decided, Refusal
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.lookup import (
     find_active_registration,
@@ -34,14 +41,14 @@ from veltrix.domain.rules.lookup import (
 )
 
 
-def use_visit(context: Context, body: UseCard) -> Decided:
+def use_visit(context: Context, body: UsePass) -> Decided:
     """Take a visit from a pass, if one is left and the pass is still valid when the occurrence starts."""
     if context.by_registrant:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "a visit is used by booking a date")
     registration = find_registration(context, body.registration)
     if isinstance(registration, Decided):
         return registration
-    spec, state = context.event.event.spec, state_of(registration)
+    spec, state = context.event.spec, state_of(registration)
     if any(use.id == body.visit for use in state.uses):
         return accepted()
     if registration.status not in ACTIVE:
@@ -57,7 +64,7 @@ def use_visit(context: Context, body: UseCard) -> Decided:
     until_ms = valid_until_ms(spec, registration)
     if max(context.now_ms, body.starts_ms) >= until_ms:
         return refused(Refusal.CARD_USED_UP, f"the card is valid until {until_ms}")
-    uses = (*state.uses, CardUse(body.visit, body.date, body.starts_ms))
+    uses = (*state.uses, PassUse(body.visit, body.date, body.starts_ms))
     return _change_pass(context, registration, replace(state, uses=uses), CARD_USED)
 
 
@@ -75,14 +82,14 @@ def return_visit(context: Context, body: ReturnVisit) -> Decided:
     return _change_pass(context, registration, replace(state, uses=uses), CARD_USED)
 
 
-def correct_pass(context: Context, body: CorrectCard) -> Decided:
+def correct_pass(context: Context, body: CorrectPass) -> Decided:
     """Add or remove visits, or change until when the pass is valid."""
     registration = find_active_registration(context, body.registration)
     if isinstance(registration, Decided):
         return registration
     if context.by_registrant:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the organizer corrects cards")
-    if not cards_of(context.event.event.spec, registration) or abs(body.more) > limits.CARD_VISITS_MAX:
+    if not cards_of(context.event.spec, registration) or abs(body.more) > limits.CARD_VISITS_MAX:
         return refused(Refusal.UNKNOWN_CATEGORY, "it has no card, or not so many visits")
     state = state_of(registration)
     corrected = replace(state, more=body.more, until_ms=UNSET if body.until_ms is None else body.until_ms)
@@ -100,7 +107,7 @@ def withdraw(context: Context, body: Withdraw) -> Decided:
         return accepted()
     if registration.status not in ACTIVE:
         return not_active(registration)
-    spec = context.event.event.spec
+    spec = context.event.spec
     if context.envelope.seat is not None or not may_withdraw(spec, registration, context.now_ms):
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "the time to withdraw from the contract is over")
     after = next_version(context, registration, status=RegistrationStatus.CANCELLED, hold_deadline_ms=None)
@@ -108,8 +115,8 @@ def withdraw(context: Context, body: Withdraw) -> Decided:
     return accepted(context.fact(FactKind.REGISTRATION_CANCELLED, after, reason=WITHDRAWN))
 
 
-def _change_pass(context: Context, registration: Registration, state: Card, reason: str) -> Decided:
+def _change_pass(context: Context, registration: Registration, state: Pass, reason: str) -> Decided:
     after = next_version(context, registration, card=state)
-    if after.status is RegistrationStatus.CANCELLED and any(seat.kept_minor for seat in after.seats):
-        after.seats = with_used_visits_charged(context.event.event.spec, after)
+    if after.status is RegistrationStatus.CANCELLED and any(ticket.kept_minor for ticket in after.seats):
+        after.seats = with_used_visits_charged(context.event.spec, after)
     return accepted(context.fact(FactKind.REGISTRATION_CHANGED, after, reason=reason))

@@ -14,9 +14,9 @@ from msgspec import UNSET
 from msgspec.structs import replace as replace_fields
 
 from veltrix.domain import limits
-from veltrix.domain.account import DOOR_SOURCES, MoneySource, ReceivedPayment
+from veltrix.domain.accounts.account import DOOR_SOURCES, MoneySource, ReceivedPayment
 from veltrix.domain.commands import QuestionPayment, RecordPayment, ReversePayment, SettleAccount
-from veltrix.domain.event import EventStatus
+from veltrix.domain.events.event import EventStatus
 from veltrix.domain.facts import (
     ACCOUNT_SETTLED,
     DATE_CHANGED,
@@ -32,13 +32,13 @@ from veltrix.domain.money.bookkeeper import Bookkeeper
 from veltrix.domain.money.course_fees import with_fee_open
 from veltrix.domain.money.orders import payment_id
 from veltrix.domain.money.payment_reference import payer_named_in
+from veltrix.domain.orders.registration import Payment, Registration, RegistrationStatus
 from veltrix.domain.outcomes import Decided, Refusal
-from veltrix.domain.registration import Payment, Registration, RegistrationStatus
 from veltrix.domain.rules.context import Context, accepted, by_device, refused
 from veltrix.domain.rules.deadlines import review_overdue_hold
 from veltrix.domain.rules.lookup import find_for_bookkeeping, find_for_payment, next_version, payment_of
-from veltrix.domain.rules.practice import drop_practice_money, practice_refusal
 from veltrix.domain.rules.settlement import Settlement, settle_payment, waive_shortfall
+from veltrix.domain.rules.test_mode import drop_practice_money, practice_refusal
 from veltrix.domain.rules.transferred_payments import excluded_seats, forwardable_minor, unpaid_recipients
 
 
@@ -122,7 +122,7 @@ def _credit(
     if body.practice is True:
         after.payment = replace(payment_of(after), practice=True)
     settlement = Settlement(FactKind.REGISTRATION_PAYMENT_RECORDED)
-    if context.event.event.status is not EventStatus.CANCELLED:
+    if context.event.status is not EventStatus.CANCELLED:
         if body.accept_less and after.id == body.registration:
             waive_shortfall(after)
         settlement = settle_payment(context, after, share.arrived_minor, person)
@@ -130,7 +130,7 @@ def _credit(
     is_offline = share.arrived_minor and share.source is not MoneySource.PROVIDER
     if is_offline and after.status is RegistrationStatus.CANCELLED and after.booking is not UNSET:
         after.seats = with_fee_open(after)
-    settle(context.event.event, after)
+    settle(context.event, after)
     review_overdue_hold(context, after)
     return settlement
 
@@ -142,7 +142,7 @@ def _forward(
 
     What no ticket can use any more stays with the registration that it arrived for.
     """
-    origin = context.event.registrations[body.registration]
+    origin = context.event_state.registrations[body.registration]
     assert origin is not None, "its payment was just recorded"
     recipient, unpaid_minor = next(unpaid_recipients(context, origin, excluded), (origin, rest.arrived_minor))
     share = replace_fields(rest, arrived_minor=min(rest.arrived_minor, unpaid_minor))
@@ -175,10 +175,10 @@ def reverse_payment(context: Context, body: ReversePayment) -> Decided:
             payment, arrived_minor=payment.arrived_minor - part.amount_minor
         )
     _forget_unused_payments(books)
-    if body.accept_less and context.event.event.status is not EventStatus.CANCELLED:
+    if body.accept_less and context.event.status is not EventStatus.CANCELLED:
         after.account = books.account()
         waive_shortfall(after)
-    settle(context.event.event, after, books)
+    settle(context.event, after, books)
     review_overdue_hold(context, after)
     reason = DATE_CHANGED if body.announced else MISTAKEN
     fact = context.fact(FactKind.REGISTRATION_PAYMENT_RECORDED, after, reason=reason)
@@ -202,7 +202,7 @@ def settle_account(context: Context, body: SettleAccount) -> Decided:
         books = bookkeeper_of(after)
         books.test_payments += (body.test_payment,)
         after.account = books.account()
-    settle(context.event.event, after)
+    settle(context.event, after)
     if after.account == before:
         return accepted()
     reason = TEST_PAYMENT if body.test_payment else ACCOUNT_SETTLED

@@ -9,16 +9,16 @@ from zoneinfo import ZoneInfo
 
 from msgspec import UNSET
 
-from veltrix.domain.account import Account
+from veltrix.domain.accounts.account import Account
+from veltrix.domain.accounts.journal import charges_between, entries_between
 from veltrix.domain.facts import SPOTS_CHANGED, Fact
-from veltrix.domain.journal import charges_between, entries_between
 from veltrix.domain.money.allocation import settle
-from veltrix.domain.registration import RegistrationStatus
+from veltrix.domain.orders.registration import RegistrationStatus
 from veltrix.domain.rules.bridge.accounts import account_of, open_account
 from veltrix.domain.rules.changes import Fix
 from veltrix.domain.rules.deadlines import limit_holds
 from veltrix.domain.rules.invoices import update_invoice
-from veltrix.domain.rules.spots.assigning import assign_spots
+from veltrix.domain.rules.seats.assigning import assign_spots
 from veltrix.domain.state import EventState
 
 _NOTHING: Final = Account("")

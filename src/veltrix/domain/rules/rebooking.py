@@ -12,20 +12,20 @@ from dataclasses import replace
 
 from msgspec import UNSET
 
-from veltrix.domain.account import Buyer, Handover, Pot
-from veltrix.domain.amounts import in_turn
+from veltrix.domain.accounts.account import Buyer, Handover, Pot
+from veltrix.domain.accounts.amounts import in_turn
 from veltrix.domain.commands import JoinOccurrence, LeaveOccurrence
-from veltrix.domain.event import Event, EventStatus
+from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.facts import DATE_CHANGED, FactKind
 from veltrix.domain.money.allocation import bookkeeper_of, rates_of, settle
 from veltrix.domain.money.bookkeeper import Bookkeeper, Claim, Position
+from veltrix.domain.orders.registration import SEATED, Registration, RegistrationStatus, Ticket
 from veltrix.domain.outcomes import Decided, Refusal
-from veltrix.domain.registration import SEATED, Registration, RegistrationStatus, Seat
 from veltrix.domain.rules.changes import Fix
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.lookup import find_active_registration, find_for_payment, next_version, payment_of
 from veltrix.domain.rules.settlement import granted_addon, settle_payment
-from veltrix.domain.seating import hold_s
+from veltrix.domain.waitlist.promotion import hold_s
 
 
 def leave_occurrence(context: Context, body: LeaveOccurrence) -> Decided:
@@ -38,15 +38,16 @@ def leave_occurrence(context: Context, body: LeaveOccurrence) -> Decided:
         return registration
     if context.by_registrant or (registration.account is not UNSET and registration.account.rebooked):
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "a registration is rebooked once, by its series")
-    if sorted(body.seats) != sorted(seat.number for seat in registration.active_seats()):
+    if sorted(body.seats) != sorted(ticket.number for ticket in registration.active_seats()):
         return refused(Refusal.VERSION_CONFLICT, "its seats have changed")
     if registration.checked_in():
         return refused(Refusal.SEAT_CHECKED_IN, "a seat that was checked in cannot be rebooked")
-    event, after = context.event.event, next_version(context, registration)
+    event, after = context.event, next_version(context, registration)
     hand_over_seats(event, after, body.to, body.seats)
     if context.has(Fix.TICKETS_MOVE_WHOLE):
         after.seats = tuple(
-            replace(seat, rebooked=True) if seat.active and not seat.addon else seat for seat in after.seats
+            replace(ticket, rebooked=True) if ticket.active and not ticket.addon else ticket
+            for ticket in after.seats
         )
     is_cancelled = after.status is RegistrationStatus.CANCELLED
     kind = FactKind.REGISTRATION_CANCELLED if is_cancelled else FactKind.REGISTRATION_PAYMENT_RECORDED
@@ -56,16 +57,16 @@ def leave_occurrence(context: Context, body: LeaveOccurrence) -> Decided:
 def hand_over_seats(event: Event, after: Registration, to: str, numbers: Sequence[int]) -> Handover:
     """End these seats of a registration's new version, and take their prices and money out of its account."""
     settle(event, after)
-    books, seats = bookkeeper_of(after), {seat.number: seat for seat in after.seats}
+    books, tickets = bookkeeper_of(after), {ticket.number: ticket for ticket in after.seats}
     if event.status is EventStatus.CANCELLED:
         _revive_prices(event, after, books, numbers)
     else:
         after.status, after.hold_deadline_ms = RegistrationStatus.CANCELLED, None
-    prices_minor = {number: seats[number].price_minor for number in numbers}
+    prices_minor = {number: tickets[number].price_minor for number in numbers}
     books.rebooked = books.hand_over(to, prices_minor, Buyer(books.order, after.id, after.holder))
     after.seats = tuple(
-        replace(seat, kept_minor=0) if seat.number in numbers and seat.price_minor else seat
-        for seat in after.seats
+        replace(ticket, kept_minor=0) if ticket.number in numbers and ticket.price_minor else ticket
+        for ticket in after.seats
     )
     settle(event, after, books)
     return books.rebooked
@@ -74,16 +75,16 @@ def hand_over_seats(event: Event, after: Registration, to: str, numbers: Sequenc
 def _revive_prices(event: Event, after: Registration, books: Bookkeeper, seats: Collection[int]) -> None:
     """Charge the seats of a cancelled occurrence again, and let all that was paid for them pay them, unless
     it is being refunded."""
-    for seat in after.seats:
-        if seat.number not in seats or not seat.has_place or after.status not in SEATED:
+    for ticket in after.seats:
+        if ticket.number not in seats or not ticket.has_place or after.status not in SEATED:
             continue
-        category = event.spec.category(seat.category)
-        books.rates.setdefault(seat.number, (seat.category, rates_of(category)))
-        if seat.kept_minor is not UNSET:
-            _undo_decision(books, seat)
-        charged_minor = sum(books.charges[claim] for claim in _prices(books, seat))
-        books.raise_price(seat.number, seat.price_minor - charged_minor)
-        for claim in _prices(books, seat):
+        ticket_type = event.spec.category(ticket.category)
+        books.rates.setdefault(ticket.number, (ticket.category, rates_of(ticket_type)))
+        if ticket.kept_minor is not UNSET:
+            _undo_decision(books, ticket)
+        charged_minor = sum(books.charges[claim] for claim in _prices(books, ticket))
+        books.raise_price(ticket.number, ticket.price_minor - charged_minor)
+        for claim in _prices(books, ticket):
             late = [
                 (position, amount_minor)
                 for position, amount_minor in books.funds.items()
@@ -92,24 +93,24 @@ def _revive_prices(event: Event, after: Registration, books: Bookkeeper, seats: 
             ]
             for position, part_minor in in_turn(books.charges[claim] - books.paid_minor(claim), late):
                 books.move(
-                    position, Position(position.payment, Pot.PRICE, seat.number, claim.order), part_minor
+                    position, Position(position.payment, Pot.PRICE, ticket.number, claim.order), part_minor
                 )
 
 
-def _prices(books: Bookkeeper, seat: Seat) -> list[Claim]:
-    return [claim for claim in books.charges if (claim.seat, claim.pot) == (seat.number, Pot.PRICE)]
+def _prices(books: Bookkeeper, ticket: Ticket) -> list[Claim]:
+    return [claim for claim in books.charges if (claim.seat, claim.pot) == (ticket.number, Pot.PRICE)]
 
 
-def _undo_decision(books: Bookkeeper, seat: Seat) -> None:
+def _undo_decision(books: Bookkeeper, ticket: Ticket) -> None:
     """Turn the seat's fee and its owed money back into its price."""
-    room_minor, fee_minor = seat.price_minor, seat.kept_minor or 0
+    room_minor, fee_minor = ticket.price_minor, ticket.kept_minor or 0
     for position, amount_minor in list(books.funds.items()):
-        if position.seat == seat.number and position.pot in (Pot.FEE, Pot.OWED):
+        if position.seat == ticket.number and position.pot in (Pot.FEE, Pot.OWED):
             part_minor = min(amount_minor, room_minor, fee_minor if position.pot is Pot.FEE else room_minor)
             fee_minor -= part_minor if position.pot is Pot.FEE else 0
             room_minor -= part_minor
             books.move(position, position._replace(pot=Pot.PRICE, refund=""), part_minor)
-            books.charge(Claim(seat.number, position.order, Pot.PRICE), part_minor)
+            books.charge(Claim(ticket.number, position.order, Pot.PRICE), part_minor)
 
 
 def join_occurrence(context: Context, body: JoinOccurrence) -> Decided:
@@ -123,8 +124,8 @@ def join_occurrence(context: Context, body: JoinOccurrence) -> Decided:
     handover = body.handover
     if not _is_consistent(body, registration):
         return refused(Refusal.UNKNOWN_SEAT, "the handover is not for these seats")
-    event, after = context.event.event, next_version(context, registration)
-    after.seats = tuple(_joined_seat(seat, body) for seat in after.seats)
+    event, after = context.event, next_version(context, registration)
+    after.seats = tuple(_joined_seat(ticket, body) for ticket in after.seats)
     books = bookkeeper_of(after)
     books.take_over(handover, body.seats)
     books.test_payments += body.test_payments or ()
@@ -139,10 +140,10 @@ def join_occurrence(context: Context, body: JoinOccurrence) -> Decided:
     is_held = after.status is RegistrationStatus.HELD
     if event.status is EventStatus.CANCELLED:
         after.booking = UNSET if is_held else after.booking  # so that it can be rebooked again
-    elif is_held and (body.confirm or hold_s(context.event, after) is None):
+    elif is_held and (body.confirm or hold_s(context.event_state, after) is None):
         kind, after.status = FactKind.REGISTRATION_CONFIRMED, RegistrationStatus.CONFIRMED
         after.set_seats(
-            tuple(seat if seat.held_until_ms is None else granted_addon(seat) for seat in after.seats)
+            tuple(ticket if ticket.held_until_ms is None else granted_addon(ticket) for ticket in after.seats)
         )
     elif is_held:
         kind, after.booking = FactKind.REGISTRATION_HELD, UNSET
@@ -154,17 +155,21 @@ def join_occurrence(context: Context, body: JoinOccurrence) -> Decided:
     return accepted(context.fact(kind, after, reason=reason))
 
 
-def _joined_seat(seat: Seat, body: JoinOccurrence) -> Seat:
-    if seat.number not in body.seats:
-        return seat
-    index = body.seats.index(seat.number)
-    seat = replace(seat, price_minor=body.handover.prices_minor[index])
+def _joined_seat(ticket: Ticket, body: JoinOccurrence) -> Ticket:
+    if ticket.number not in body.seats:
+        return ticket
+    index = body.seats.index(ticket.number)
+    ticket = replace(ticket, price_minor=body.handover.prices_minor[index])
     if body.arranged and index < len(body.arranged):
-        seat.arranged = body.arranged[index] or seat.arranged
+        ticket.arranged = body.arranged[index] or ticket.arranged
     if body.discounts:
         moved = body.discounts[index]
-        seat.code, seat.group_price, seat.refunded_minor = moved.code, moved.group_price, moved.refunded_minor
-    return seat
+        ticket.code, ticket.group_price, ticket.refunded_minor = (
+            moved.code,
+            moved.group_price,
+            moved.refunded_minor,
+        )
+    return ticket
 
 
 def _is_consistent(body: JoinOccurrence, registration: Registration) -> bool:
@@ -174,7 +179,7 @@ def _is_consistent(body: JoinOccurrence, registration: Registration) -> bool:
         handover.to == registration.id
         and bool(handover.buyers)
         and count == len(handover.prices_minor) == len(set(body.seats)) == len(body.discounts or body.seats)
-        and set(body.seats) <= {seat.number for seat in registration.seats}
+        and set(body.seats) <= {ticket.number for ticket in registration.seats}
         and all(1 <= charge.seat <= count and charge.amount_minor > 0 for charge in handover.charges)
         and all(1 <= funds.seat <= count and funds.payment in payments for funds in handover.funds)
     )

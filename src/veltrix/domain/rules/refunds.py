@@ -14,8 +14,8 @@ from msgspec import UNSET
 from msgspec.structs import replace as replace_fields
 
 from veltrix.domain import limits
-from veltrix.domain.account import Dispute, Funds, MoneySource, Pot, Refund, RefundStatus
-from veltrix.domain.amounts import in_turn
+from veltrix.domain.accounts.account import Dispute, Funds, MoneySource, Pot, Refund, RefundStatus
+from veltrix.domain.accounts.amounts import in_turn
 from veltrix.domain.commands import (
     BeginRefund,
     Command,
@@ -25,7 +25,7 @@ from veltrix.domain.commands import (
     RefundDay,
     ReturnMoney,
 )
-from veltrix.domain.event import Event, EventStatus, Told
+from veltrix.domain.events.event import Event, EventStatus, Told
 from veltrix.domain.facts import (
     AFTER_RESTORE,
     CHARGEBACK,
@@ -56,8 +56,8 @@ from veltrix.domain.money.fees import (
 from veltrix.domain.money.orders import refund_id
 from veltrix.domain.money.paid_elsewhere import mark_refunded_elsewhere
 from veltrix.domain.money.refunds import percent_back, refund_minor
+from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import Decided, Refusal
-from veltrix.domain.registration import Registration
 from veltrix.domain.rules.changes import Fix
 from veltrix.domain.rules.context import Context, accepted, by_device, refused
 from veltrix.domain.rules.deadlines import review_overdue_hold
@@ -78,7 +78,7 @@ def decide_refund(context: Context, body: ReturnMoney) -> Decided:
         return registration
     if registration.payment is UNSET and not body.elsewhere:
         return accepted()
-    event, after = context.event.event, next_version(context, registration)
+    event, after = context.event, next_version(context, registration)
     settle(event, after)
     is_cancelled = event.status is EventStatus.CANCELLED
     if body.from_day is not UNSET and not (is_cancelled and event.spec.day(body.from_day)):
@@ -87,12 +87,12 @@ def decide_refund(context: Context, body: ReturnMoney) -> Decided:
         return refused(Refusal.PAYMENT_REFUSED, "the event is not cancelled")
     if is_cancelled and not context.has(Fix.EXACT_PARTIAL_REFUND):
         body = replace(body, percent=UNSET)
-    seats, paid = after.seats, _paid_prices(after)
+    tickets, paid = after.seats, _paid_prices(after)
     apply_decision(event, after, body)
     if is_cancelled and body.percent and (refunded := paid - _paid_prices(after)):
         _retain_rest_of_prices(context, after, refunded)
         settle(event, after)
-    elif after.seats == seats:
+    elif after.seats == tickets:
         return accepted()
     return accepted(context.fact(FactKind.REGISTRATION_CHANGED, after, reason=_reason(event, body, after)))
 
@@ -134,7 +134,7 @@ def refund_day(context: Context, body: RefundDay) -> Decided:
     registration = find_for_payment(context, body.registration)
     if isinstance(registration, Decided):
         return registration
-    event = context.event.event
+    event = context.event
     day = event.spec.day(body.day)
     reductions = {} if day is None else pending_reductions(event.spec, day, registration)
     if not reductions or event.status is EventStatus.CANCELLED:
@@ -142,7 +142,7 @@ def refund_day(context: Context, body: RefundDay) -> Decided:
     after = next_version(context, registration)
     settle(event, after)
     owed_before_minor = _owed_online_minor(after)
-    after.seats = tuple(reduced(seat, reductions) for seat in after.seats)
+    after.seats = tuple(reduced(ticket, reductions) for ticket in after.seats)
     settle(event, after)
     grant_paid_addons(context, after)
     settle(event, after)
@@ -342,10 +342,10 @@ def record_dispute(context: Context, body: RecordDispute) -> Decided:
     known = books.disputes.get(body.payment, Dispute(body.payment))
     parts = known.parts
     if body.offset_minor < known.offset_minor:
-        charged = {seat.number for seat in after.seats if is_charged(after, seat)}
+        charged = {ticket.number for ticket in after.seats if is_charged(after, ticket)}
         for part in parts:
             books.post(position_of(part), part.amount_minor)
-            if part.pot is Pot.PRICE and part.seat in charged and is_cancelled_midway(context.event.event):
+            if part.pot is Pot.PRICE and part.seat in charged and is_cancelled_midway(context.event):
                 books.charge(position_of(part).claim, part.amount_minor)
         _adjust_fees(after, parts, waive=False)
         parts = ()
@@ -364,17 +364,19 @@ def record_dispute(context: Context, body: RecordDispute) -> Decided:
 
 def _adjust_fees(after: Registration, parts: Sequence[Funds], *, waive: bool) -> None:
     """Waive the fees that these parts paid, or charge them again."""
-    seats = {seat.number: seat for seat in after.seats}
+    tickets = {ticket.number: ticket for ticket in after.seats}
     for part in (part for part in parts if part.pot is Pot.FEE):
-        seat = seats[part.seat]
+        ticket = tickets[part.seat]
         if waive:
-            seat = with_lower_fee(seat, part.amount_minor)
-        elif seat.kept_minor is UNSET:
-            seat = replace(seat, downgrade_fee_minor=(seat.downgrade_fee_minor or 0) + part.amount_minor)
+            ticket = with_lower_fee(ticket, part.amount_minor)
+        elif ticket.kept_minor is UNSET:
+            ticket = replace(
+                ticket, downgrade_fee_minor=(ticket.downgrade_fee_minor or 0) + part.amount_minor
+            )
         else:
-            seat = replace(seat, kept_minor=seat.kept_minor + part.amount_minor)
-        seats[part.seat] = seat
-    after.seats = tuple(seats.values())
+            ticket = replace(ticket, kept_minor=ticket.kept_minor + part.amount_minor)
+        tickets[part.seat] = ticket
+    after.seats = tuple(tickets.values())
 
 
 def _sent_reason(body: RecordRefund | EndRefund) -> str:
@@ -407,7 +409,7 @@ def _withdraw(
     parts = books.withdraw(amount_minor, positions)
     after.account = books.account()
     _lower_fees(after, parts)
-    if context.event.event.status is EventStatus.CANCELLED:
+    if context.event.status is EventStatus.CANCELLED:
         if isinstance(body, BeginRefund) or body.only_seats is UNSET:  # else the other seats follow later
             _retain_rest_of_prices(context, after, {part.seat for part in parts if part.pot is Pot.PRICE})
     elif isinstance(body, BeginRefund) and body.external:
@@ -422,14 +424,14 @@ def _withdraw(
 def _lower_refunded_prices(after: Registration, parts: Sequence[Funds]) -> None:
     """Lower prices by what a refund leaves unpaid. What was due before stays due."""
     prices = [(part.seat, part.amount_minor) for part in parts if part.pot is Pot.PRICE]
-    seats = {seat.number: seat for seat in after.seats}
+    tickets = {ticket.number: ticket for ticket in after.seats}
     for number, waived_minor in in_turn(after.total_minor() - after.spendable_minor(), prices):
-        seat = seats[number]
-        refunded_minor = (seat.refunded_minor or 0) + waived_minor
-        seats[number] = replace(
-            seat, price_minor=seat.price_minor - waived_minor, refunded_minor=refunded_minor
+        ticket = tickets[number]
+        refunded_minor = (ticket.refunded_minor or 0) + waived_minor
+        tickets[number] = replace(
+            ticket, price_minor=ticket.price_minor - waived_minor, refunded_minor=refunded_minor
         )
-    after.seats = tuple(seats.values())
+    after.seats = tuple(tickets.values())
 
 
 def _lower_price(after: Registration, number: int, parts: Sequence[Funds]) -> None:
@@ -438,10 +440,10 @@ def _lower_price(after: Registration, number: int, parts: Sequence[Funds]) -> No
     waived_minor = min(refunded_minor, max(0, after.total_minor() - after.spendable_minor()))
     after.set_seats(
         tuple(
-            replace(seat, price_minor=max(0, seat.price_minor - waived_minor))
-            if seat.number == number and seat.has_place
-            else seat
-            for seat in after.seats
+            replace(ticket, price_minor=max(0, ticket.price_minor - waived_minor))
+            if ticket.number == number and ticket.has_place
+            else ticket
+            for ticket in after.seats
         )
     )
 
@@ -452,13 +454,13 @@ def _lower_fees(after: Registration, parts: Sequence[Funds]) -> None:
     for part in parts:
         if part.pot is Pot.FEE:
             refunded[part.seat] += part.amount_minor
-    seats = list(after.seats)
+    tickets = list(after.seats)
     shortfall_minor = max(0, after.total_minor() - after.spendable_minor())
-    for index, seat in enumerate(seats):
-        if waived_minor := min(refunded[seat.number], shortfall_minor):
+    for index, ticket in enumerate(tickets):
+        if waived_minor := min(refunded[ticket.number], shortfall_minor):
             shortfall_minor -= waived_minor
-            seats[index] = with_lower_fee(seat, waived_minor)
-    after.seats = tuple(seats)
+            tickets[index] = with_lower_fee(ticket, waived_minor)
+    after.seats = tuple(tickets)
 
 
 def _paid_prices(registration: Registration) -> Counter[int]:
@@ -476,13 +478,13 @@ def _retain_rest_of_prices(context: Context, after: Registration, refunded: Coll
     While the refund terms promise more, the rest awaits another refund instead: a fee that kept the promise
     would send more than the organizer asked for.
     """
-    percent = percent_back(context.event.event.spec, after, context.now_ms) or 0
+    percent = percent_back(context.event.spec, after, context.now_ms) or 0
     is_exact, paid = context.has(Fix.EXACT_PARTIAL_REFUND), _paid_prices(after)
     numbers = {*refunded, *_paid_by_same_payers(after, refunded)} if is_exact else refunded
     most = {
-        seat.number: seat.price_minor - refund_minor(seat.price_minor, percent, seat.currency)
-        for seat in after.seats
-        if seat.number in numbers and is_charged(after, seat)
+        ticket.number: ticket.price_minor - refund_minor(ticket.price_minor, percent, ticket.currency)
+        for ticket in after.seats
+        if ticket.number in numbers and is_charged(after, ticket)
     }
     fees = {number: paid[number] if is_exact else min(paid[number], most[number]) for number in most}
     if sum(fees.values()) > sum(most.values()):
@@ -505,8 +507,8 @@ def _conclude(
     context: Context, after: Registration, books: Bookkeeper, kind: FactKind, reason: str
 ) -> Decided:
     """The fact about a refund. Money that is owed again may pay for what is held."""
-    settle(context.event.event, after, books)
-    if context.event.event.status is EventStatus.CANCELLED:
+    settle(context.event, after, books)
+    if context.event.status is EventStatus.CANCELLED:
         return accepted(context.fact(kind, after, reason=reason))
     grant_paid_addons(context, after)
     review_overdue_hold(context, after)

@@ -8,14 +8,13 @@ from dataclasses import replace
 from msgspec import UNSET, UnsetType
 
 from veltrix.domain import limits
-from veltrix.domain.account import Account, MoneySource, ReceivedPayment
-from veltrix.domain.amounts import in_turn, spread
-from veltrix.domain.codes import find_code, times_used
+from veltrix.domain.accounts.account import Account, MoneySource, ReceivedPayment
+from veltrix.domain.accounts.amounts import in_turn, spread
 from veltrix.domain.commands import Register
 from veltrix.domain.draws.model import DrawPhase, Entry
-from veltrix.domain.event import AccessCode, EventStatus
+from veltrix.domain.events.codes import find_code, times_used
+from veltrix.domain.events.event import AccessCode, EventStatus
 from veltrix.domain.facts import APPLICATION_REPLACED, FactKind
-from veltrix.domain.groups import first_seats
 from veltrix.domain.identifiers import REGISTRATION, entity_id
 from veltrix.domain.money.allocation import bookkeeper_of
 from veltrix.domain.money.orders import payment_id
@@ -29,17 +28,18 @@ from veltrix.domain.money.pricing import (
 )
 from veltrix.domain.money.refunds import promised_now
 from veltrix.domain.money.unpaid import priced_tickets
-from veltrix.domain.outcomes import Decided, Refusal
-from veltrix.domain.policies import Policy
-from veltrix.domain.registration import (
+from veltrix.domain.orders.groups import first_seats
+from veltrix.domain.orders.registration import (
     Arranged,
     Arrangement,
     Payment,
     PaymentMethod,
     Registration,
     RegistrationStatus,
-    Seat,
+    Ticket,
 )
+from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.policies import Policy
 from veltrix.domain.rules.addons import combination_refusal, ordered_addons
 from veltrix.domain.rules.admission import (
     applicants_method,
@@ -65,9 +65,9 @@ from veltrix.domain.rules.admission import (
 from veltrix.domain.rules.changes import Fix
 from veltrix.domain.rules.context import Context, accepted, by_device, refused
 from veltrix.domain.rules.lookup import addon_seats, next_version, payment_of
+from veltrix.domain.rules.seats.assigning import note_wishes
 from veltrix.domain.rules.slots.choosing import ordered_slot, ticket_kinds, with_chosen_slots
-from veltrix.domain.rules.spots.assigning import note_wishes
-from veltrix.domain.seating import can_seat, could_ever_fit, give_seats
+from veltrix.domain.waitlist.promotion import can_seat, could_ever_fit, give_seats
 
 
 def register(context: Context, body: Register) -> Decided:
@@ -76,7 +76,9 @@ def register(context: Context, body: Register) -> Decided:
         return by_device(body.device, _register(context, body, ()))
     applications = [
         application
-        for application in map(context.event.registrations.get, dict.fromkeys(body.invitation.applications))
+        for application in map(
+            context.event_state.registrations.get, dict.fromkeys(body.invitation.applications)
+        )
         if application
         and application.status is RegistrationStatus.APPLIED
         and application.person == body.person
@@ -94,10 +96,10 @@ def register(context: Context, body: Register) -> Decided:
 def _register(context: Context, body: Register, replaced: Sequence[Registration]) -> Decided:
     """Seat or waitlist all tickets together. Add-ons are decided one by one, and never delay a ticket."""
     if (body.visit or body.order) and context.has(Fix.ANY_PRICE_STEP):
-        steps = steps_with_room(context.event.event.spec, body.categories, context.event.free_seats())
+        steps = steps_with_room(context.event.spec, body.categories, context.event_state.free_seats())
         body = body if steps == body.categories else replace(body, categories=steps, prices=UNSET)
     slot_refusal = None
-    if context.event.has_slots or body.slots is not UNSET:
+    if context.event_state.has_slots or body.slots is not UNSET:
         timed = with_chosen_slots(context, body)
         body, slot_refusal = (body, timed) if isinstance(timed, Decided) else (timed, None)
     closed = closed_refusal(context)
@@ -112,7 +114,7 @@ def _register(context: Context, body: Register, replaced: Sequence[Registration]
         or price_refusal(context, body)
         or payment_method_refusal(context, body)
     )
-    event = context.event
+    event = context.event_state
     if refusal is None and event.event.has_pending_draw and _is_stranger(context, body):
         return _enter(context, body)
     if refusal := refusal or person_limit_refusal(context, body.person, len(body.categories), replaced):
@@ -147,14 +149,14 @@ def _register(context: Context, body: Register, replaced: Sequence[Registration]
 def _appointment_refusal(context: Context, registration: Registration) -> Decided | None:
     """The box office takes no money for a ticket whose chosen appointment is full."""
     if context.has(Fix.ONE_ADMISSION) and any(
-        seat.slot and not seat.has_place for seat in registration.seats
+        ticket.slot and not ticket.has_place for ticket in registration.seats
     ):
         return refused(Refusal.FULL, "there is no room in a chosen slot")
     return None
 
 
 def _is_added_while_closed(context: Context, body: Register) -> bool:
-    return context.event.event.status is EventStatus.CLOSED and (
+    return context.event.status is EventStatus.CLOSED and (
         (body.while_closed is True and not context.by_registrant) or not context.enforces(Policy.OPEN_SALE)
     )
 
@@ -175,13 +177,13 @@ def _is_stranger(context: Context, body: Register) -> bool:
 
 
 def _must_apply(context: Context, body: Register) -> bool:
-    return context.event.event.spec.needs_approval_for(body.categories) and _is_stranger(context, body)
+    return context.event.spec.needs_approval_for(body.categories) and _is_stranger(context, body)
 
 
 def _enter(context: Context, body: Register) -> Decided:
     """Make an entry (`draws/`). Until the draw closes, it counts for nothing before it is verified. A later
     one has a newcomer's limits, and is decided after the list."""
-    event = context.event
+    event = context.event_state
     need, is_late = (
         event.need_of(ticket_kinds(body)),
         event.event.draw_phase(context.now_ms) is not DrawPhase.OPEN,
@@ -208,7 +210,7 @@ def _apply(context: Context, body: Register, registration: Registration) -> Deci
     """Make an application of what would get seats or wait for them. It keeps its prices and refund terms."""
     if refusal := second_application_refusal(context, body.person):
         return _record_refusal(context, body, refusal)
-    if context.event.counters.open_applications >= limits.APPLICATIONS_MAX:
+    if context.event_state.counters.open_applications >= limits.APPLICATIONS_MAX:
         detail = f"{limits.APPLICATIONS_MAX} applications are open already"
         return _record_refusal(context, body, refused(Refusal.FULL, detail))
     registration.status, registration.approved = RegistrationStatus.APPLIED, False
@@ -228,7 +230,7 @@ def _price_step_refusal(context: Context, body: Register) -> Decided | None:
     does not come back."""
     if body.max_total_minor is UNSET:
         return None
-    event, spec = context.event, context.event.event.spec
+    event, spec = context.event_state, context.event.spec
     code = None if body.access_code is None else find_code(spec, body.access_code)
     seats = seats_across_steps(spec, body.categories, context.now_ms, event.free_seats(), code)
     if tuple(seats) == body.categories:
@@ -239,7 +241,7 @@ def _price_step_refusal(context: Context, body: Register) -> Decided | None:
 def _total_refusal(body: Register, registration: Registration) -> Decided | None:
     if body.max_total_minor is UNSET:
         return None
-    total_minor = sum(seat.price_minor for seat in registration.seats if seat.has_place)
+    total_minor = sum(ticket.price_minor for ticket in registration.seats if ticket.has_place)
     if total_minor <= body.max_total_minor:
         return None
     return refused(Refusal.PRICE_REFUSED, f"the total is {total_minor} now")
@@ -286,17 +288,17 @@ def _record_refusal(context: Context, body: Register, refusal: Decided) -> Decid
 
 
 def _new_registration(
-    context: Context, body: Register, status: RegistrationStatus, seats: tuple[Seat, ...]
+    context: Context, body: Register, status: RegistrationStatus, tickets: tuple[Ticket, ...]
 ) -> Registration:
     now_ms = context.now_ms
     registration = Registration(  # positional arguments are faster, and this is the hot path
         entity_id(REGISTRATION, now_ms, context.state.partition, context.envelope.id),
-        context.event.event.id,
+        context.event.id,
         context.arrival,
         status,
         body.person,
         body.box,
-        seats,
+        tickets,
         now_ms,
         now_ms,
     )
@@ -308,7 +310,7 @@ def _new_registration(
 
 def _with_seats(context: Context, body: Register, status: RegistrationStatus) -> Registration:
     """A new registration with its tickets, add-ons, prices and payment terms."""
-    spec = context.event.event.spec
+    spec = context.event.spec
     registration = _new_registration(context, body, status, _tickets(context, body))
     registration.visit = body.visit
     if body.invitation is not UNSET:
@@ -333,36 +335,36 @@ def _with_seats(context: Context, body: Register, status: RegistrationStatus) ->
     return registration
 
 
-def _arrange(context: Context, seats: Sequence[Seat], arrangement: Arrangement, stated_minor: int) -> None:
+def _arrange(
+    context: Context, tickets: Sequence[Ticket], arrangement: Arrangement, stated_minor: int
+) -> None:
     """Take what the arrangement covers off the prices. An amount paid elsewhere is recorded in full."""
-    covered = {seat.number: seat.price_minor for seat in seats}
+    covered = {ticket.number: ticket.price_minor for ticket in tickets}
     is_total = arrangement is Arrangement.PAID_ELSEWHERE or stated_minor > sum(covered.values())
     if stated_minor and is_total and any(covered.values()) and context.has(Fix.ONE_ADMISSION):
         covered = spread(stated_minor, covered)
     elif arrangement is Arrangement.PAY_LATER:
         covered = dict(in_turn(stated_minor, covered.items()))
-    for seat in seats:
-        seat.arranged = Arranged(arrangement, covered.get(seat.number, 0))
-        seat.price_minor = 0 if is_total else seat.price_minor - seat.covered_minor
+    for ticket in tickets:
+        ticket.arranged = Arranged(arrangement, covered.get(ticket.number, 0))
+        ticket.price_minor = 0 if is_total else ticket.price_minor - ticket.covered_minor
 
 
-def _tickets(context: Context, body: Register) -> tuple[Seat, ...]:
-    tickets: list[Seat] = []
+def _tickets(context: Context, body: Register) -> tuple[Ticket, ...]:
+    tickets: list[Ticket] = []
     chosen, has_group = iter(body.prices or ()), False
-    for number, key in enumerate(body.categories, context.event.next_seat):
-        category = context.event.event.spec.category(key)
-        assert category is not None, "an unknown category is refused"
+    for number, key in enumerate(body.categories, context.event_state.next_seat):
+        ticket_type = context.event.spec.category(key)
+        assert ticket_type is not None, "an unknown category is refused"
         chosen_minor = next(chosen, None)
-        price_minor = price_with(None, category, chosen_minor) if body.visit is UNSET else 0
+        price_minor = price_with(None, ticket_type, chosen_minor) if body.visit is UNSET else 0
         if chosen_minor is not None and states_prices(context, body):
             price_minor = chosen_minor
-        tickets.append(Seat(number, key, price_minor, category.currency))
-        if not category.admits:
+        tickets.append(Ticket(number, key, price_minor, ticket_type.currency))
+        if not ticket_type.admits:
             tickets[-1].donation = True
-        has_group = has_group or category.admits > 1
-    for index, first in enumerate(
-        first_seats(context.event.event.spec, body.categories) if has_group else ()
-    ):
+        has_group = has_group or ticket_type.admits > 1
+    for index, first in enumerate(first_seats(context.event.spec, body.categories) if has_group else ()):
         if first != index:
             tickets[index].part_of, tickets[index].price_minor = tickets[first].number, 0
     if body.slots is not UNSET:
@@ -387,7 +389,7 @@ def _new_payment(context: Context, body: Register) -> Payment | UnsetType:
         method = PaymentMethod.TRANSFER
     else:
         return UNSET
-    spec = context.event.event.spec
+    spec = context.event.spec
     promised = promised_now(spec, body.lead_ms or 0)
     days = tuple(day.key for day in spec.coming_days(context.now_ms)) if spec.days else UNSET
     return Payment(
@@ -408,22 +410,22 @@ def _apply_discounts(
         TicketChoice(ticket.category, tuple(addon.category for addon in addons), ticket.price_minor)
         for ticket, *addons in attendees
     ]
-    spec, applied = context.event.event.spec, None
+    spec, applied = context.event.spec, None
     if code is not None:
-        left = None if code.uses is None else code.uses - times_used(context.event.code_uses, code.hash)
+        left = None if code.uses is None else code.uses - times_used(context.event_state.code_uses, code.hash)
         applied = AppliedCode(code, left)
     lines = price_lines(spec, choices, applied, context.now_ms)
     stated = dict(enumerate(body.prices)) if body.prices and states_prices(context, body) else {}
     is_explicit = context.has(Fix.ONE_ADMISSION) and body.visit is UNSET
-    for seat, line in zip((seat for seats in attendees for seat in seats), lines, strict=True):
+    for ticket, line in zip((ticket for tickets in attendees for ticket in tickets), lines, strict=True):
         if code is not None and line.uses_code:
-            seat.code = code.hash
-        list_minor = (spec.category(seat.category) or line.category).price_minor
+            ticket.code = code.hash
+        list_minor = (spec.category(ticket.category) or line.category).price_minor
         if is_explicit:
-            keeps_price = seat.addon is UNSET and stated.get(line.ticket) not in (None, line.price_minor)
-            seat.list_minor = list_minor if spec.prorated else UNSET
+            keeps_price = ticket.addon is UNSET and stated.get(line.ticket) not in (None, line.price_minor)
+            ticket.list_minor = list_minor if spec.prorated else UNSET
         else:
-            keeps_price = not line.uses_code and seat.price_minor != list_minor
+            keeps_price = not line.uses_code and ticket.price_minor != list_minor
         if not keeps_price:
-            seat.price_minor = min(seat.price_minor, line.price_minor)
-            seat.group_price = line.group_price or UNSET
+            ticket.price_minor = min(ticket.price_minor, line.price_minor)
+            ticket.group_price = line.group_price or UNSET

@@ -8,10 +8,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from veltrix.domain.commands import CheckIn, Command, FollowEvent
+from veltrix.domain.events.rescheduling import rescheduled_order
 from veltrix.domain.facts import RESCHEDULED, FactKind
+from veltrix.domain.orders.registration import SEATED
 from veltrix.domain.outcomes import Decided
-from veltrix.domain.registration import SEATED
-from veltrix.domain.rescheduling import rescheduled_order
 from veltrix.domain.rules.context import Context, accepted
 from veltrix.domain.rules.deadlines import set_next_deadline
 from veltrix.domain.rules.lookup import next_version
@@ -20,7 +20,7 @@ from veltrix.domain.state import EventState
 
 
 def follow_event(context: Context, body: FollowEvent) -> Decided:
-    event, order = context.event.event, context.event.registrations.get(body.registration)
+    event, order = context.event, context.event_state.registrations.get(body.registration)
     if order is None or order.event != event.id or order.status not in SEATED:
         return accepted()
     if (followed := rescheduled_order(event, order)) == order:

@@ -3,7 +3,7 @@
 Invoice numbers and seat numbers that were given after the backup are lost, but people still have them. So
 later invoices get a range that is named after the time of the restore, which no backup can know. Seat numbers
 are skipped, because ticket codes and payment references are computed from them. Holder versions are skipped
-too (`domain/holder_versions.py`).
+too (`domain/orders/holder_versions.py`).
 """
 
 from __future__ import annotations
@@ -21,7 +21,7 @@ _RANGE_CHARS: Final = 6  # a different name for each second of 23 years
 
 
 def mark_restored(context: Context, body: MarkRestored) -> Decided:
-    event = context.event
+    event = context.event_state
     if body.restored_ms == event.counters.restored_ms:
         return accepted()
     skipped = min(max(0, body.skip_seats), limits.RESTORE_SKIPPED_SEATS_MAX)

@@ -12,21 +12,21 @@ from typing import NamedTuple
 
 from msgspec import UNSET
 
-from veltrix.domain.account import Pot
-from veltrix.domain.amounts import in_turn
-from veltrix.domain.event import EventStatus
+from veltrix.domain.accounts.account import Pot
+from veltrix.domain.accounts.amounts import in_turn
+from veltrix.domain.events.event import EventStatus
 from veltrix.domain.facts import LATE_PAYMENT, Fact, FactKind
 from veltrix.domain.money.bookkeeper import Bookkeeper, position_of
+from veltrix.domain.orders.registration import SEATED, AddOnStatus, Registration, RegistrationStatus, Ticket
 from veltrix.domain.policies import SalesChannel
-from veltrix.domain.registration import SEATED, AddOnStatus, Registration, RegistrationStatus, Seat
 from veltrix.domain.rules.addons import addon_conflict
 from veltrix.domain.rules.admission import has_lapsed
 from veltrix.domain.rules.changes import Fix
 from veltrix.domain.rules.context import Context
 from veltrix.domain.rules.granting import readmit
 from veltrix.domain.rules.lookup import is_addon_to, next_version
-from veltrix.domain.seating import can_seat, has_room, must_queue, take_seats
 from veltrix.domain.slots.cancelled_days import seats_on_cancelled_days
+from veltrix.domain.waitlist.promotion import can_seat, has_room, must_queue, take_seats
 
 
 class Settlement(NamedTuple):
@@ -38,13 +38,13 @@ class Settlement(NamedTuple):
 
 def settle_payment(context: Context, after: Registration, amount_minor: int, person: str) -> Settlement:
     """Give `after` the seats that its balance pays for. The balance already includes `amount_minor`."""
-    settlement, free = Settlement(FactKind.REGISTRATION_PAYMENT_RECORDED), context.event.free_seats()
+    settlement, free = Settlement(FactKind.REGISTRATION_PAYMENT_RECORDED), context.event_state.free_seats()
     if is_paid_hold(after):
         after.status = RegistrationStatus.CONFIRMED
         settlement = Settlement(FactKind.REGISTRATION_CONFIRMED)
     elif amount_minor > 0 and can_reinstate(context, after, person, after.spendable_minor()):
         _reinstate(context, after)
-        take_seats(free, context.event.need_of(after.ticket_kinds()))
+        take_seats(free, context.event_state.need_of(after.ticket_kinds()))
         settlement = Settlement(FactKind.REGISTRATION_CONFIRMED, LATE_PAYMENT)
     grant_paid_addons(context, after, free if amount_minor > 0 else None)
     return settlement
@@ -53,7 +53,7 @@ def settle_payment(context: Context, after: Registration, amount_minor: int, per
 def confirm_if_paid(context: Context, after: Registration, reason: str | None = None) -> list[Fact]:
     """The additional fact that confirms a hold, if a change of its seats or prices has left it paid.
     Tickets for cancelled days must be cancelled first."""
-    if not is_paid_hold(after) or seats_on_cancelled_days(context.event.event.spec, after):
+    if not is_paid_hold(after) or seats_on_cancelled_days(context.event.spec, after):
         return []
     confirmed = next_version(context, after, status=RegistrationStatus.CONFIRMED)
     grant_paid_addons(context, confirmed)
@@ -70,7 +70,9 @@ def is_paid_hold(registration: Registration) -> bool:
 def firm_total_minor(registration: Registration) -> int:
     """What must be paid before held add-ons: the price of all other seats, and cancellation fees."""
     price_minor = sum(
-        seat.price_minor for seat in registration.seats if seat.has_place and seat.held_until_ms is None
+        ticket.price_minor
+        for ticket in registration.seats
+        if ticket.has_place and ticket.held_until_ms is None
     )
     return price_minor + registration.kept_minor()
 
@@ -83,20 +85,23 @@ def waive_shortfall(after: Registration) -> None:
     for funds in () if after.account is UNSET else after.account.funds:
         if funds.pot is Pot.PRICE:
             paid[funds.seat] += funds.amount_minor
-    seats = [seat for seat in reversed(after.seats) if seat.has_place]
-    shortfall_minor = sum(seat.price_minor for seat in seats) + after.kept_minor() - after.spendable_minor()
-    unpaid = [(seat.number, max(0, seat.price_minor - paid[seat.number])) for seat in seats]
+    tickets = [ticket for ticket in reversed(after.seats) if ticket.has_place]
+    shortfall_minor = (
+        sum(ticket.price_minor for ticket in tickets) + after.kept_minor() - after.spendable_minor()
+    )
+    unpaid = [(ticket.number, max(0, ticket.price_minor - paid[ticket.number])) for ticket in tickets]
     waived = dict(in_turn(shortfall_minor, unpaid))
     after.set_seats(
         tuple(
-            replace(seat, price_minor=seat.price_minor - waived.get(seat.number, 0)) for seat in after.seats
+            replace(ticket, price_minor=ticket.price_minor - waived.get(ticket.number, 0))
+            for ticket in after.seats
         )
     )
 
 
 def can_reinstate(context: Context, registration: Registration, person: str, paid_minor: int) -> bool:
     """Whether an expired registration gets its tickets back if `paid_minor` is paid in all."""
-    event, trial = context.event.event, registration.following(context.now_ms)
+    event, trial = context.event, registration.following(context.now_ms)
     trial.status = RegistrationStatus.CONFIRMED
     priced = trial if context.has(Fix.ONE_ADMISSION) else registration
     return (
@@ -107,7 +112,7 @@ def can_reinstate(context: Context, registration: Registration, person: str, pai
         and context.now_ms < event.spec.ends_ms()
         and readmit(context, trial, SalesChannel.RESERVATION) is None
         and paid_minor >= sum(ticket.price_minor for ticket in priced.tickets())
-        and can_seat(context.event, context.event.need_of(trial.ticket_kinds()))
+        and can_seat(context.event_state, context.event_state.need_of(trial.ticket_kinds()))
     )
 
 
@@ -115,14 +120,14 @@ def _reinstate(context: Context, after: Registration) -> None:
     """Confirm the tickets of an expired registration, without fees. Its add-ons need free seats again."""
     if after.account is not UNSET:
         books, tickets = Bookkeeper(after.account), {ticket.number for ticket in after.tickets()}
-        for part in after.account.undecided_of_others({seat.number for seat in after.active_seats()}):
+        for part in after.account.undecided_of_others({ticket.number for ticket in after.active_seats()}):
             position, seat_number = position_of(part), part.seat if part.seat in tickets else 0
             books.move(position, position._replace(pot=Pot.UNASSIGNED, seat=seat_number), part.amount_minor)
         after.account = books.account()
     after.status = RegistrationStatus.CONFIRMED
     readmit(context, after, SalesChannel.RESERVATION)
-    seats = (expired_addon(seat) if seat.active and seat.addon else seat for seat in after.seats)
-    after.seats = tuple(replace(seat, kept_minor=UNSET) if seat.active else seat for seat in seats)
+    seats = (expired_addon(ticket) if ticket.active and ticket.addon else ticket for ticket in after.seats)
+    after.seats = tuple(replace(ticket, kept_minor=UNSET) if ticket.active else ticket for ticket in seats)
 
 
 def grant_paid_addons(context: Context, after: Registration, free: dict[str, int] | None = None) -> None:
@@ -132,43 +137,45 @@ def grant_paid_addons(context: Context, after: Registration, free: dict[str, int
     """
     if after.status is not RegistrationStatus.CONFIRMED:
         return
-    seats = list(after.seats)
+    tickets = list(after.seats)
     if after.payment is not UNSET:
         spare_minor = after.spendable_minor() - firm_total_minor(after)
-        for index, seat in enumerate(seats):
-            if seat.addon is UNSET or seat.price_minor > spare_minor:
+        for index, ticket in enumerate(tickets):
+            if ticket.addon is UNSET or ticket.price_minor > spare_minor:
                 continue
-            if seat.held_until_ms is None:
-                if free is None or not _can_reinstate_addon(context, after, seats, seat, free):
+            if ticket.held_until_ms is None:
+                if free is None or not _can_reinstate_addon(context, after, tickets, ticket, free):
                     continue
-                take_seats(free, context.event.need_of((seat.kind,)))
-            seats[index] = granted_addon(seat)
-            spare_minor -= seat.price_minor
-    after.set_seats(tuple(seats))
+                take_seats(free, context.event_state.need_of((ticket.kind,)))
+            tickets[index] = granted_addon(ticket)
+            spare_minor -= ticket.price_minor
+    after.set_seats(tuple(tickets))
 
 
 def _can_reinstate_addon(
-    context: Context, order: Registration, seats: list[Seat], addon: Seat, free: dict[str, int]
+    context: Context, order: Registration, tickets: list[Ticket], addon: Ticket, free: dict[str, int]
 ) -> bool:
     if addon.addon is UNSET or addon.addon.status is not AddOnStatus.EXPIRED:
         return False
-    number, need = addon.addon.ticket, context.event.need_of((addon.kind,))
-    ticket = next(seat for seat in seats if seat.number == number)
-    other_addons = [seat.kind for seat in seats if seat.active and is_addon_to(seat, number)]
+    number, need = addon.addon.ticket, context.event_state.need_of((addon.kind,))
+    ticket = next(ticket for ticket in tickets if ticket.number == number)
+    other_addons = [ticket.kind for ticket in tickets if ticket.active and is_addon_to(ticket, number)]
     return (
         ticket.active
         and not has_lapsed(context, order, addon, SalesChannel.RESERVATION)
         and addon_conflict(context, ticket.category, other_addons, addon.kind) is None
         and has_room(free, need)
-        and not must_queue(context.event, need, free)
+        and not must_queue(context.event_state, need, free)
     )
 
 
-def granted_addon(seat: Seat) -> Seat:
-    assert seat.addon is not UNSET
-    return replace(seat, active=True, addon=replace(seat.addon, status=AddOnStatus.GIVEN, until_ms=UNSET))
+def granted_addon(ticket: Ticket) -> Ticket:
+    assert ticket.addon is not UNSET
+    return replace(ticket, active=True, addon=replace(ticket.addon, status=AddOnStatus.GIVEN, until_ms=UNSET))
 
 
-def expired_addon(seat: Seat) -> Seat:
-    assert seat.addon is not UNSET
-    return replace(seat, active=False, addon=replace(seat.addon, status=AddOnStatus.EXPIRED, until_ms=UNSET))
+def expired_addon(ticket: Ticket) -> Ticket:
+    assert ticket.addon is not UNSET
+    return replace(
+        ticket, active=False, addon=replace(ticket.addon, status=AddOnStatus.EXPIRED, until_ms=UNSET)
+    )

@@ -5,7 +5,7 @@ from __future__ import annotations
 from functools import partial
 from typing import Final
 
-from veltrix.domain import commands, limits, seating
+from veltrix.domain import commands, limits
 from veltrix.domain.limits import BASE_RULES
 from veltrix.domain.outcomes import Decided
 from veltrix.domain.rules import (
@@ -23,12 +23,12 @@ from veltrix.domain.rules import (
     passes,
     payments,
     posting,
-    practice,
     rebooking,
     refunds,
     registering,
     rescheduling,
     restores,
+    test_mode,
     transfers,
 )
 from veltrix.domain.rules.bridge.commands import for_current_rules
@@ -36,7 +36,8 @@ from veltrix.domain.rules.changes import NEW_COMMANDS, Fix
 from veltrix.domain.rules.context import Context
 from veltrix.domain.rules.draws import drawing, verification
 from veltrix.domain.rules.rule_set import RuleSet, Steps
-from veltrix.domain.rules.spots.changing import change_spots
+from veltrix.domain.rules.seats.changing import change_spots
+from veltrix.domain.waitlist import promotion
 
 
 def _record_payment(context: Context, body: commands.RecordPayment) -> Decided:
@@ -74,7 +75,7 @@ _STEPS: Final[Steps] = {
     commands.ChooseAddOn: addons.choose_addon,
     commands.Cancel: cancelling.cancel,
     commands.Move: changing.move,
-    commands.ChangeSpots: change_spots,
+    commands.ChangeSeats: change_spots,
     commands.AddTicket: changing.add_ticket,
     commands.ChangeAnswers: changing.change_answers,
     commands.Transfer: transfers.transfer,
@@ -98,11 +99,11 @@ _STEPS: Final[Steps] = {
     commands.LeaveOccurrence: rebooking.leave_occurrence,
     commands.JoinOccurrence: rebooking.join_occurrence,
     commands.IssueInvoice: invoices.issue_invoice,
-    commands.UseCard: passes.use_visit,
+    commands.UsePass: passes.use_visit,
     commands.ReturnVisit: passes.return_visit,
-    commands.CorrectCard: passes.correct_pass,
+    commands.CorrectPass: passes.correct_pass,
     commands.Withdraw: passes.withdraw,
-    commands.EndPractice: practice.end_practice,
+    commands.EndTestMode: test_mode.end_practice,
     commands.ErasePerson: erasure.erase_person,
     commands.RemoveAttendee: erasure.remove_attendee,
     commands.AttributeKey: erasure.attribute_key,
@@ -114,7 +115,7 @@ def rules_of(version: int) -> RuleSet:
     ends_lapsed = version >= Fix.ONE_ADMISSION.since
     return RuleSet(
         steps,
-        granting.promotions if ends_lapsed else seating.promotions,
+        granting.promotions if ends_lapsed else promotion.promotions,
         partial(posting.complete_fact, version),
         limits,
         preceding=rescheduling.pending_commands,

@@ -11,10 +11,10 @@ from msgspec import UNSET
 
 from veltrix.domain import limits
 from veltrix.domain.commands import RecordPayment
-from veltrix.domain.event import EventStatus
+from veltrix.domain.events.event import EventStatus
 from veltrix.domain.identifiers import received_id
 from veltrix.domain.money.invoicing import passed_seats
-from veltrix.domain.registration import SEATED, MoneySource, Registration, RegistrationStatus
+from veltrix.domain.orders.registration import SEATED, MoneySource, Registration, RegistrationStatus
 from veltrix.domain.rules.context import Context
 from veltrix.domain.rules.lookup import payment_of
 from veltrix.domain.rules.settlement import can_reinstate
@@ -29,9 +29,14 @@ def passed_on_from(
     Tickets whose seat numbers are `excluded` are left out. Processing loads these registrations before a
     payment is decided, under every rules version.
     """
-    for seat in origin.seats if depth < limits.PASSED_ON_FOLLOWED else ():
-        if seat.passed_on is True and not seat.active and seat.addon is UNSET and seat.number not in excluded:
-            recipient_id = received_id(origin.id, seat.number)
+    for ticket in origin.seats if depth < limits.PASSED_ON_FOLLOWED else ():
+        if (
+            ticket.passed_on is True
+            and not ticket.active
+            and ticket.addon is UNSET
+            and ticket.number not in excluded
+        ):
+            recipient_id = received_id(origin.id, ticket.number)
             recipient = event.registrations.get(recipient_id)
             yield recipient_id, recipient
             if recipient is not None:
@@ -60,7 +65,7 @@ def unpaid_recipients(
     context: Context, origin: Registration, excluded: Container[int]
 ) -> Iterator[tuple[Registration, int]]:
     """The registrations split off from `origin` that can take a payment, with what is unpaid of them."""
-    for _, recipient in passed_on_from(context.event, origin, excluded=excluded):
+    for _, recipient in passed_on_from(context.event_state, origin, excluded=excluded):
         if recipient is None or (
             recipient.account and len(recipient.account.payments) >= limits.PAYMENTS_MAX
         ):
@@ -71,12 +76,12 @@ def unpaid_recipients(
 
 def _payable_minor(context: Context, registration: Registration) -> int:
     """What is unpaid of the seats that the registration has, waits for, or can get back."""
-    if context.event.event.status is EventStatus.CANCELLED:
+    if context.event.status is EventStatus.CANCELLED:
         return 0
     paid_minor = registration.spendable_minor()
     if registration.status in SEATED:
         return max(0, registration.total_minor() - paid_minor)
-    price_minor = sum(seat.price_minor for seat in registration.active_seats())
+    price_minor = sum(ticket.price_minor for ticket in registration.active_seats())
     is_waitlisted = registration.status is RegistrationStatus.WAITLISTED
     if is_waitlisted or can_reinstate(context, registration, registration.person, price_minor):
         return max(0, price_minor - paid_minor)

@@ -12,27 +12,27 @@ from typing import Final
 from msgspec import UNSET
 
 from veltrix.domain import limits
-from veltrix.domain.account import Account, Buyer, Pot
+from veltrix.domain.accounts.account import Account, Buyer, Pot
 from veltrix.domain.commands import Transfer
-from veltrix.domain.event import EventSpec
+from veltrix.domain.events.event import EventSpec
 from veltrix.domain.facts import ADDRESS_CORRECTED, FORMER_HOLDER_CORRECTED, Fact, FactKind
-from veltrix.domain.holder_versions import next_holder
 from veltrix.domain.identifiers import received_id
 from veltrix.domain.money.allocation import bookkeeper_of, settle
 from veltrix.domain.money.bookkeeper import Bookkeeper
 from veltrix.domain.money.orders import order_of, order_of_holder
 from veltrix.domain.money.refunds import bought_ms
-from veltrix.domain.outcomes import Decided, Refusal
-from veltrix.domain.passes import split_passes
-from veltrix.domain.registration import (
+from veltrix.domain.orders.holder_versions import next_holder
+from veltrix.domain.orders.passes import split_passes
+from veltrix.domain.orders.registration import (
     SEATED,
     UNDECIDED,
     FormerHolder,
     Payment,
     Registration,
     RegistrationStatus,
-    Seat,
+    Ticket,
 )
+from veltrix.domain.outcomes import Decided, Refusal
 from veltrix.domain.rules.admission import person_limit_refusal
 from veltrix.domain.rules.billing import is_invoiced
 from veltrix.domain.rules.changes import Fix
@@ -66,13 +66,15 @@ def transfer(context: Context, body: Transfer) -> Decided:
     registration = find_active_registration(context, body.registration)
     if isinstance(registration, Decided):
         return registration
-    if context.by_registrant and not may_transfer(context.event.event.spec, registration, body.seat):
+    if context.by_registrant and not may_transfer(context.event.spec, registration, body.seat):
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the organizer transfers tickets of this event")
     if registration.status is RegistrationStatus.ENTERED:
         return refused(Refusal.NOT_CONFIRMED, "an entry cannot change hands before it is drawn")
     tickets = registration.tickets()
     if body.seat is not None:
-        tickets = [seat for seat in tickets if seat.number == body.seat and link_covers(context, seat)]
+        tickets = [
+            ticket for ticket in tickets if ticket.number == body.seat and link_covers(context, ticket)
+        ]
     elif context.envelope.seat is not None:
         return refused(Refusal.UNKNOWN_SEAT, "a ticket's link passes on only that ticket; name its seat")
     if not tickets:
@@ -93,7 +95,9 @@ def transfer(context: Context, body: Transfer) -> Decided:
 
 def splits_off(registration: Registration, number: int) -> bool:
     """Whether this ticket becomes a registration of its own when another person gets it."""
-    is_in_group = any(seat.part_of and number in (seat.number, seat.part_of) for seat in registration.seats)
+    is_in_group = any(
+        ticket.part_of and number in (ticket.number, ticket.part_of) for ticket in registration.seats
+    )
     return registration.status in SEATED and not is_in_group
 
 
@@ -109,7 +113,7 @@ def _transferred(context: Context, body: Transfer, before: Registration, after: 
     return fact
 
 
-def _change_attendee(context: Context, body: Transfer, registration: Registration, ticket: Seat) -> Decided:
+def _change_attendee(context: Context, body: Transfer, registration: Registration, ticket: Ticket) -> Decided:
     """Give a ticket to another attendee within its registration."""
     changed = replace(_with_next_holder(context, ticket), box=body.box, person=body.person, claimed=UNSET)
     after = next_version(context, registration, seats=seats_with(registration, changed))
@@ -121,13 +125,13 @@ def _change_contact(context: Context, body: Transfer, registration: Registration
     after = _with_new_contact(context, body, registration)
     contact_tickets = {ticket.number for ticket in registration.tickets() if ticket.box is None}
     after.seats = tuple(
-        _with_next_holder(context, seat) if seat.number in contact_tickets else seat
-        for seat in registration.seats
+        _with_next_holder(context, ticket) if ticket.number in contact_tickets else ticket
+        for ticket in registration.seats
     )
     if body.person == registration.person:
         return accepted(_transferred(context, body, registration, after))
     after.seats = tuple(
-        seat if seat.active else replace(seat, ended_before_transfer=True) for seat in after.seats
+        ticket if ticket.active else replace(ticket, ended_before_transfer=True) for ticket in after.seats
     )
     if after.account is not UNSET:
         books, order = bookkeeper_of(after), order_of_holder(after, after.holder)
@@ -135,19 +139,21 @@ def _change_contact(context: Context, body: Transfer, registration: Registration
         after.former_holders = (*(registration.former_holders or ()), former)
         books.buyers[books.order] = _leave_order(body, registration, after, books, registration.seats, order)
         books.order = order
-        settle(context.event.event, after, books)
+        settle(context.event, after, books)
     return accepted(_transferred(context, body, registration, after))
 
 
-def _split_off(context: Context, body: Transfer, registration: Registration, ticket: Seat) -> Decided:
+def _split_off(context: Context, body: Transfer, registration: Registration, ticket: Ticket) -> Decided:
     """Make a registration of its own from a ticket and its add-ons, with their prices and money."""
-    seats = [ticket, *addon_seats(registration, ticket.number)]
-    new_numbers = {seat.number: number for number, seat in enumerate(seats, context.event.next_seat)}
+    tickets = [ticket, *addon_seats(registration, ticket.number)]
+    new_numbers = {
+        ticket.number: number for number, ticket in enumerate(tickets, context.event_state.next_seat)
+    }
     remaining = next_version(context, registration)
     remaining.set_seats(
         tuple(
-            replace(seat, active=False, passed_on=True) if seat.number in new_numbers else seat
-            for seat in registration.seats
+            replace(ticket, active=False, passed_on=True) if ticket.number in new_numbers else ticket
+            for ticket in registration.seats
         )
     )
     received = Registration(
@@ -166,14 +172,14 @@ def _split_off(context: Context, body: Transfer, registration: Registration, tic
         visit=registration.visit if context.has(Fix.TRANSFER_KEEPS_VISIT) else UNSET,
     )
     # Its id is the same as that of a registration that a restore has lost.
-    received.holder, received.holder_skips = next_holder(0, UNSET, context.event.counters.holder_floor)
+    received.holder, received.holder_skips = next_holder(0, UNSET, context.event_state.counters.holder_floor)
     received.set_seats(
-        tuple(_received_seat(seat, new_numbers[seat.number], new_numbers[ticket.number]) for seat in seats)
+        tuple(_received_seat(seat, new_numbers[seat.number], new_numbers[ticket.number]) for seat in tickets)
     )
     if not remaining.tickets():
         remaining.status, remaining.hold_deadline_ms = RegistrationStatus.CANCELLED, None
-    split_passes(context.event.event.spec, remaining, received)
-    _split_money(context, body, remaining, received, seats)
+    split_passes(context.event.spec, remaining, received)
+    _split_money(context, body, remaining, received, tickets)
     if is_paid_hold(received):
         received.status = RegistrationStatus.CONFIRMED
     elif received.status is RegistrationStatus.HELD:
@@ -185,10 +191,10 @@ def _split_off(context: Context, body: Transfer, registration: Registration, tic
     )
 
 
-def _received_seat(seat: Seat, number: int, ticket_number: int) -> Seat:
-    addon = UNSET if seat.addon is UNSET else replace(seat.addon, ticket=ticket_number)
+def _received_seat(ticket: Ticket, number: int, ticket_number: int) -> Ticket:
+    addon = UNSET if ticket.addon is UNSET else replace(ticket.addon, ticket=ticket_number)
     return replace(
-        seat,
+        ticket,
         number=number,
         holder=1,
         holder_skips=UNSET,
@@ -207,12 +213,12 @@ def _leave_order(
     before: Registration,
     after: Registration,
     books: Bookkeeper,
-    seats: Sequence[Seat],
+    tickets: Sequence[Ticket],
     order: str,
 ) -> Buyer:
     """Leave the previous holder their order and their open checkout, and return where to find them.
 
-    Of the transferred `seats`, only those that are unpaid and on no invoice go to the new holder's `order`.
+    Of the transferred `tickets`, only those that are unpaid and on no invoice go to the new holder's `order`.
     """
     if not body.invoiced and not is_invoiced(before, books.order):
         unpaid = {
@@ -220,17 +226,21 @@ def _leave_order(
             for claim, amount_minor in books.charges.items()
             if claim.pot is Pot.PRICE and books.paid_minor(claim) < amount_minor
         }
-        books.reassign(unpaid & {seat.number for seat in seats}, order)
+        books.reassign(unpaid & {ticket.number for ticket in tickets}, order)
     if after.payment is not UNSET and (checkout := after.payment.opened) is not UNSET:
         after.payment = replace(after.payment, opened=replace(checkout, payer=checkout.payer or books.order))
     return Buyer(books.order, before.id, before.holder)
 
 
 def _split_money(
-    context: Context, body: Transfer, remaining: Registration, received: Registration, seats: Sequence[Seat]
+    context: Context,
+    body: Transfer,
+    remaining: Registration,
+    received: Registration,
+    tickets: Sequence[Ticket],
 ) -> None:
     """Let the transferred seats take along their prices, the money that pays them, and their refund terms."""
-    before = context.event.registrations[remaining.id]
+    before = context.event_state.registrations[remaining.id]
     assert before is not None, "its ticket is being transferred"
     if (payment := before.payment) is not UNSET:
         received.payment = Payment(
@@ -246,12 +256,12 @@ def _split_money(
     if remaining.account is UNSET:
         return
     books, new_books = bookkeeper_of(remaining), Bookkeeper(Account(order_of(received)))
-    buyer = _leave_order(body, before, remaining, books, seats, new_books.order)
-    handover = books.hand_over(received.id, {seat.number: seat.price_minor for seat in seats}, buyer)
-    new_books.take_over(handover, [seat.number for seat in received.seats])
+    buyer = _leave_order(body, before, remaining, books, tickets, new_books.order)
+    handover = books.hand_over(received.id, {ticket.number: ticket.price_minor for ticket in tickets}, buyer)
+    new_books.take_over(handover, [ticket.number for ticket in received.seats])
     new_books.test_payments = books.test_payments
-    settle(context.event.event, remaining, books)
-    settle(context.event.event, received, new_books)
+    settle(context.event, remaining, books)
+    settle(context.event, received, new_books)
 
 
 def _correct_address(context: Context, body: Transfer) -> Decided:
@@ -276,16 +286,16 @@ def _correct_address(context: Context, body: Transfer) -> Decided:
         ):
             return refusal
     after = _with_new_contact(context, body, registration)
-    event, entry = context.event, registration.entry
+    event, entry = context.event_state, registration.entry
     is_list_open = event.event.has_pending_draw and event.event.draw is None
     if is_list_open and entry and entry.listed and body.mailbox and body.mailbox != entry.mailbox:
         if body.mailbox in event.entries.mailboxes:
             return refused(Refusal.ALREADY_ENTERED, "this mailbox has an entry")
         after.entry = replace(entry, mailbox=body.mailbox)
     after.corrected = (*(registration.corrected or ()), after.holder)
-    is_obsolete = body.follows and has_passed(context.event.event, context.now_ms)
+    is_obsolete = body.follows and has_passed(context.event, context.now_ms)
     mailed = [] if is_obsolete else registration.mailed_tickets()
-    after.seats = tuple(_corrected_seat(context, seat, mailed) for seat in registration.seats)
+    after.seats = tuple(_corrected_seat(context, ticket, mailed) for ticket in registration.seats)
     fact = context.fact(FactKind.REGISTRATION_CHANGED, after, reason=ADDRESS_CORRECTED)
     fact.previous = registration
     return accepted(fact)
@@ -301,7 +311,7 @@ def _correct_former_holder(context: Context, body: Transfer) -> Decided:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the organizer corrects a former holder")
     if all(former.order != body.order for former in formers):
         return refused(Refusal.UNKNOWN_REGISTRATION, f"no former holder has the order {body.order}")
-    floor = _CORRECTED_FORMER_HOLDER + context.event.counters.holder_floor
+    floor = _CORRECTED_FORMER_HOLDER + context.event_state.counters.holder_floor
     holder = max(floor, *(former.holder for former in formers)) + 1
     after = next_version(context, registration)
     after.former_holders = tuple(
@@ -315,31 +325,31 @@ def _correct_former_holder(context: Context, body: Transfer) -> Decided:
     return accepted(fact)
 
 
-def _corrected_seat(context: Context, seat: Seat, mailed: Sequence[Seat]) -> Seat:
+def _corrected_seat(context: Context, ticket: Ticket, mailed: Sequence[Ticket]) -> Ticket:
     """Unused tickets that nobody else has claimed get a new link and code. Other attendees get only a new
     code, and only if theirs was `mailed` to the contact."""
-    if seat.box is None and seat.checked_in_ms is None:
-        return _with_next_holder(context, seat)
-    if seat in mailed:
-        changed = with_new_code(context, seat)
-        return replace(changed, renewed=(*(seat.renewed or ()), changed.holder))
-    return seat
+    if ticket.box is None and ticket.checked_in_ms is None:
+        return _with_next_holder(context, ticket)
+    if ticket in mailed:
+        changed = with_new_code(context, ticket)
+        return replace(changed, renewed=(*(ticket.renewed or ()), changed.holder))
+    return ticket
 
 
-def with_new_code(context: Context, ticket: Seat) -> Seat:
+def with_new_code(context: Context, ticket: Ticket) -> Ticket:
     """The ticket with its next holder version, for the same attendee."""
     claimed = ticket.box is not None and not ticket.is_transferred
     return replace(_with_next_holder(context, ticket), claimed=claimed or UNSET)
 
 
-def _with_next_holder(context: Context, seat: Seat) -> Seat:
-    holder, skips = next_holder(seat.holder, seat.holder_skips, context.event.counters.holder_floor)
-    return replace(seat, holder=holder, holder_skips=skips)
+def _with_next_holder(context: Context, ticket: Ticket) -> Ticket:
+    holder, skips = next_holder(ticket.holder, ticket.holder_skips, context.event_state.counters.holder_floor)
+    return replace(ticket, holder=holder, holder_skips=skips)
 
 
 def _with_new_contact(context: Context, body: Transfer, registration: Registration) -> Registration:
     after = next_version(context, registration, person=body.person, box=body.box)
     after.holder, after.holder_skips = next_holder(
-        after.holder, after.holder_skips, context.event.counters.holder_floor
+        after.holder, after.holder_skips, context.event_state.counters.holder_floor
     )
     return after

@@ -5,9 +5,9 @@ from __future__ import annotations
 from dataclasses import replace
 
 from veltrix.domain import limits
-from veltrix.domain.event import EventSpec, PoolSpec
+from veltrix.domain.events.event import EventSpec, PoolSpec
 from veltrix.domain.facts import DAYS_CANCELLED, SLOT_CANCELLED
-from veltrix.domain.registration import Registration, Seat
+from veltrix.domain.orders.registration import Registration, Ticket
 from veltrix.domain.slots.schedule import closed_slots, seats_in_slots
 
 
@@ -22,9 +22,9 @@ def with_lifted_day_limits(spec: EventSpec) -> EventSpec:
     def lifted(pool: PoolSpec) -> PoolSpec:
         largest = {
             max(others, key=lambda other: other.capacity)
-            for category in spec.categories
-            if pool.key in category.pools
-            if (others := [remaining[key] for key in category.pools if key in remaining])
+            for ticket_type in spec.categories
+            if pool.key in ticket_type.pools
+            if (others := [remaining[key] for key in ticket_type.pools if key in remaining])
         }
         needed = min(sum(other.capacity for other in largest), limits.CAPACITY_MAX)
         return replace(pool, capacity=max(pool.capacity, needed))
@@ -56,13 +56,15 @@ def _seats_only_on(spec: EventSpec, registration: Registration, days: set[str]) 
         return set()
     tickets = {ticket.number for ticket in registration.tickets() if _is_only_for(spec, ticket, days)}
     return tickets | {
-        seat.number for seat in registration.active_seats() if seat.addon and seat.addon.ticket in tickets
+        ticket.number
+        for ticket in registration.active_seats()
+        if ticket.addon and ticket.addon.ticket in tickets
     }
 
 
-def _is_only_for(spec: EventSpec, ticket: Seat, days: set[str]) -> bool:
+def _is_only_for(spec: EventSpec, ticket: Ticket, days: set[str]) -> bool:
     """A ticket with a slot follows its slot instead."""
-    category = spec.category(ticket.category)
-    if category is None or not category.valid_days or ticket.slot or ticket.checked_in_ms is not None:
+    ticket_type = spec.category(ticket.category)
+    if ticket_type is None or not ticket_type.valid_days or ticket.slot or ticket.checked_in_ms is not None:
         return False
-    return days.issuperset(category.valid_days)
+    return days.issuperset(ticket_type.valid_days)

@@ -6,9 +6,9 @@ from collections.abc import Collection, Iterable, Sequence
 from dataclasses import replace
 from typing import NamedTuple
 
-from veltrix.domain.event import Category, CheckInList, Day, EventSpec
+from veltrix.domain.events.event import CheckInList, Day, EventSpec, TicketType
 from veltrix.domain.events.local_times import local_time
-from veltrix.domain.registration import AddOnStatus, Registration, Seat
+from veltrix.domain.orders.registration import AddOnStatus, Registration, Ticket
 from veltrix.domain.slots.timetable import Slot, find_slot
 
 
@@ -17,7 +17,7 @@ class ScheduleEntry(NamedTuple):
     `seat` is the ticket or the add-on that it comes from."""
 
     period: Day
-    seat: Seat
+    seat: Ticket
     slot: Slot | None = None
 
     @property
@@ -25,12 +25,12 @@ class ScheduleEntry(NamedTuple):
         return self.period.key if self.slot is None else self.slot.row.day
 
 
-def ticket_schedule(spec: EventSpec, registration: Registration, ticket: Seat) -> list[ScheduleEntry]:
+def ticket_schedule(spec: EventSpec, registration: Registration, ticket: Ticket) -> list[ScheduleEntry]:
     """The ticket's own slot, else its days, else the event; then its add-ons' slots that have a place."""
-    category = spec.category(ticket.category)
+    ticket_type = spec.category(ticket.category)
     if own := slot_entry(spec, ticket):
         entries = [own]
-    elif ticket.donation or (category is not None and category.valid_days == ()):
+    elif ticket.donation or (ticket_type is not None and ticket_type.valid_days == ()):
         entries = []
     elif spec.days:
         categories = {ticket.category, *registration.admitted_to(ticket.number)}
@@ -46,16 +46,16 @@ def ticket_schedule(spec: EventSpec, registration: Registration, ticket: Seat) -
     return entries + addons
 
 
-def in_order_of_time(spec: EventSpec, seats: Iterable[Seat]) -> list[Seat]:
+def in_order_of_time(spec: EventSpec, tickets: Iterable[Ticket]) -> list[Ticket]:
     """Seats without a slot come first, in their given order."""
-    return sorted(seats, key=lambda seat: slot.starts_ms if (slot := find_slot(spec, seat.slot)) else 0)
+    return sorted(tickets, key=lambda ticket: slot.starts_ms if (slot := find_slot(spec, ticket.slot)) else 0)
 
 
-def slot_entry(spec: EventSpec, seat: Seat) -> ScheduleEntry | None:
-    if (slot := find_slot(spec, seat.slot)) is None:
+def slot_entry(spec: EventSpec, ticket: Ticket) -> ScheduleEntry | None:
+    if (slot := find_slot(spec, ticket.slot)) is None:
         return None
     starts, ends = (local_time(at_ms, spec.time_zone) for at_ms in (slot.starts_ms, slot.ends_ms))
-    return ScheduleEntry(Day(slot.key, starts, ends, slot.is_closed), seat, slot)
+    return ScheduleEntry(Day(slot.key, starts, ends, slot.is_closed), ticket, slot)
 
 
 def party_schedule(
@@ -63,7 +63,9 @@ def party_schedule(
 ) -> list[ScheduleEntry]:
     """The entries of the tickets with these numbers, or of all active ones: each once, the earliest first."""
     entries: dict[str, ScheduleEntry] = {}
-    for ticket in [seat for seat in registration.seats if seat.number in numbers] or registration.tickets():
+    for ticket in [
+        ticket for ticket in registration.seats if ticket.number in numbers
+    ] or registration.tickets():
         for entry in ticket_schedule(spec, registration, ticket):
             entries.setdefault(entry.period.key, entry)
     return sorted(entries.values(), key=lambda entry: entry.period.starts_local)
@@ -104,7 +106,7 @@ def has_only_cancelled_days(scheduled: EventSpec) -> bool:
     return bool(scheduled.days) and not scheduled.scheduled_days()
 
 
-def admissions(spec: EventSpec, door: CheckInList, registration: Registration, ticket: Seat) -> int | None:
+def admissions(spec: EventSpec, door: CheckInList, registration: Registration, ticket: Ticket) -> int | None:
     """How often a check-in list admits the ticket: 0 is any number, and None is never. The list of a row
     admits it once for each of its slots there."""
     if not door.admits(registration.admitted_to(ticket.number)):
@@ -116,53 +118,58 @@ def admissions(spec: EventSpec, door: CheckInList, registration: Registration, t
     return None if is_other_day else door.times
 
 
-def category_days(spec: EventSpec, category: Category | None) -> list[Day] | None:
+def category_days(spec: EventSpec, ticket_type: TicketType | None) -> list[Day] | None:
     """The days that admit a ticket with any add-ons, cancelled days too. None if days do not limit it."""
-    if not category or category.addon_to is not None or category.valid_days == () or not spec.has_day_tickets:
+    if (
+        not ticket_type
+        or ticket_type.addon_to is not None
+        or ticket_type.valid_days == ()
+        or not spec.has_day_tickets
+    ):
         return None
-    if not category.admits:
+    if not ticket_type.admits:
         return None
-    keys = [category.key, *(addon.key for addon in spec.categories if addon.adds_to(category.key))]
+    keys = [ticket_type.key, *(addon.key for addon in spec.categories if addon.adds_to(ticket_type.key))]
     return [day for day in spec.days if spec.day_admits(day.key, keys)]
 
 
-def has_no_day_left(spec: EventSpec, category: Category, now_ms: int) -> bool:
+def has_no_day_left(spec: EventSpec, ticket_type: TicketType, now_ms: int) -> bool:
     """Whether the event goes on, but on no day of this ticket."""
-    days, coming = category_days(spec, category), spec.coming_days(now_ms)
+    days, coming = category_days(spec, ticket_type), spec.coming_days(now_ms)
     return days is not None and bool(coming) and set(coming).isdisjoint(days)
 
 
-def overlapping_slots(spec: EventSpec, registration: Registration, seat: Seat) -> list[Slot]:
+def overlapping_slots(spec: EventSpec, registration: Registration, ticket: Ticket) -> list[Slot]:
     """The slots of a ticket's other add-ons at the time of this add-on, which a moved row can cause."""
-    if not (seat.active and seat.addon and (own := find_slot(spec, seat.slot))):
+    if not (ticket.active and ticket.addon and (own := find_slot(spec, ticket.slot))):
         return []
     others = (
         find_slot(spec, other.slot)
         for other in registration.active_seats()
-        if other.addon and other.addon.ticket == seat.addon.ticket and other.number != seat.number
+        if other.addon and other.addon.ticket == ticket.addon.ticket and other.number != ticket.number
     )
     return [slot for slot in others if slot and slot.overlaps(own)]
 
 
 def closed_slots(spec: EventSpec, registration: Registration) -> set[str]:
     """The keys of the registration's slots that do not take place."""
-    slots = (find_slot(spec, seat.slot) for seat in registration.seats)
+    slots = (find_slot(spec, ticket.slot) for ticket in registration.seats)
     return {slot.key for slot in slots if slot and slot.is_closed}
 
 
 def seats_in_slots(registration: Registration, slots: Collection[str]) -> set[int]:
     """The numbers of the active seats in these slots, and of the add-ons of those that are tickets."""
-    seats = registration.active_seats()
-    own = {seat.number for seat in seats if seat.slot in slots}
-    return own | {seat.number for seat in seats if seat.addon and seat.addon.ticket in own}
+    tickets = registration.active_seats()
+    own = {ticket.number for ticket in tickets if ticket.slot in slots}
+    return own | {ticket.number for ticket in tickets if ticket.addon and ticket.addon.ticket in own}
 
 
-def tickets_without_slot(spec: EventSpec, registration: Registration) -> list[Seat]:
+def tickets_without_slot(spec: EventSpec, registration: Registration) -> list[Ticket]:
     """The unused tickets that are valid only for their slots, and have none."""
     return [
         ticket
         for ticket in registration.tickets()
-        if (category := spec.category(ticket.category)) and category.valid_days == ()
+        if (ticket_type := spec.category(ticket.category)) and ticket_type.valid_days == ()
         if ticket.checked_in_ms is None and not ticket_schedule(spec, registration, ticket)
     ]
 
@@ -170,21 +177,23 @@ def tickets_without_slot(spec: EventSpec, registration: Registration) -> list[Se
 def stranded_tickets(spec: EventSpec, registration: Registration) -> set[int]:
     """The numbers of those `tickets_without_slot` whose slot the organizer has cancelled."""
     closed = closed_slots(spec, registration)
-    affected = {seat.addon.ticket for seat in registration.seats if seat.addon and seat.slot in closed}
+    affected = {
+        ticket.addon.ticket for ticket in registration.seats if ticket.addon and ticket.slot in closed
+    }
     return affected & {ticket.number for ticket in tickets_without_slot(spec, registration)}
 
 
-def has_begun_slot(spec: EventSpec, seats: Iterable[Seat], now_ms: int) -> bool:
-    slots = (find_slot(spec, seat.slot) for seat in seats if seat.has_place)
+def has_begun_slot(spec: EventSpec, tickets: Iterable[Ticket], now_ms: int) -> bool:
+    slots = (find_slot(spec, ticket.slot) for ticket in tickets if ticket.has_place)
     return any(slot.starts_ms <= now_ms for slot in slots if slot)
 
 
-def missed_slots(registration: Registration) -> list[Seat]:
+def missed_slots(registration: Registration) -> list[Ticket]:
     """The add-ons that did not get their slot."""
     return [
-        seat
-        for seat in registration.seats
-        if seat.slot
-        and seat.addon
-        and seat.addon.status is (AddOnStatus.WAITING if seat.active else AddOnStatus.FULL)
+        ticket
+        for ticket in registration.seats
+        if ticket.slot
+        and ticket.addon
+        and ticket.addon.status is (AddOnStatus.WAITING if ticket.active else AddOnStatus.FULL)
     ]

@@ -5,7 +5,7 @@ from __future__ import annotations
 from dataclasses import replace
 from itertools import pairwise
 
-from veltrix.domain.event import Day, EventSpec
+from veltrix.domain.events.event import Day, EventSpec
 from veltrix.domain.events.local_times import end_ms, local_time
 from veltrix.domain.events.programme import ProgrammeItem
 from veltrix.domain.slots.timetable import Slot, item_slots, reference_slots
@@ -50,11 +50,11 @@ def has_only_slots(spec: EventSpec) -> bool:
     """Whether every ticket is valid only for its slots, so that the event's own times concern no ticket."""
     timed = spec.timed_categories
     return all(
-        category.key in timed
-        or category.valid_days == ()
-        or category.addon_to is not None
-        or not category.admits
-        for category in spec.categories
+        ticket_type.key in timed
+        or ticket_type.valid_days == ()
+        or ticket_type.addon_to is not None
+        or not ticket_type.admits
+        for ticket_type in spec.categories
     )
 
 

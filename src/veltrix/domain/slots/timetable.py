@@ -10,7 +10,7 @@ from typing import Final, NamedTuple
 from msgspec import UnsetType
 
 from veltrix.domain import limits
-from veltrix.domain.event import Day, EventSpec, Text
+from veltrix.domain.events.event import Day, EventSpec, Text
 from veltrix.domain.events.local_times import instant_ms
 from veltrix.domain.events.programme import ProgrammeItem, SlotRow
 
@@ -145,8 +145,8 @@ def clashing_slot(slot: Slot, others: Iterable[Slot]) -> Slot | None:
 
 def is_on_days_of(spec: EventSpec, ticket: str, slot: Slot) -> bool:
     """Whether a ticket of this category is valid on the slot's day. One without days goes with any slot."""
-    category = spec.category(ticket)
-    if slot.row.day is None or (category is not None and category.valid_days == ()):
+    ticket_type = spec.category(ticket)
+    if slot.row.day is None or (ticket_type is not None and ticket_type.valid_days == ()):
         return True
     return spec.day_admits(slot.row.day, (ticket,))
 

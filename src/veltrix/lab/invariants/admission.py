@@ -10,14 +10,14 @@ from typing import Final
 from msgspec import UNSET
 
 from veltrix.domain.commands import Actor, Envelope
-from veltrix.domain.event import EventSpec
+from veltrix.domain.events.event import EventSpec
 from veltrix.domain.facts import APPROVED, Fact, FactKind, NumberedFact
 from veltrix.domain.money.unpaid import (
     mailbox_allowance,
     network_allowance,
     unpaid_tickets,
 )
-from veltrix.domain.registration import ACTIVE, SEATED, UNDECIDED, Registration, RegistrationStatus
+from veltrix.domain.orders.registration import ACTIVE, SEATED, UNDECIDED, Registration, RegistrationStatus
 from veltrix.ports.notification.notices import Notice
 
 _NOT_ADMITTED: Final = UNDECIDED | {RegistrationStatus.DECLINED, RegistrationStatus.UNVERIFIED}
@@ -100,7 +100,7 @@ def _approvals(spec: EventSpec, registration: Registration | None) -> set[tuple[
     """The approvals that it needs: person, ticket, and the category if that has an approval of its own."""
     if registration is None or registration.status not in _ADMITTED:
         return set()
-    own = {category.key for category in spec.categories if category.needs_approval}
+    own = {ticket_type.key for ticket_type in spec.categories if ticket_type.needs_approval}
     return {
         (registration.person, ticket.number, ticket.category if ticket.category in own else "")
         for ticket in registration.tickets()
@@ -116,7 +116,7 @@ def _wrong_invitation(
         return
     users = guests.accepted[after.invitation]
     users.discard(after.id)
-    if after.status in ACTIVE or any(seat.passed_on for seat in after.seats):
+    if after.status in ACTIVE or any(ticket.passed_on for ticket in after.seats):
         if users:
             yield f"invitation {after.invitation} is also used by {min(users)}"
         users.add(after.id)

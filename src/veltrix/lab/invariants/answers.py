@@ -92,8 +92,8 @@ def oversold_in_answers(history: History) -> Iterator[str]:
     for asked in history.commands.values():
         answer = asked.decided.answer if asked.decided is not None else None
         if answer is not None and answer.status == "confirmed" and answer.registration not in given_back:
-            for seat in answer.seats:
-                given.update(rules.categories.get(seat.category, ()) if seat.active else ())
+            for ticket in answer.seats:
+                given.update(rules.categories.get(ticket.category, ()) if ticket.active else ())
     for pool, capacity in rules.capacities.items():
         if given[pool] > capacity:
             yield f"pool {pool}: {given[pool]:,} seats were confirmed in answers, {capacity:,} exist"
@@ -114,8 +114,8 @@ def pools_untrue(history: History) -> Iterator[str]:
 def _taken(history: History) -> Counter[str]:
     taken: Counter[str] = Counter()
     for row in history.ledger or ():
-        for seat in row.seats if row.status in _SEATED else ():
-            taken.update(history.rules.categories.get(seat.category, ()) if seat.active else ())
+        for ticket in row.seats if row.status in _SEATED else ():
+            taken.update(history.rules.categories.get(ticket.category, ()) if ticket.active else ())
     return taken
 
 
@@ -175,11 +175,11 @@ def seats_doubled(history: History) -> Iterator[str]:
         decided = asked.decided
         if decided is not None and decided.answer is not None and asked.first.kind in _REGISTERS:
             claims.append((decided.answer.registration, decided.answer.seats))
-    for registration, seats in claims:
-        for seat in seats:
-            other = owner.setdefault(seat.number, registration)
+    for registration, tickets in claims:
+        for ticket in tickets:
+            other = owner.setdefault(ticket.number, registration)
             if other != registration:
-                yield f"seat {seat.number} belongs to {other} and to {registration}"
+                yield f"seat {ticket.number} belongs to {other} and to {registration}"
 
 
 def lost(history: History) -> Iterator[str]:
@@ -210,9 +210,9 @@ def _differs(attempt: Attempt, row: Row, cancels: Sequence[Attempt], *, is_reboo
         yield f"{row.id}: registered by {_who(attempt)}, exported as {row.name} <{row.email}>"
     if row.arrival != answer.arrival:
         yield f"{row.id}: answered with arrival {answer.arrival}, exported with {row.arrival}"
-    if sorted(seat.category for seat in row.seats) != sorted(attempt.categories):
+    if sorted(ticket.category for ticket in row.seats) != sorted(attempt.categories):
         yield f"{row.id}: asked for {', '.join(attempt.categories)}, exported with other categories"
-    if answer.seats and {seat.number for seat in row.seats} != {seat.number for seat in answer.seats}:
+    if answer.seats and {ticket.number for ticket in row.seats} != {ticket.number for ticket in answer.seats}:
         yield f"{row.id}: answered with other seats than it was exported with"
     possible = set(_BECOMES.get(answer.status, {answer.status}))
     if any(cancel.answer is not None and not cancel.answer.refusal for cancel in cancels):

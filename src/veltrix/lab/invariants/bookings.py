@@ -8,9 +8,9 @@ from typing import Final
 
 from msgspec import UNSET
 
-from veltrix.domain.event import EventStatus
+from veltrix.domain.events.event import EventStatus
 from veltrix.domain.facts import FactKind, NumberedFact
-from veltrix.domain.registration import PaymentMethod, RegistrationStatus
+from veltrix.domain.orders.registration import PaymentMethod, RegistrationStatus
 
 _GIVEN_UP: Final = frozenset({FactKind.REGISTRATION_CANCELLED, FactKind.REGISTRATION_TRANSFERRED})
 

@@ -9,10 +9,10 @@ from typing import NamedTuple
 
 from msgspec import UNSET
 
-from veltrix.domain.event import Event, EventStatus
+from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.facts import FactKind, NumberedFact
 from veltrix.domain.mail.kinds import NoticeKind
-from veltrix.domain.registration import ACTIVE, Registration
+from veltrix.domain.orders.registration import ACTIVE, Registration
 from veltrix.ports.notification.notices import Notice
 
 
@@ -99,7 +99,7 @@ def _read_event(course: _Course, numbered: NumberedFact, event: Event) -> Iterat
 
 
 def _has_price(registration: Registration) -> bool:
-    return registration.payment is not UNSET and any(seat.price_minor for seat in registration.tickets())
+    return registration.payment is not UNSET and any(ticket.price_minor for ticket in registration.tickets())
 
 
 def _read_registration(course: _Course, numbered: NumberedFact, after: Registration) -> Iterator[str]:

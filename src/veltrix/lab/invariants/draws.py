@@ -11,11 +11,11 @@ from collections.abc import Callable, Iterable, Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from hashlib import sha256
 
-from veltrix.domain.draw_protocol import QUICKNET, Removal
 from veltrix.domain.draws.model import DrawProgress
-from veltrix.domain.event import EventSpec
+from veltrix.domain.draws.protocol import QUICKNET, Removal
+from veltrix.domain.events.event import EventSpec
 from veltrix.domain.facts import DRAWN, ERASURE, FactKind, NumberedFact
-from veltrix.domain.registration import SEATED, Registration, RegistrationStatus
+from veltrix.domain.orders.registration import SEATED, Registration, RegistrationStatus
 from veltrix.ops.draw_audit import DrawAudit, SignatureCheck
 from veltrix.ports.notification.notice_partitions import FOLLOW_UPS
 from veltrix.ports.notification.notices import Notice
@@ -78,15 +78,19 @@ def fixed_lists(facts: Iterable[NumberedFact]) -> dict[str, FixedList]:
 
 
 def _list_file(spec: EventSpec, orders: Iterable[Registration], entries: Mapping[str, Registration]) -> str:
-    pools_of = {category.key: category.pools for category in spec.categories}
+    pools_of = {ticket_type.key: ticket_type.pools for ticket_type in spec.categories}
     of_tickets = {pool for ticket in spec.categories if ticket.addon_to is None for pool in ticket.pools}
     capacities = Counter({pool.key: pool.capacity for pool in spec.pools if pool.key in of_tickets})
-    seats = [seat for order in orders if order.status in SEATED for seat in order.seats if seat.has_place]
-    taken = Counter(pool for seat in seats for pool in pools_of[seat.category])
+    seats = [
+        ticket for order in orders if order.status in SEATED for ticket in order.seats if ticket.has_place
+    ]
+    taken = Counter(pool for ticket in seats for pool in pools_of[ticket.category])
     rows = {"seats": capacities - taken, "outside": taken}
     for identity in sorted(entries, key=_entry):
         tickets = entries[identity].tickets()
-        rows[_entry(identity).hex()] = Counter(pool for seat in tickets for pool in pools_of[seat.category])
+        rows[_entry(identity).hex()] = Counter(
+            pool for ticket in tickets for pool in pools_of[ticket.category]
+        )
     return "".join(
         f"{name} {','.join(str(row[pool]) for pool in capacities)}\n" for name, row in rows.items()
     )

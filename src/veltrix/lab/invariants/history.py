@@ -44,7 +44,7 @@ ANSWERED = frozenset({Outcome.ACCEPTED, Outcome.REFUSED, Outcome.KEY_REUSED})
 
 
 @dataclass(frozen=True, slots=True)
-class Seat:
+class ObservedTicket:
     """A seat of a registration, as an answer or the export shows it."""
 
     number: int
@@ -65,7 +65,7 @@ class Answer:
     registration: str = ""
     status: str = ""
     arrival: str = ""
-    seats: tuple[Seat, ...] = ()
+    seats: tuple[ObservedTicket, ...] = ()
     refusal: str = ""
 
     @property
@@ -141,7 +141,7 @@ class Row:
     id: str
     arrival: str
     status: str
-    seats: tuple[Seat, ...]
+    seats: tuple[ObservedTicket, ...]
     email: str = ""
     name: str = ""
 
@@ -208,7 +208,7 @@ _NOT_FINAL: Final = {
 }
 
 
-class _Seat(msgspec.Struct):
+class _TicketBody(msgspec.Struct):
     number: int
     category: str
     status: str = "active"
@@ -218,7 +218,7 @@ class _Registration(msgspec.Struct):
     id: str
     status: str
     arrival: str = ""
-    seats: list[_Seat] = []
+    seats: list[_TicketBody] = []
 
 
 class _Decision(msgspec.Struct):
@@ -275,5 +275,8 @@ def _accepted(registration: _Registration, decision: _Decision) -> Answer:
         registration.id,
         registration.status,
         registration.arrival,
-        tuple(Seat(seat.number, seat.category, seat.status == "active") for seat in registration.seats),
+        tuple(
+            ObservedTicket(ticket.number, ticket.category, ticket.status == "active")
+            for ticket in registration.seats
+        ),
     )

@@ -8,11 +8,11 @@ from collections.abc import Collection, Iterable, Iterator
 
 from msgspec import UNSET
 
-from veltrix.domain.account import Account, Pot
-from veltrix.domain.event import Event, EventStatus
+from veltrix.domain.accounts.account import Account, Pot
+from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.money.invoicing import other_lines, passed_seats, reaches_beyond
-from veltrix.domain.registration import SEATED, Invoice, Registration, RegistrationStatus
+from veltrix.domain.orders.registration import SEATED, Invoice, Registration, RegistrationStatus
 from veltrix.domain.rules.billing import invoiced_orders, invoices_of, wished_order
 from veltrix.domain.rules.bridge.accounts import account_of
 
@@ -133,14 +133,14 @@ def _unsold(after: Registration, before: tuple[Invoice, ...]) -> Iterator[str]:
     invoice before did not have them."""
     known = {seat for each in before[-1:] if not each.cancels for line in each.lines for seat in line.seats}
     sold = {
-        seat.number
-        for seat in after.seats
-        if seat.fee_minor or seat.passed_on or (after.status in SEATED and seat.has_place)
+        ticket.number
+        for ticket in after.seats
+        if ticket.fee_minor or ticket.passed_on or (after.status in SEATED and ticket.has_place)
     }
     if after.account is not UNSET and after.status is not RegistrationStatus.EXPIRED:
         sold |= {funds.seat for funds in after.account.funds if funds.pot is Pot.UNDECIDED}
     new = [line for each in (after.invoices or ())[-1:] if not each.cancels for line in each.lines]
-    own = {seat.number for seat in after.seats}
+    own = {ticket.number for ticket in after.seats}
     for line in new:
         if not line.event and (wrong := own.intersection(line.seats) - sold - known):
             yield f"{sorted(wrong)} are on a new invoice, and nobody has them"
@@ -149,9 +149,9 @@ def _unsold(after: Registration, before: tuple[Invoice, ...]) -> Iterator[str]:
 def _wrong_sum(after: Registration) -> Iterator[str]:
     """Say if the documents add up to less than what the places cost, or to more than that or what was
     paid."""
-    if any(seat.passed_on for seat in after.seats):
+    if any(ticket.passed_on for ticket in after.seats):
         return  # these are on the invoice, although another registration pays for them
-    own = {seat.number for seat in after.seats}
+    own = {ticket.number for ticket in after.seats}
     sum_minor = sum(
         (-1 if each.cancels else 1) * line.price_minor * len(line.seats)
         for each in after.invoices or ()

@@ -8,7 +8,7 @@ from email import message_from_bytes
 from typing import cast
 
 from veltrix.domain.facts import NumberedFact
-from veltrix.domain.registration import Registration, RegistrationStatus
+from veltrix.domain.orders.registration import Registration, RegistrationStatus
 from veltrix.ports.notification.channel import Mail
 from veltrix.ports.notification.notices import Notice
 
@@ -36,7 +36,7 @@ def leaked_join_links(
 
 
 def _has_ticket(person: str, registration: Registration) -> bool:
-    people = {registration.person, *(seat.person for seat in registration.active_seats())}
+    people = {registration.person, *(ticket.person for ticket in registration.active_seats())}
     return registration.status is RegistrationStatus.CONFIRMED and person in people
 
 

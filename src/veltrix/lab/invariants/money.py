@@ -10,13 +10,13 @@ from typing import Final
 
 from msgspec import UNSET
 
-from veltrix.domain.account import Pot
-from veltrix.domain.event import EventSpec, EventStatus
+from veltrix.domain.accounts.account import Pot
+from veltrix.domain.accounts.journal import BEYOND_ACCOUNT
+from veltrix.domain.events.event import EventSpec, EventStatus
 from veltrix.domain.facts import Fact, FactKind, NumberedFact
 from veltrix.domain.identifiers import received_id
-from veltrix.domain.journal import BEYOND_ACCOUNT
 from veltrix.domain.money.refunds import bought_ms
-from veltrix.domain.registration import SEATED, Registration, Source
+from veltrix.domain.orders.registration import SEATED, Registration, Source
 from veltrix.domain.rules.bridge.accounts import account_of
 from veltrix.domain.rules.changes import Since
 
@@ -128,7 +128,7 @@ def _lost_seat(books: _Books, numbered: NumberedFact, before: Registration | Non
     if before is None or numbered.log_time_ms >= books.events[numbered.fact.event].starts_ms():
         return ""
     price_minor = sum(
-        seat.price_minor for seat in before.seats if seat.has_place and seat.held_until_ms is None
+        ticket.price_minor for ticket in before.seats if ticket.has_place and ticket.held_until_ms is None
     )
     refunds_minor = before.account.funds_minor(Pot.OWED, Pot.SENDING) if before.account else 0
     paid_minor = _paid(before) - refunds_minor
@@ -158,11 +158,11 @@ def _broken(books: _Books, numbered: NumberedFact, before: Registration | None) 
     moved = books.events[numbered.fact.event].full_refund
     if moved is not None and bought_ms(before) <= moved.before_ms and numbered.log_time_ms < moved.until_ms:
         percent = 100
-    for had, seat in zip(before.seats, after.seats, strict=False):
-        if seat.kept_minor and had.kept_minor is UNSET:
-            most_minor = seat.price_minor - seat.price_minor * percent // 100
-            if seat.kept_minor > most_minor:
-                return f"{seat.kept_minor} of seat {seat.number} is kept, and at most {most_minor} may be"
+    for had, ticket in zip(before.seats, after.seats, strict=False):
+        if ticket.kept_minor and had.kept_minor is UNSET:
+            most_minor = ticket.price_minor - ticket.price_minor * percent // 100
+            if ticket.kept_minor > most_minor:
+                return f"{ticket.kept_minor} of seat {ticket.number} is kept, and at most {most_minor} may be"
     return ""
 
 
@@ -179,7 +179,7 @@ def _two_owners(decision: list[Fact]) -> Iterator[str]:
             continue
         if fact.seat is None or before.status not in SEATED or fact.person == before.person:
             continue
-        kept = any(seat.active and seat.number == fact.seat for seat in after.seats)
+        kept = any(ticket.active and ticket.number == fact.seat for ticket in after.seats)
         if kept or received_id(after.id, fact.seat) not in received:
             owner = "its giver" if kept else "nobody"
             yield f"ticket {fact.seat} of {after.id} was passed on, and {owner} has it"

@@ -10,11 +10,11 @@ from typing import Final
 
 from msgspec import UNSET
 
-from veltrix.domain.account import Account, Pot, RefundStatus
-from veltrix.domain.event import EventSpec, EventStatus, Text
+from veltrix.domain.accounts.account import Account, Pot, RefundStatus
+from veltrix.domain.events.event import EventSpec, EventStatus, Text
 from veltrix.domain.facts import FactKind, NumberedFact
 from veltrix.domain.identifiers import received_id
-from veltrix.domain.registration import (
+from veltrix.domain.orders.registration import (
     SEATED,
     MoneySource,
     PaymentMethod,
@@ -65,7 +65,7 @@ def late_payments(facts: Iterable[NumberedFact]) -> set[tuple[str, str]]:
 
 def _was_rebooked(registration: Registration) -> bool:
     """In a simulation, only rebooking jobs register in the organizer's name without an arrangement."""
-    is_guest = any(seat.arranged is not UNSET for seat in registration.seats)
+    is_guest = any(ticket.arranged is not UNSET for ticket in registration.seats)
     return registration.status in SEATED and registration.source is Source.ORGANIZER and not is_guest
 
 
@@ -140,15 +140,15 @@ def _kept_back(registration: Registration) -> int:
     """What somebody has paid beyond their places, and beyond what may be kept of those they gave back. Those
     that were passed on took their money along. If two people paid, what one of them did not pay online is the
     organizer's to send, and not taken from the other one's card."""
-    undecided = all(seat.kept_minor is seat.promised_minor is UNSET for seat in registration.seats)
+    undecided = all(ticket.kept_minor is ticket.promised_minor is UNSET for ticket in registration.seats)
     if registration.payment is UNSET or undecided:
         return 0
     owed_minor = 0
-    for seat in registration.seats:
-        owed_minor += (seat.downgrade_fee_minor or 0) + (seat.downgrade_minor or 0)
-        if seat.passed_on is not True:
-            most_minor = seat.price_minor - (seat.promised_minor or 0)
-            owed_minor += most_minor if seat.kept_minor is UNSET else seat.kept_minor
+    for ticket in registration.seats:
+        owed_minor += (ticket.downgrade_fee_minor or 0) + (ticket.downgrade_minor or 0)
+        if ticket.passed_on is not True:
+            most_minor = ticket.price_minor - (ticket.promised_minor or 0)
+            owed_minor += most_minor if ticket.kept_minor is UNSET else ticket.kept_minor
     paid_minor = registration.payment.paid_minor - _owed_by_organizer(registration)
     if len({payment.payer for payment in _account(registration).payments}) > 1:
         paid_minor = sum(provider_money(registration).values())
@@ -166,7 +166,7 @@ def _owed_by_organizer(registration: Registration) -> int:
 
 def _undecided(registration: Registration) -> bool:
     """Whether nobody decided, before the event was cancelled, to keep something."""
-    return not any(seat.kept_minor for seat in registration.seats if seat.kept_minor is not UNSET)
+    return not any(ticket.kept_minor for ticket in registration.seats if ticket.kept_minor is not UNSET)
 
 
 def _unpaid(
@@ -178,10 +178,10 @@ def _unpaid(
     was paid, also if the ticket was transferred or rebooked after that."""
     known = {each.id: each for each in registrations}
     givers = {
-        received_id(each.id, seat.number): each.id
+        received_id(each.id, ticket.number): each.id
         for each in known.values()
-        for seat in each.seats
-        if seat.passed_on is True
+        for ticket in each.seats
+        if ticket.passed_on is True
     }
     for registration in known.values():
         payment = registration.payment
@@ -191,9 +191,9 @@ def _unpaid(
         if not is_valid or payment is UNSET:
             continue
         price_minor = sum(
-            seat.price_minor
-            for seat in registration.seats
-            if seat.has_place and seat.held_until_ms is None and seat.arranged is UNSET
+            ticket.price_minor
+            for ticket in registration.seats
+            if ticket.has_place and ticket.held_until_ms is None and ticket.arranged is UNSET
         )
         paid_minor, owner = payment.paid_minor, registration.id
         must_be_paid = payment.method is PaymentMethod.ONLINE

@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from typing import Any, Final
 
 from veltrix.domain.facts import NumberedFact
-from veltrix.domain.registration import Invoice, Registration
+from veltrix.domain.orders.registration import Invoice, Registration
 from veltrix.lab.invariants.online import AtProvider, provider_money
 
 _SIGNS: Final = {"unknown_payment": 1, "excess_refund": -1}

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from veltrix.domain.event import EventSpec
+from veltrix.domain.events.event import EventSpec
 from veltrix.domain.facts import Fact, FactKind, NumberedFact
+from veltrix.domain.orders.registration import Registration, Ticket
 from veltrix.domain.outcomes import Decision
-from veltrix.domain.registration import Registration, Seat
 
 
 def slot_capacities(spec: EventSpec) -> dict[str, int]:
@@ -22,27 +22,30 @@ def wrong_slots(
     spec: EventSpec, fact: Fact, before: Registration | None, after: Registration
 ) -> Iterator[str]:
     """Find new slots that overlap, seats that lack their slot, and swaps that change more than a slot."""
-    had, seats = {seat.number: seat for seat in before.active_seats()} if before else {}, after.active_seats()
+    had, tickets = (
+        {ticket.number: ticket for ticket in before.active_seats()} if before else {},
+        after.active_seats(),
+    )
     if fact.kind in (FactKind.ADDON_CHOSEN, FactKind.REGISTRATION_MOVED):
         expected = len(had) + (fact.kind is FactKind.ADDON_CHOSEN)
-        if len(seats) != expected:
-            yield f"has {len(seats)} seats instead of {expected}: a slot was lost"
-    for seat in seats if fact.kind is not FactKind.REGISTRATION_RECEIVED else ():
-        old = had.get(seat.number)
-        if old is not None and old.slot == seat.slot:
+        if len(tickets) != expected:
+            yield f"has {len(tickets)} seats instead of {expected}: a slot was lost"
+    for ticket in tickets if fact.kind is not FactKind.REGISTRATION_RECEIVED else ():
+        old = had.get(ticket.number)
+        if old is not None and old.slot == ticket.slot:
             continue
-        if bool(seat.slot) != (seat.category in spec.timed_categories):
-            yield f"seat {seat.number} of {seat.category} has the slot {seat.slot}"
-        if old is not None and old.category == seat.category and old.price_minor != seat.price_minor:
-            yield f"a swap changed the price of seat {seat.number}"
-        for other in seats:
-            is_sibling = seat.addon and other.addon and seat.addon.ticket == other.addon.ticket
-            if is_sibling and other is not seat and _minutes(spec, seat) & _minutes(spec, other):
-                yield f"slots {seat.slot} and {other.slot} of one ticket overlap"
+        if bool(ticket.slot) != (ticket.category in spec.timed_categories):
+            yield f"seat {ticket.number} of {ticket.category} has the slot {ticket.slot}"
+        if old is not None and old.category == ticket.category and old.price_minor != ticket.price_minor:
+            yield f"a swap changed the price of seat {ticket.number}"
+        for other in tickets:
+            is_sibling = ticket.addon and other.addon and ticket.addon.ticket == other.addon.ticket
+            if is_sibling and other is not ticket and _minutes(spec, ticket) & _minutes(spec, other):
+                yield f"slots {ticket.slot} and {other.slot} of one ticket overlap"
 
 
-def _minutes(spec: EventSpec, seat: Seat) -> set[tuple[object, int]]:
-    key, _, number = (seat.slot or "").partition("/")
+def _minutes(spec: EventSpec, ticket: Ticket) -> set[tuple[object, int]]:
+    key, _, number = (ticket.slot or "").partition("/")
     for item in spec.programme:
         if (row := item.slots) and row.key == key and int(number) not in row.closed:
             first = int(item.time[:2]) * 60 + int(item.time[3:]) + row.position(int(number)) * row.minutes

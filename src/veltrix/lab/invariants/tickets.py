@@ -9,9 +9,9 @@ from typing import Final
 
 from msgspec import UNSET
 
-from veltrix.domain.event import EventSpec
+from veltrix.domain.events.event import EventSpec
 from veltrix.domain.facts import Fact, FactKind
-from veltrix.domain.registration import (
+from veltrix.domain.orders.registration import (
     ACTIVE,
     PaymentMethod,
     Registration,
@@ -46,9 +46,9 @@ def wrong_tickets(
     if payment is UNSET or payment.method is not PaymentMethod.TRANSFER or fact.kind not in _SEATS:
         return
     owed_minor = sum(
-        seat.price_minor
-        for seat in after.seats
-        if seat.has_place and seat.held_until_ms is None and seat.arranged is UNSET
+        ticket.price_minor
+        for ticket in after.seats
+        if ticket.has_place and ticket.held_until_ms is None and ticket.arranged is UNSET
     )
     if (
         after.status is RegistrationStatus.CONFIRMED
@@ -59,15 +59,18 @@ def wrong_tickets(
 
 
 def _wrong_addons(spec: EventSpec, after: Registration) -> Iterator[str]:
-    tickets = {seat.number for seat in after.seats if seat.active and seat.addon is UNSET}
+    tickets = {ticket.number for ticket in after.seats if ticket.active and ticket.addon is UNSET}
     groups: set[tuple[int, str]] = set()
-    for seat in after.seats:
-        if not seat.active or seat.addon is UNSET:
+    for ticket in after.seats:
+        if not ticket.active or ticket.addon is UNSET:
             continue
-        if seat.addon.ticket not in tickets:
-            yield f"add-on {seat.number} has no ticket"
-        category = spec.category(seat.category)
-        group = (seat.addon.ticket, "" if category is None or category.group is None else category.group)
+        if ticket.addon.ticket not in tickets:
+            yield f"add-on {ticket.number} has no ticket"
+        ticket_type = spec.category(ticket.category)
+        group = (
+            ticket.addon.ticket,
+            "" if ticket_type is None or ticket_type.group is None else ticket_type.group,
+        )
         if group[1] and group in groups:
             yield f"ticket {group[0]} has two add-ons of group {group[1]}"
         groups.add(group)
@@ -78,9 +81,9 @@ def _missing_codes(spec: EventSpec, after: Registration) -> Iterator[str]:
         return
     locked = {key for code in spec.access_codes if code.locks for key in code.categories}
     locked.update(each.key for each in spec.categories if each.needs_code)
-    for seat in after.seats:
-        if seat.active and seat.category in locked and seat.code is UNSET:
-            yield f"seat {seat.number} is in category {seat.category}, without a code for it"
+    for ticket in after.seats:
+        if ticket.active and ticket.category in locked and ticket.code is UNSET:
+            yield f"seat {ticket.number} is in category {ticket.category}, without a code for it"
 
 
 @dataclass(slots=True)
@@ -103,5 +106,5 @@ class CodeUses:
 def _codes_of(registration: Registration | None) -> Counter[str]:
     if registration is None or registration.status not in ACTIVE:
         return Counter()
-    codes = [seat.code for seat in registration.tickets()]
+    codes = [ticket.code for ticket in registration.tickets()]
     return Counter(code for code in codes if code is not UNSET)

@@ -9,7 +9,7 @@ from typing import Final
 
 from msgspec import UNSET
 
-from veltrix.domain.registration import ACTIVE, Registration
+from veltrix.domain.orders.registration import ACTIVE, Registration
 from veltrix.jobs.runner import Job, JobStatus
 from veltrix.web.problems import Problem
 

@@ -13,7 +13,7 @@ from urllib.parse import quote, urlsplit
 
 import msgspec
 
-from veltrix.lab.invariants.history import Attempt, EventRules, PoolRow, Row, Seat
+from veltrix.lab.invariants.history import Attempt, EventRules, ObservedTicket, PoolRow, Row
 from veltrix.lab.load.client import ClientError, HttpClient, Response
 from veltrix.lab.load.options import LoadOptions, Payment
 
@@ -214,7 +214,7 @@ def _row(row: dict[str, Any]) -> Row:
         arrival=str(row.get("arrival", "")),
         status=row["status"],
         seats=tuple(
-            Seat(each["number"], each["category"], each.get("status", "active") == "active")
+            ObservedTicket(each["number"], each["category"], each.get("status", "active") == "active")
             for each in row.get("seats") or ()
         ),
         email=str(contact.get("email") or ""),

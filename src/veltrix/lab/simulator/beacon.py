@@ -8,7 +8,7 @@ from random import Random
 from typing import Final
 
 from veltrix.domain import limits
-from veltrix.domain.draw_protocol import round_at
+from veltrix.domain.draws.protocol import round_at
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.system import Clock
 

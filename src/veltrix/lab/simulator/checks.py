@@ -12,7 +12,7 @@ from typing import Any, Final, NamedTuple, Self, cast
 
 from veltrix.adapters.memory import MemoryDocuments, MemoryJournal
 from veltrix.commands.event_cache import PUBLIC, REGISTER
-from veltrix.domain.account import RefundStatus
+from veltrix.domain.accounts.account import RefundStatus
 from veltrix.domain.commands import (
     BeginRefund,
     EndRefund,
@@ -27,8 +27,8 @@ from veltrix.domain.commands import (
 from veltrix.domain.credentials import Signer
 from veltrix.domain.facts import FactKind, NumberedFact
 from veltrix.domain.identifiers import command_id, split_arrival
+from veltrix.domain.orders.registration import Registration, Source
 from veltrix.domain.outcomes import Decision
-from veltrix.domain.registration import Registration, Source
 from veltrix.domain.rules.changes import Since
 from veltrix.encoding.encryption import DecryptionError, Person, decrypt_payload
 from veltrix.encoding.wire import decode_command
@@ -37,7 +37,7 @@ from veltrix.lab.invariants import answers
 from veltrix.lab.invariants.admission import check_admission, check_application_answers
 from veltrix.lab.invariants.answers import out_of_order
 from veltrix.lab.invariants.bookings import check_bookings
-from veltrix.lab.invariants.cards import check_cards
+from veltrix.lab.invariants.capacity import Count, check_seats
 from veltrix.lab.invariants.days import check_days
 from veltrix.lab.invariants.draws import (
     FixedList,
@@ -47,7 +47,7 @@ from veltrix.lab.invariants.draws import (
     check_winners,
     fixed_lists,
 )
-from veltrix.lab.invariants.history import EventRules, History, PoolRow, Row, Seat
+from veltrix.lab.invariants.history import EventRules, History, ObservedTicket, PoolRow, Row
 from veltrix.lab.invariants.invoices import (
     check_invoices,
     check_order_invoices,
@@ -65,9 +65,9 @@ from veltrix.lab.invariants.notices import (
     wrong_notice_counts,
 )
 from veltrix.lab.invariants.online import check_online, late_payments
-from veltrix.lab.invariants.seats import Count, check_seats
+from veltrix.lab.invariants.passes import check_cards
+from veltrix.lab.invariants.reserved_seats import ReservedSeatLaws
 from veltrix.lab.invariants.slots import check_swaps
-from veltrix.lab.invariants.spots import SpotLaws
 from veltrix.lab.simulator.beacon import signature_of
 from veltrix.lab.simulator.cluster import SECRET, Cluster
 from veltrix.lab.simulator.draws import download
@@ -253,7 +253,7 @@ def wrong_lists(exchanges: Sequence[Exchange], lists: Mapping[str, FixedList]) -
 
 async def _spots(seen: FinishedRun) -> list[str]:
     """Check the events with reserved seats."""
-    engines, laws, complaints = seen.cluster.engines, dict[str, SpotLaws](), list[str]()
+    engines, laws, complaints = seen.cluster.engines, dict[str, ReservedSeatLaws](), list[str]()
     for numbered in seen.facts:
         fact = numbered.fact
         if fact.event in laws:
@@ -264,7 +264,7 @@ async def _spots(seen: FinishedRun) -> list[str]:
                 fact, None if is_refused else decode_command(record.value).body
             )
         elif fact.event_after is not None and fact.event_after.spec.hall:
-            laws[fact.event] = SpotLaws(fact.event_after.spec)
+            laws[fact.event] = ReservedSeatLaws(fact.event_after.spec)
     for event, event_laws in laws.items():
         complaints += event_laws.compare(await engines.ledger.taken_spots(event))
     return list(dict.fromkeys(complaints))
@@ -433,7 +433,7 @@ async def _history(
         for pool in fact.fact.event_after.spec.pools if fact.fact.event_after is not None else ():
             capacities[pool.key].add(pool.capacity)
     steady = all(len(different) == 1 for different in capacities.values()) and not any(
-        category.addon_to is not None for category in spec.categories
+        ticket_type.addon_to is not None for ticket_type in spec.categories
     )
     unmodelled = {f"/v1/registrations/{link_in(exchange)}/withdraw" for exchange in asked}
     unmodelled.add(f"/v1/events/{view.event.id}/actions")  # both cancel, and the history does not have them
@@ -446,7 +446,7 @@ async def _history(
     rules = EventRules(
         event=view.event.id,
         capacities={key: max(different) for key, different in capacities.items()},
-        categories={category.key: category.pools for category in spec.categories},
+        categories={ticket_type.key: ticket_type.pools for ticket_type in spec.categories},
         one_per_email=spec.one_per_email,
         waitlist=None if spec.waitlist is None else spec.waitlist.size,
         strict=spec.waitlist is not None and spec.waitlist.mode.value == "strict",
@@ -499,7 +499,7 @@ async def _row(seen: FinishedRun, registration: Registration) -> Row:
         registration.id,
         f"{generation}.{offset}",
         registration.status.value,
-        tuple(Seat(seat.number, seat.category, seat.active) for seat in registration.seats),
+        tuple(ObservedTicket(ticket.number, ticket.category, ticket.active) for ticket in registration.seats),
         "" if person is None else person.email,
         "" if person is None else person.name,
     )

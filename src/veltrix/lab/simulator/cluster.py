@@ -25,7 +25,7 @@ from veltrix.adapters.memory.notice_rows import Entry
 from veltrix.commands.settings import Settings
 from veltrix.domain.credentials import Signer
 from veltrix.domain.facts import NumberedFact
-from veltrix.domain.registration import Registration
+from veltrix.domain.orders.registration import Registration
 from veltrix.lab.invariants.admission import Invitee
 from veltrix.lab.simulator.beacon import SimBeacon
 from veltrix.lab.simulator.chance import Chance

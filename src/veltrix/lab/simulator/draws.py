@@ -6,7 +6,7 @@ import asyncio
 from itertools import count
 from typing import Any, Final
 
-from veltrix.domain.draw_protocol import ROUND_DELAY_MS
+from veltrix.domain.draws.protocol import ROUND_DELAY_MS
 from veltrix.encoding.wire import rfc3339
 from veltrix.lab.simulator.chance import Dice
 from veltrix.lab.simulator.cluster import Cluster

@@ -15,7 +15,7 @@ from random import Random
 from typing import Any, Final, TypeVar
 
 from veltrix.adapters.memory import MemoryLedger, MemoryNotices, MemoryVault
-from veltrix.domain.event import Event
+from veltrix.domain.events.event import Event
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.outcomes import Decision
 from veltrix.domain.state import Needs

@@ -15,7 +15,6 @@ from typing import Any, Final
 import msgspec
 
 from veltrix.lab.simulator import checks
-from veltrix.lab.simulator.cards import card_holders
 from veltrix.lab.simulator.chance import Chance
 from veltrix.lab.simulator.cluster import NEW_RELEASE, OLD_RELEASE, Cluster
 from veltrix.lab.simulator.conference import LISTS, Attendees
@@ -31,11 +30,12 @@ from veltrix.lab.simulator.faults.processes import RollingUpgrade
 from veltrix.lab.simulator.loop import SimulatedLoop, Stalled
 from veltrix.lab.simulator.mail_provider import MailProvider
 from veltrix.lab.simulator.observer import EngineObserver
+from veltrix.lab.simulator.passes import card_holders
 from veltrix.lab.simulator.plans import Plan, PlannedNemesis, PlannedWorkload, draw_visits, set_sites
+from veltrix.lab.simulator.seats.theatre import Theatre
 from veltrix.lab.simulator.series import rebookable_occurrences
 from veltrix.lab.simulator.shop import ACCOUNT, SELLER, Buyers, Shop
 from veltrix.lab.simulator.slots.museum import Museum
-from veltrix.lab.simulator.spots.theatre import Theatre
 from veltrix.lab.simulator.timeline import Timeline
 from veltrix.lab.simulator.workload import ChangingRegistrants, TicketScanners, Visitors
 from veltrix.ports.access import Scope

@@ -22,9 +22,9 @@ from veltrix.lab.simulator.environment import Buggify
 from veltrix.lab.simulator.errands import Errands
 from veltrix.lab.simulator.faults import Nemesis, Strike
 from veltrix.lab.simulator.faults.nemesis import MEAN_PAUSE_S
+from veltrix.lab.simulator.seats.theatre import Theatre
 from veltrix.lab.simulator.shop import Buyers
 from veltrix.lab.simulator.slots.museum import Museum
-from veltrix.lab.simulator.spots.theatre import Theatre
 from veltrix.lab.simulator.workload import RATE_PER_S, ChangingRegistrants, TicketScanners, Visitors, Workload
 
 TAIL_S: Final = 10.0

@@ -14,17 +14,17 @@ from veltrix.adapters.memory import MemoryDocuments, MemoryJournal
 from veltrix.adapters.memory.members import MemoryMembers
 from veltrix.domain import limits
 from veltrix.domain.facts import NumberedFact
-from veltrix.domain.registration import SEATED, Registration
+from veltrix.domain.orders.registration import SEATED, Registration
 from veltrix.domain.rules.billing import wished_order
 from veltrix.invoices.bills import orders_of
 from veltrix.journal.conversion import concerns_journal
 from veltrix.lab.invariants.online import AtProvider
-from veltrix.lab.simulator.cards import HOLDERS_SHARE, CardHolders
 from veltrix.lab.simulator.chance import Dice
 from veltrix.lab.simulator.cluster import Cluster
 from veltrix.lab.simulator.engines import Remote
 from veltrix.lab.simulator.exchanges import BUYER, Exchange
 from veltrix.lab.simulator.network import Server
+from veltrix.lab.simulator.passes import HOLDERS_SHARE, PassHolders
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
 from veltrix.lab.simulator.workload import ask_until_answered
 from veltrix.ports.documents import Documents
@@ -182,7 +182,7 @@ class Buyers:
         self.invoices: Dice | None = None
         self.dates: Dice | None = None
         self.categories: Mapping[str, Sequence[str]] = {}
-        self.cards: CardHolders | None = None
+        self.cards: PassHolders | None = None
         self.occurrences: Sequence[str] = ()
 
     async def visit(self, random: Dice) -> None:

@@ -23,7 +23,7 @@ from urllib.parse import quote
 import icalendar
 
 from veltrix.domain import limits
-from veltrix.domain.event import Day, Event
+from veltrix.domain.events.event import Day, Event
 from veltrix.domain.mail.spec import CANCEL, REQUEST
 from veltrix.formatting.ical import build_calendar_entry, day_uid, new_calendar, utc_datetime
 from veltrix.notification.mail.mime import BASE64_LINE_BYTES, base64_lines, clean

@@ -11,7 +11,7 @@ from veltrix.formatting.email_addresses import mailable_email
 from veltrix.notification.mail import mime
 from veltrix.notification.mail.calendar import CalendarFile
 from veltrix.notification.mail.mime import clean
-from veltrix.notification.mail.seat_lines import RELATED
+from veltrix.notification.mail.ticket_lines import RELATED
 from veltrix.ports.branding import Branding
 from veltrix.ports.notification.attachments import Attachment
 

@@ -17,7 +17,7 @@ from markupsafe import Markup
 from veltrix.domain import limits
 from veltrix.domain.languages import best_tag
 from veltrix.domain.mail.kinds import TEMPLATED, NoticeKind
-from veltrix.domain.registration import RegistrationStatus
+from veltrix.domain.orders.registration import RegistrationStatus
 from veltrix.formatting.formats import NO_BREAK
 from veltrix.formatting.markdown import markdown_to_html, markdown_to_text
 from veltrix.formatting.sanitizing import is_right_to_left, sanitize_multiline

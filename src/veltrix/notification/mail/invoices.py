@@ -5,7 +5,7 @@ from __future__ import annotations
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.mail.spec import Source
 from veltrix.domain.money.orders import order_of
-from veltrix.domain.registration import Invoice, PaymentState
+from veltrix.domain.orders.registration import Invoice, PaymentState
 from veltrix.domain.rules.billing import invoices_of
 from veltrix.notification.notice_data import NoticeData
 

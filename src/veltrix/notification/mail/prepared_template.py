@@ -11,14 +11,14 @@ from dataclasses import dataclass, replace
 from typing import Final, NamedTuple
 
 from veltrix.domain import limits
-from veltrix.domain.draw_protocol import short_entry
-from veltrix.domain.event import Change, Day, Event, EventStatus
+from veltrix.domain.draws.protocol import short_entry
+from veltrix.domain.events.event import Change, Day, Event, EventStatus
 from veltrix.domain.languages import best_tag
 from veltrix.domain.mail.announcements import OwnMove, changes_since
 from veltrix.domain.mail.kinds import NoticeKind, choice_in
 from veltrix.domain.mail.spec import CANCEL, REQUEST, Layout
 from veltrix.domain.money.refunds import full_refund_for
-from veltrix.domain.registration import ACTIVE, Registration, RegistrationStatus
+from veltrix.domain.orders.registration import ACTIVE, Registration, RegistrationStatus
 from veltrix.domain.slots.schedule import ScheduleEntry
 from veltrix.formatting.event_changes import change_text, slot_move_lines
 from veltrix.formatting.formats import (
@@ -51,7 +51,7 @@ from veltrix.notification.mail.composition import (
 )
 from veltrix.notification.mail.custom_texts import CustomText
 from veltrix.notification.mail.mime import clean, in_both
-from veltrix.notification.mail.seat_lines import Balance, Lines, SeatLine, SeatLines, ascii_of
+from veltrix.notification.mail.ticket_lines import Balance, Lines, TicketLine, TicketLines, ascii_of
 from veltrix.ports.branding import NO_BRANDING, Branding
 from veltrix.ports.notification.attachments import Attachment
 from veltrix.ports.notification.mail_branding import branding_values
@@ -173,7 +173,7 @@ class PersonalValues:
     registration: str
     link: str
     deadline_ms: int
-    seats: Sequence[SeatLine]
+    seats: Sequence[TicketLine]
     entry: Entry | None
     unsubscribe: str = ""
     giver: str = ""
@@ -214,7 +214,7 @@ class PreparedTemplate:
         self._is_custom = custom is not None
         self._fmt = Formatter(self.language, variant.today_ms, read_later=True)
         self._optional = bool(variant.kind.spec.category)
-        self._lines = SeatLines(  # only the contact sees prices
+        self._lines = TicketLines(  # only the contact sees prices
             texts,
             event,
             locale,
@@ -285,7 +285,7 @@ class PreparedTemplate:
             "status": str(variant.status),
             "ticketed": variant.status is _CONFIRMED,
             "may_confirm": held and spec.payment is None and (holds is None or holds.registrant_may_confirm),
-            "priced": any(category.may_cost for category in spec.categories),
+            "priced": any(ticket_type.may_cost for ticket_type in spec.categories),
             "has_link": self.has_link,
             "has_seats": self.layout.seats,
             "has_deadline": self.layout.deadline and held,
@@ -518,21 +518,21 @@ class PreparedTemplate:
 
     def _short_lines(self, above: Lines, below: Lines, personal: PersonalValues, pictures: list[str]) -> None:
         """What Veltrix's text has above and below its button."""
-        layout, balance, seats = self.layout, personal.balance, personal.seats
+        layout, balance, tickets = self.layout, personal.balance, personal.seats
         if balance is not None and balance.hides_prices:
-            seats = [seat.without_prices() for seat in seats]
+            tickets = [ticket.without_prices() for ticket in tickets]
         if balance is not None:
             self._lines.payment(above, balance, personal.notice, pictures)
         if layout.tickets and not layout.codes:
-            seats = [seat._replace(ticket="") for seat in seats]
-            self._lines.tickets(below, seats, personal.notice, pictures)
+            tickets = [ticket._replace(ticket="") for ticket in tickets]
+            self._lines.tickets(below, tickets, personal.notice, pictures)
         if balance is not None and balance.has_money:
             sums = balance.other_sums() if layout.sums else {}
             self._lines.sums(below, sums, balance.statement.currency)
         elif layout.tickets and layout.sums and not layout.ended:
             self._lines.costs(below, personal.seats)
         if layout.codes:  # they take much room
-            self._lines.tickets(below, seats, personal.notice, pictures)
+            self._lines.tickets(below, tickets, personal.notice, pictures)
         self._lines.files(below, personal.files, personal.file_urls)
 
 
@@ -555,7 +555,7 @@ def locale_of(event: Event, locale: str) -> str:
     """The language tag of the event's texts that fits `locale` best, so that few templates serve all
     recipients."""
     spec = event.spec
-    texts = [spec.title, spec.venue, *(category.title for category in spec.categories)]
+    texts = [spec.title, spec.venue, *(ticket_type.title for ticket_type in spec.categories)]
     known = dict.fromkeys(tag for text in texts if text is not None for tag in text.values)
     tag = best_tag((locale,), known) or ""
     language = language_of(locale, spec.title.default)

@@ -14,12 +14,12 @@ from typing import Final
 
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
-from veltrix.domain.draw_protocol import entry_id
-from veltrix.domain.event import Category, Event, EventSpec, EventStatus, PoolSpec, Text
-from veltrix.domain.event_validation import Fault
+from veltrix.domain.draws.protocol import entry_id
+from veltrix.domain.events.event import Event, EventSpec, EventStatus, PoolSpec, Text, TicketType
+from veltrix.domain.events.validation import Fault
 from veltrix.domain.facts import Fact, FactKind
 from veltrix.domain.mail.kinds import TEMPLATED, NoticeKind, spec_of
-from veltrix.domain.registration import PaymentMethod, Registration, RegistrationStatus
+from veltrix.domain.orders.registration import PaymentMethod, Registration, RegistrationStatus
 from veltrix.encoding.encryption import Person
 from veltrix.formatting.email_addresses import mailable_email
 from veltrix.formatting.formats import format_instant
@@ -54,7 +54,7 @@ from veltrix.notification.mail.prepared_template import (
     locale_of,
 )
 from veltrix.notification.mail.renderer import Renderer
-from veltrix.notification.mail.seat_lines import SeatLine
+from veltrix.notification.mail.ticket_lines import TicketLine
 from veltrix.notification.notice_data import NoticeData
 from veltrix.ports.branding import NO_BRANDING, Branding
 from veltrix.ports.notification.notice_partitions import MESSAGE_PARTITION
@@ -191,7 +191,7 @@ class TemplatePreviews:
             custom = message_text(draft) if draft.kind == NoticeKind.MESSAGE else CustomText(draft)
         template = self._template(draft, about, custom, branding)
         base_url = self.sender.base_url
-        category = about.spec.categories[0]
+        ticket_type = about.spec.categories[0]
         personal = PersonalValues(
             notice=identity,
             created_ms=_MADE_MS,
@@ -201,8 +201,12 @@ class TemplatePreviews:
             link=f"{base_url}/r/r1sample" if template.layout.link else "",
             deadline_ms=about.spec.starts_ms() - limits.DAY_MS,
             seats=[
-                SeatLine(1, 1, category.key, category.price_minor, category.currency, "", "", _TICKET),
-                SeatLine(2, 2, category.key, category.price_minor, category.currency, "", "Robin", _TICKET),
+                TicketLine(
+                    1, 1, ticket_type.key, ticket_type.price_minor, ticket_type.currency, "", "", _TICKET
+                ),
+                TicketLine(
+                    2, 2, ticket_type.key, ticket_type.price_minor, ticket_type.currency, "", "Robin", _TICKET
+                ),
             ],
             entry=Entry(_REGISTRATION, 1, _MADE_MS, _sample(template.language, "person"), checked)
             if template.invite
@@ -298,7 +302,7 @@ def _sample_event() -> EventSpec:
         starts_local="2031-05-01T10:00",
         ends_local="2031-05-01T18:00",
         pools=(PoolSpec("main", 100),),
-        categories=(Category("standard", ticket, ("main",), 1500),),
+        categories=(TicketType("standard", ticket, ("main",), 1500),),
         venue=venue,
     )
 

@@ -9,11 +9,12 @@ from urllib.parse import quote
 from msgspec import UNSET
 
 from veltrix.domain import limits
-from veltrix.domain.account import RefundStatus
-from veltrix.domain.codes import find_code
+from veltrix.domain.accounts.account import RefundStatus
+from veltrix.domain.accounts.statement import statement_of
 from veltrix.domain.credentials import Signer
-from veltrix.domain.draw_protocol import entry_id
-from veltrix.domain.event import Day, Event, EventSpec, EventStatus
+from veltrix.domain.draws.protocol import entry_id
+from veltrix.domain.events.codes import find_code
+from veltrix.domain.events.event import Day, Event, EventSpec, EventStatus
 from veltrix.domain.events.programme import row_key_of
 from veltrix.domain.facts import (
     APPROVED,
@@ -35,8 +36,8 @@ from veltrix.domain.money.invoicing import other_lines
 from veltrix.domain.money.orders import buyer_link
 from veltrix.domain.money.unpaid import asks_for_mail_code, needs_mail_code, was_asked_to_confirm
 from veltrix.domain.notices import changes_only_join_url, day_of, drawn_place, only_moved_rows, with_new_codes
-from veltrix.domain.passes import cards_of, has_visit
-from veltrix.domain.registration import (
+from veltrix.domain.orders.passes import cards_of, has_visit
+from veltrix.domain.orders.registration import (
     ACTIVE,
     SEATED,
     AddOnStatus,
@@ -44,7 +45,7 @@ from veltrix.domain.registration import (
     PaymentMethod,
     Registration,
     RegistrationStatus,
-    Seat,
+    Ticket,
 )
 from veltrix.domain.slots.schedule import (
     ScheduleEntry,
@@ -58,7 +59,6 @@ from veltrix.domain.slots.schedule import (
     stranded_tickets,
 )
 from veltrix.domain.slots.timetable import find_slot
-from veltrix.domain.statement import statement_of
 from veltrix.encoding.encryption import AddressHashes, PersonalData
 from veltrix.encoding.requested_files import missing_files_text
 from veltrix.formatting.email_addresses import canonical_email, mailable_email
@@ -77,7 +77,7 @@ from veltrix.notification.mail.prepared_template import (
     Variant,
     locale_of,
 )
-from veltrix.notification.mail.seat_lines import AddOnLine, Balance, SeatLine, balance_of
+from veltrix.notification.mail.ticket_lines import AddOnLine, Balance, TicketLine, balance_of
 from veltrix.notification.notice_data import NoticeData, named
 from veltrix.observability.logging import get_logger
 from veltrix.ports.branding import Branding
@@ -129,9 +129,9 @@ class Renderer:
         variant = _variant(data, kind, self._locale(event, person.locale), files, single=single)
         custom = self._custom(notice, variant, person.locale[:_LOCALE_MAX_CHARS], event)
         shows_seats = not variant.for_dates and not variant.transferred
-        seats = _shown_tickets(data) if shows_seats else []
-        people = sum(seat.admits for seat in registration.tickets())
-        lines = self._lines(seats, data, kind)
+        tickets = _shown_tickets(data) if shows_seats else []
+        people = sum(ticket.admits for ticket in registration.tickets())
+        lines = self._lines(tickets, data, kind)
         shows_money = kind.spec.layout.seats and not (single or variant.for_dates or asks_for_code)
         balance = _balance(data, kind) if shows_money else None
         variant = variant._replace(
@@ -140,7 +140,7 @@ class Renderer:
             amount_label="" if balance is None else balance.main_label,
             pays_later_online=balance is not None and _pays_later_online(data, balance),
         )
-        schedule = _schedule(data, variant.day, [seat.number for _, seat in seats])
+        schedule = _schedule(data, variant.day, [ticket.number for _, ticket in tickets])
         if event.spec.days or event.spec.programme:
             variant = _with_moved_slots(_with_schedule(variant, data, schedule), data, lines)
         template = self._template(event, variant, custom, self.brandings.find(notice.organizer, notice.event))
@@ -155,10 +155,10 @@ class Renderer:
             name=person.name,
             email=recipient,
             registration=notice.registration,
-            link=self._main_url(data, seats[0][1] if single else None, template),
+            link=self._main_url(data, tickets[0][1] if single else None, template),
             deadline_ms=deadline_ms or 0,
             seats=lines,
-            entry=self._entry(data, seats[0][1].number if single else None, recipient)
+            entry=self._entry(data, tickets[0][1].number if single else None, recipient)
             if template.invite or event.spec.programme
             else None,
             schedule=schedule if template.calendar_method else _changed_slot(data, kind),
@@ -170,7 +170,7 @@ class Renderer:
             entry_id=entry_id(registration.id) if registration.entry else "",
             place=drawn_place(registration),
             files=files,
-            missing_files=_missing_files(data, seats, template) if event.spec.form.questions else "",
+            missing_files=_missing_files(data, tickets, template) if event.spec.form.questions else "",
             file_urls=[self._file(data, file) for file in files],
         )
         return Mail(notice.id, sender or self.envelope_sender(notice.id), recipient, template.write(personal))
@@ -191,7 +191,7 @@ class Renderer:
             raise MailImpossible("the message cannot be read")
         return custom
 
-    def _main_url(self, data: NoticeData, ticket: Seat | None, template: PreparedTemplate) -> str:
+    def _main_url(self, data: NoticeData, ticket: Ticket | None, template: PreparedTemplate) -> str:
         """Where the mail's button leads; empty if it has none."""
         pages, registration = f"{self.sender.base_url}/r/", data.registration
         if data.rebooked is not None:
@@ -201,7 +201,7 @@ class Renderer:
             return f"{self._page(registration)}?code={code}"
         return pages + self._reader_link(data, ticket) if template.has_link else ""
 
-    def _reader_link(self, data: NoticeData, ticket: Seat | None = None) -> str:
+    def _reader_link(self, data: NoticeData, ticket: Ticket | None = None) -> str:
         """The recipient's own link: to their ticket, their registration, or the order that they keep."""
         registration = data.registration
         if ticket is not None:
@@ -262,15 +262,21 @@ class Renderer:
             self._templates[key] = template
         return template
 
-    def _lines(self, seats: Sequence[tuple[int, Seat]], data: NoticeData, kind: NoticeKind) -> list[SeatLine]:
-        lines = [self._line(index, seat, data, kind, single=data.is_for_attendee) for index, seat in seats]
+    def _lines(
+        self, tickets: Sequence[tuple[int, Ticket]], data: NoticeData, kind: NoticeKind
+    ) -> list[TicketLine]:
+        lines = [
+            self._line(index, ticket, data, kind, single=data.is_for_attendee) for index, ticket in tickets
+        ]
         if cards_of(data.event.spec, data.registration):  # their codes open no door
             lines = [line._replace(ticket="") for line in lines]
-        if any(seat.addon is not UNSET for seat in data.registration.seats):
+        if any(ticket.addon is not UNSET for ticket in data.registration.seats):
             lines = [line._replace(addons=_addons(line.number, data, kind)) for line in lines]
         return lines
 
-    def _line(self, index: int, seat: Seat, data: NoticeData, kind: NoticeKind, *, single: bool) -> SeatLine:
+    def _line(
+        self, index: int, seat: Ticket, data: NoticeData, kind: NoticeKind, *, single: bool
+    ) -> TicketLine:
         """A seat as the recipient may see it: without the ticket and name of another holder."""
         registration = data.registration
         theirs = single or seat.box is None or named(seat)
@@ -288,7 +294,7 @@ class Renderer:
         ticket = ""
         if theirs and seat.active and seat.admits and _valid(data, kind):
             ticket = self.signer.ticket(registration.event, seat.number, seat.holder)
-        return SeatLine(
+        return TicketLine(
             seat.number,
             registration.place_of(seat.number),
             seat.kind,
@@ -310,7 +316,9 @@ class Renderer:
         return Entry(uid, sequence, data.notice.created_ms, data.person.name, recipient)
 
 
-def _missing_files(data: NoticeData, seats: Sequence[tuple[int, Seat]], template: PreparedTemplate) -> str:
+def _missing_files(
+    data: NoticeData, tickets: Sequence[tuple[int, Ticket]], template: PreparedTemplate
+) -> str:
     """Mails that bring or reserve tickets ask for the files that their reader can upload."""
     registration, layout = data.registration, template.layout
     if not (template.has_link and (layout.codes or layout.deadline) and registration.status in SEATED):
@@ -319,7 +327,7 @@ def _missing_files(data: NoticeData, seats: Sequence[tuple[int, Seat]], template
     if data.is_for_attendee:
         own.person, own.seats = (
             None,
-            {seat.number: data.person for _, seat in seats if seat.box is data.payload},
+            {ticket.number: data.person for _, ticket in tickets if ticket.box is data.payload},
         )
     return missing_files_text(data.event.spec.form, registration, own, template.language)
 
@@ -346,7 +354,7 @@ def _variant(
         return variant._replace(status=status, transferred=True, details=_payment_details(kind, data))
     if join_url := join_url_for(data.event, registration):
         variant = variant._replace(join_url=join_url, has_new_join_url=changes_only_join_url(data.fact))
-    if any(seat.is_paid_elsewhere for seat in registration.seats):
+    if any(ticket.is_paid_elsewhere for ticket in registration.seats):
         variant = variant._replace(paid_elsewhere=True)
     if data.fact.reason == APPROVED or person.decline_note:
         variant = variant._replace(
@@ -373,7 +381,7 @@ def _variant(
         variant = variant._replace(instead_of=person.instead_of.starts)
     if registration.booking and kind in (NoticeKind.EXPIRED, NoticeKind.CANCELLED):
         variant = variant._replace(with_others=True)
-    has_addons = any(seat.addon is not UNSET for seat in registration.seats)
+    has_addons = any(ticket.addon is not UNSET for ticket in registration.seats)
     if has_addons or single or data.giver or data.earlier or registration.payment is not UNSET:
         variant = variant._replace(details=_details(kind, data))
     if kind is NoticeKind.EVENT_CHANGED:
@@ -419,26 +427,28 @@ def _with_schedule(variant: Variant, data: NoticeData, schedule: Sequence[Schedu
 
 
 def _has_lost_last_slot(data: NoticeData) -> bool:
-    seats, stranded = data.registration.seats, stranded_tickets(data.event.spec, data.registration)
+    tickets, stranded = data.registration.seats, stranded_tickets(data.event.spec, data.registration)
     return any(
-        seat.addon and seat.addon.ticket in stranded for seat in seats if seat.number == data.fact.seat
+        ticket.addon and ticket.addon.ticket in stranded
+        for ticket in tickets
+        if ticket.number == data.fact.seat
     )
 
 
-def _with_moved_slots(variant: Variant, data: NoticeData, lines: Sequence[SeatLine]) -> Variant:
+def _with_moved_slots(variant: Variant, data: NoticeData, lines: Sequence[TicketLine]) -> Variant:
     if variant.kind is not NoticeKind.SLOT_MOVED:
         return variant
     tickets = {line.number for line in lines}
     spec, registration, rows = data.event.spec, data.registration, only_moved_rows(data.fact)
     moved = [
-        seat
-        for seat in in_order_of_time(spec, registration.active_seats())
-        if seat.slot and row_key_of(seat.slot) in rows
-        if (seat.addon.ticket if seat.addon else seat.number) in tickets
+        ticket
+        for ticket in in_order_of_time(spec, registration.active_seats())
+        if ticket.slot and row_key_of(ticket.slot) in rows
+        if (ticket.addon.ticket if ticket.addon else ticket.number) in tickets
     ]
-    overlapped = (slot.key for seat in moved for slot in overlapping_slots(spec, registration, seat))
+    overlapped = (slot.key for ticket in moved for slot in overlapping_slots(spec, registration, ticket))
     return variant._replace(
-        moved_slots=tuple(seat.slot for seat in moved if seat.slot), overlapped_slots=tuple(overlapped)
+        moved_slots=tuple(ticket.slot for ticket in moved if ticket.slot), overlapped_slots=tuple(overlapped)
     )
 
 
@@ -446,18 +456,18 @@ def _changed_slot(data: NoticeData, kind: NoticeKind) -> list[ScheduleEntry]:
     """The slot that a confirmed ticket has gained or lost, for a mail that has no other calendar files."""
     if not kind.spec.about_addon or data.registration.status is not RegistrationStatus.CONFIRMED:
         return []
-    seats = (seat for seat in data.registration.seats if seat.number == data.fact.seat)
+    tickets = (ticket for ticket in data.registration.seats if ticket.number == data.fact.seat)
     return [
         entry
-        for seat in seats
-        if _is(seat, AddOnStatus.GIVEN) and (entry := slot_entry(data.event.spec, seat))
+        for ticket in tickets
+        if _is(ticket, AddOnStatus.GIVEN) and (entry := slot_entry(data.event.spec, ticket))
     ]
 
 
 def _pays_later_online(data: NoticeData, balance: Balance) -> bool:
     """Whether the organizer added them, and they can pay online what is due."""
-    terms, seats = data.event.spec.payment, data.registration.seats
-    is_due = balance.statement.due_minor > 0 and seats[0].arranged is not UNSET
+    terms, tickets = data.event.spec.payment, data.registration.seats
+    is_due = balance.statement.due_minor > 0 and tickets[0].arranged is not UNSET
     return is_due and terms is not None and terms.online is not None
 
 
@@ -479,10 +489,10 @@ def _visit_back(data: NoticeData, kind: NoticeKind) -> bool:
     return kind in (NoticeKind.EVENT_CANCELLED, NoticeKind.EVENT_CHANGED) or not has_visit(data.registration)
 
 
-def _has_moved(seat: Seat, fact: Fact) -> bool:
+def _has_moved(ticket: Ticket, fact: Fact) -> bool:
     if fact.reason == SPOTS_CHANGED and fact.previous is not None:
-        return fact.previous.spots().get(seat.number, UNSET) != seat.spot
-    return fact.seat in (seat.number, seat.part_of)
+        return fact.previous.spots().get(ticket.number, UNSET) != ticket.spot
+    return fact.seat in (ticket.number, ticket.part_of)
 
 
 def _moved_from(fact: Fact) -> str:
@@ -496,21 +506,25 @@ def _details(kind: NoticeKind, data: NoticeData) -> Details:
     """What the text says about add-ons, payment and others."""
     registration = data.registration
     if kind.spec.about_addon:
-        about = [seat for seat in registration.seats if seat.number == data.fact.seat]
+        about = [ticket for ticket in registration.seats if ticket.number == data.fact.seat]
     elif kind is NoticeKind.ADDON_EXPIRED:
-        about = [seat for seat in registration.seats if _is(seat, AddOnStatus.EXPIRED)]
+        about = [ticket for ticket in registration.seats if _is(ticket, AddOnStatus.EXPIRED)]
     elif registration.status in SEATED:
-        about = [seat for seat in registration.seats if seat.active and _is(seat, AddOnStatus.WAITING)]
+        about = [
+            ticket for ticket in registration.seats if ticket.active and _is(ticket, AddOnStatus.WAITING)
+        ]
     else:
         about = []
-    about = [seat for seat in about if seat.addon is not UNSET]
+    about = [ticket for ticket in about if ticket.addon is not UNSET]
     return _payment_details(kind, data)._replace(
-        linked=any(seat.person is not UNSET and seat.box is data.payload for seat in registration.seats),
+        linked=any(
+            ticket.person is not UNSET and ticket.box is data.payload for ticket in registration.seats
+        ),
         addon=about[0].kind if len(about) == 1 else "",
         addon_status=about[0].addon.status.value if about and about[0].addon else "",
         has_giver=data.giver in data.names,
         has_earlier=data.earlier is not None,
-        renewed=any(seat.box is data.payload for seat in with_new_codes(data.fact)),
+        renewed=any(ticket.box is data.payload for ticket in with_new_codes(data.fact)),
     )
 
 
@@ -564,38 +578,38 @@ def _addons(ticket: int, data: NoticeData, kind: NoticeKind) -> tuple[AddOnLine,
     return tuple(lines)
 
 
-def _full_minor(seat: Seat, spec: EventSpec) -> int:
+def _full_minor(ticket: Ticket, spec: EventSpec) -> int:
     """The price without the code that counted for a seat; 0 if it lowered nothing."""
-    if seat.code is UNSET:
+    if ticket.code is UNSET:
         return 0
-    code, category = find_code(spec, seat.code), spec.category(seat.category)
-    if code is None or code.discount is None or category is None:
+    code, ticket_type = find_code(spec, ticket.code), spec.category(ticket.category)
+    if code is None or code.discount is None or ticket_type is None:
         return 0
-    full_minor = category.price_minor
+    full_minor = ticket_type.price_minor
     # The organizer may have changed code or price since.
-    return full_minor if code.discount.applied(full_minor) == seat.price_minor < full_minor else 0
+    return full_minor if code.discount.applied(full_minor) == ticket.price_minor < full_minor else 0
 
 
-def _is(seat: Seat, status: AddOnStatus) -> bool:
-    return seat.addon is not UNSET and seat.addon.status is status
+def _is(ticket: Ticket, status: AddOnStatus) -> bool:
+    return ticket.addon is not UNSET and ticket.addon.status is status
 
 
-def _shown_tickets(data: NoticeData) -> list[tuple[int, Seat]]:
+def _shown_tickets(data: NoticeData) -> list[tuple[int, Ticket]]:
     return [
-        (index, seat)
-        for index, seat in enumerate(data.registration.seats)
-        if seat.addon is UNSET and _shown(seat, data, single=data.is_for_attendee)
+        (index, ticket)
+        for index, ticket in enumerate(data.registration.seats)
+        if ticket.addon is UNSET and _shown(ticket, data, single=data.is_for_attendee)
     ]
 
 
-def _shown(seat: Seat, data: NoticeData, *, single: bool) -> bool:
+def _shown(ticket: Ticket, data: NoticeData, *, single: bool) -> bool:
     if single:
-        if seat.box is None:
+        if ticket.box is None:
             return False
-        theirs = data.notice.recipient == seat.person and seat.active  # they may have several tickets
-        return theirs or seat.box.key_id == data.payload.key_id
-    return seat.active or (
-        data.fact.seat in (seat.number, seat.part_of)
+        theirs = data.notice.recipient == ticket.person and ticket.active  # they may have several tickets
+        return theirs or ticket.box.key_id == data.payload.key_id
+    return ticket.active or (
+        data.fact.seat in (ticket.number, ticket.part_of)
         and data.fact.kind in (FactKind.REGISTRATION_SEAT_CANCELLED, FactKind.REGISTRATION_TRANSFERRED)
     )
 
@@ -623,10 +637,10 @@ def _balance(data: NoticeData, kind: NoticeKind) -> Balance | None:
     return balance._replace(main_label=label, main_minor=minor)
 
 
-def _attendee(data: NoticeData, index: int, seat: Seat) -> str:
+def _attendee(data: NoticeData, index: int, ticket: Ticket) -> str:
     """The name of who has a ticket; empty if it is the contact's."""
-    if seat.box is not None:
-        return data.names.get(seat.box.key_id, "")
+    if ticket.box is not None:
+        return data.names.get(ticket.box.key_id, "")
     attendees = data.person.attendees
     attendee = attendees[index] if index < len(attendees) else None
     return attendee.name if attendee is not None and attendee.name != data.person.name else ""

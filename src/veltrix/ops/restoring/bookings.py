@@ -11,8 +11,8 @@ from typing import TYPE_CHECKING
 
 from msgspec import UNSET
 
-from veltrix.domain.event import Event
-from veltrix.domain.registration import Registration
+from veltrix.domain.events.event import Event
+from veltrix.domain.orders.registration import Registration
 from veltrix.encoding.encryption import DecryptionError
 from veltrix.ops.restoring.precautions import event_batches
 from veltrix.ports.paging import all_registrations

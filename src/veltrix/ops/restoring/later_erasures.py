@@ -16,9 +16,9 @@ from veltrix.adapters.sqlite import log
 from veltrix.adapters.sqlite.database import rows_of
 from veltrix.domain import limits
 from veltrix.domain.commands import KIND_OF, Envelope, ErasePerson
-from veltrix.domain.event import Event
+from veltrix.domain.events.event import Event
 from veltrix.domain.identifiers import partition_of
-from veltrix.domain.payloads import payloads_of
+from veltrix.domain.orders.payloads import payloads_of
 from veltrix.encoding.wire import WireError, decode_command
 from veltrix.ports.errors import Mismatch
 from veltrix.ports.paging import registration_pages

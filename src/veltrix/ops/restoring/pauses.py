@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Final
 
 from veltrix.domain import limits
 from veltrix.domain.commands import CloseEvent
-from veltrix.domain.event import Event, EventStatus
+from veltrix.domain.events.event import Event, EventStatus
 from veltrix.encoding.encryption import DecryptionError
 from veltrix.ops.open_items import OpenItem, ReadOnlyStores
 from veltrix.ops.restoring.precautions import event_item, submit

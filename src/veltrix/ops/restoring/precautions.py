@@ -15,12 +15,12 @@ from veltrix.adapters.system import SystemEntropy
 from veltrix.commands.gateway import DecidedCommand
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, AdoptRules, Command, Envelope, ExtendHold, MarkRestored
-from veltrix.domain.event import Event
+from veltrix.domain.events.event import Event
 from veltrix.domain.identifiers import command_id, partition_of
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.money.payment_reference import find_payment_references
 from veltrix.domain.notices import has_days_to_pay
-from veltrix.domain.registration import SEATED, PaymentState, Registration
+from veltrix.domain.orders.registration import SEATED, PaymentState, Registration
 from veltrix.domain.rules.changes import Since
 from veltrix.domain.rules.restores import seats_to_skip
 from veltrix.formatting.formats import local_day

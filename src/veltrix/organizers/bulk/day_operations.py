@@ -16,20 +16,20 @@ from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.commands.feature_interfaces import HelperLinks
 from veltrix.commands.submitter import CommandSubmitter, fingerprint_content
 from veltrix.domain import limits
+from veltrix.domain.accounts.statement import if_changed, remainder_refund_minor, statement_of
 from veltrix.domain.commands import CancelDay, MoveDay, RefundDay
-from veltrix.domain.event import Day, DayRefund, Event, EventSpec, EventStatus
-from veltrix.domain.event_validation import Fault
+from veltrix.domain.events.event import Day, DayRefund, Event, EventSpec, EventStatus
+from veltrix.domain.events.validation import Fault
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.money.day_refunds import is_cancelled_midway, pending_reductions, reduced
 from veltrix.domain.money.paid_elsewhere import elsewhere_refund_minor
 from veltrix.domain.notices import everyone
+from veltrix.domain.orders.registration import ACTIVE, Registration
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.registration import ACTIVE, Registration
 from veltrix.domain.rules.events import with_changed_day
 from veltrix.domain.slots.cancelled_days import seats_on_refunded_days
 from veltrix.domain.slots.schedule import attends_day, seats_in_slots
 from veltrix.domain.slots.timetable import find_slot
-from veltrix.domain.statement import if_changed, remainder_refund_minor, statement_of
 from veltrix.events.operations import load_own_event
 from veltrix.jobs.runner import JobContext, JobKind, JobRunner
 from veltrix.jobs.system_commands import SystemCommands
@@ -260,7 +260,7 @@ def _has_own_seats(spec: EventSpec, day: str) -> bool:
     only for the day's pool."""
     return (
         any(row.day == day for row in spec.slot_rows)
-        or any(day in (category.valid_days or ()) for category in spec.categories)
+        or any(day in (ticket_type.valid_days or ()) for ticket_type in spec.categories)
         or any(pool.key == day for pool in spec.pools)
     )
 
@@ -271,7 +271,7 @@ def _count(impact: DayImpact, event: Event, day: Day, registration: Registration
     impact.people += len(everyone(registration, NoticeKind.DAY_CANCELLED))
     impact.paid_elsewhere += registration.has_paid_elsewhere()
     spec = event.spec.with_days(day if other.key == day.key else other for other in event.spec.days)
-    slots = (find_slot(event.spec, seat.slot) for seat in registration.seats)
+    slots = (find_slot(event.spec, ticket.slot) for ticket in registration.seats)
     day_slots = {slot.key for slot in slots if slot and slot.row.day == day.key}
     slot_prices = _prices(registration, seats_in_slots(registration, day_slots))
     day_prices = _prices(registration, seats_on_refunded_days(spec, registration))
@@ -293,7 +293,7 @@ def _count(impact: DayImpact, event: Event, day: Day, registration: Registration
 
 def _prices(registration: Registration, numbers: set[int]) -> dict[int, int]:
     return {
-        seat.number: seat.price_minor
-        for seat in registration.seats
-        if seat.number in numbers and seat.price_minor
+        ticket.number: ticket.price_minor
+        for ticket in registration.seats
+        if ticket.number in numbers and ticket.price_minor
     }

@@ -13,7 +13,7 @@ from msgspec import UNSET, Meta, UnsetType
 from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
-from veltrix.domain.registration import Registration
+from veltrix.domain.orders.registration import Registration
 from veltrix.jobs.files import FileProgress, TemporaryFiles
 from veltrix.jobs.runner import JobContext, JobKind, JobRunner
 from veltrix.organizers.bulk.actions import read_registrations

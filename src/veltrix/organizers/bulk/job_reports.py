@@ -12,7 +12,7 @@ from msgspec import UNSET, UnsetType
 
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
-from veltrix.domain.registration import Arrangement
+from veltrix.domain.orders.registration import Arrangement
 from veltrix.jobs.files import StoredFile, TemporaryFiles
 from veltrix.jobs.runner import Job, JobContext, JobRunner
 from veltrix.ports.access import ApiKey, Scope

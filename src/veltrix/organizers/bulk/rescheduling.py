@@ -15,26 +15,26 @@ from msgspec import UNSET
 from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.commands.feature_interfaces import HelperLinks
 from veltrix.commands.submitter import CommandSubmitter, fingerprint_content
+from veltrix.domain.accounts.statement import granted_refund_minor
 from veltrix.domain.commands import ChangeEvent, FollowEvent, Rescheduling
-from veltrix.domain.event import Day, Event, EventSpec, EventStatus, Moves
-from veltrix.domain.event_validation import Fault, check_entered_draw, check_period, check_spec
+from veltrix.domain.events.event import Day, Event, EventSpec, EventStatus, Moves
 from veltrix.domain.events.programme import row_key_of
-from veltrix.domain.mail.kinds import NoticeKind
-from veltrix.domain.notices import everyone
-from veltrix.domain.outcomes import Refusal
-from veltrix.domain.registration import ACTIVE, SEATED, RegistrationStatus
-from veltrix.domain.rescheduling import (
+from veltrix.domain.events.rescheduling import (
     has_just_ended,
     rescheduled,
     rescheduled_order,
     shifted_times,
     time_between,
 )
+from veltrix.domain.events.validation import Fault, check_entered_draw, check_period, check_spec
+from veltrix.domain.mail.kinds import NoticeKind
+from veltrix.domain.notices import everyone
+from veltrix.domain.orders.registration import ACTIVE, SEATED, RegistrationStatus
+from veltrix.domain.outcomes import Refusal
 from veltrix.domain.rules.changes import Fix
 from veltrix.domain.rules.events import with_full_refund
 from veltrix.domain.slots.spanning import has_only_slots
 from veltrix.domain.slots.timetable import moved_rows
-from veltrix.domain.statement import granted_refund_minor
 from veltrix.events.operations import OccurrenceListener, edited_occurrence
 from veltrix.formatting.sanitizing import sanitize_line
 from veltrix.jobs.runner import JobContext, JobKind, JobRunner
@@ -225,7 +225,7 @@ class RescheduleOperations:
             impact.people += people
             impact.calendars += people if order.status is RegistrationStatus.CONFIRMED else 0
             impact.bookings += sum(
-                row_key_of(seat.slot) in rows for seat in order.active_seats() if seat.slot
+                row_key_of(ticket.slot) in rows for ticket in order.active_seats() if ticket.slot
             )
             impact.used_tickets += sum(ticket.is_checked_in(None) for ticket in order.tickets())
             impact.payment_deadlines += rescheduled_order(event, order) != order
@@ -291,5 +291,5 @@ def _concerns_tickets(old: EventSpec, new: EventSpec) -> bool:
 
 
 def _sale_deadlines(spec: EventSpec) -> set[int | None]:
-    windows = (*spec.windows, *(category.window for category in spec.categories))
+    windows = (*spec.windows, *(ticket_type.window for ticket_type in spec.categories))
     return {at_ms for window in windows if window for at_ms in (window.opens_ms, window.closes_ms)}

@@ -13,12 +13,12 @@ from typing import Final
 import msgspec
 
 from veltrix.commands.event_cache import EventCache
-from veltrix.domain.account import Pot
+from veltrix.domain.accounts.account import Pot
 from veltrix.domain.commands import Cancel, CancelDay, ChangeEvent
-from veltrix.domain.event import Event, EventSpec
+from veltrix.domain.events.event import Event, EventSpec
 from veltrix.domain.events.programme import ProgrammeItem
+from veltrix.domain.orders.registration import ACTIVE, SEATED, Registration, Ticket
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.registration import ACTIVE, SEATED, Registration, Seat
 from veltrix.domain.rules.events import finished_refusal
 from veltrix.domain.rules.lookup import addon_seats
 from veltrix.domain.slots.cancelled_days import seats_on_cancelled_days
@@ -99,7 +99,7 @@ class SlotOperations:
         orders = [
             order
             for order in found[:limit]
-            if any(seat.slot and seat.slot.startswith(prefix) for seat in order.seats)
+            if any(ticket.slot and ticket.slot.startswith(prefix) for ticket in order.seats)
         ]
         people = await decrypt_registrations(self._vault, orders)
         rows = {
@@ -213,11 +213,11 @@ def _bookings(event: Event, registration: Registration, people: PersonalData) ->
     for index, ticket in enumerate(registration.seats):
         if not ticket.active or ticket.addon:
             continue
-        attendee, seats = (
+        attendee, tickets = (
             attendee_out(registration, index, people),
             [ticket, *addon_seats(registration, ticket.number)],
         )
-        timed = [(seat, slot) for seat in seats if (slot := find_slot(event.spec, seat.slot))]
+        timed = [(ticket, slot) for ticket in tickets if (slot := find_slot(event.spec, ticket.slot))]
         visited = {visits.list_key for visits in ticket.visits or ()}
         for seat, slot in timed:
             yield SlotBooking(
@@ -228,13 +228,13 @@ def _bookings(event: Event, registration: Registration, people: PersonalData) ->
                 waiting=not seat.has_place or registration.status not in SEATED,
                 checked_in=slot.row.key in visited if seat.addon else ticket.checked_in_ms is not None,
                 overlaps=[other.key for other in overlapping_slots(event.spec, registration, seat)],
-                refund_minor=_paid_minor(registration, [seat] if seat.addon else seats),
+                refund_minor=_paid_minor(registration, [seat] if seat.addon else tickets),
             )
 
 
-def _paid_minor(registration: Registration, seats: Iterable[Seat]) -> int:
+def _paid_minor(registration: Registration, tickets: Iterable[Ticket]) -> int:
     numbers, funds = (
-        {seat.number for seat in seats},
+        {ticket.number for ticket in tickets},
         registration.account.funds if registration.account else (),
     )
     return sum(part.amount_minor for part in funds if part.pot is Pot.PRICE and part.seat in numbers)

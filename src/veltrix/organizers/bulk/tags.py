@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from typing import Final
 
 from veltrix.domain import limits
-from veltrix.domain.registration import Registration
+from veltrix.domain.orders.registration import Registration
 from veltrix.ports.system import Clock
 from veltrix.records.actors import ActorDirectory
 from veltrix.records.notes import Note, NoteChange, NoteStore, with_tags

@@ -14,10 +14,10 @@ from typing import Any, Final
 import msgspec
 from msgspec import UNSET
 
-from veltrix.domain.event import Event, EventSpec
+from veltrix.domain.accounts.statement import if_changed, statement_of
+from veltrix.domain.events.event import Event, EventSpec
 from veltrix.domain.money.repricing import repriced
-from veltrix.domain.registration import ACTIVE, Registration, Seat
-from veltrix.domain.statement import if_changed, statement_of
+from veltrix.domain.orders.registration import ACTIVE, Registration, Ticket
 from veltrix.jobs.api_requests import JobApiClient
 from veltrix.jobs.runner import AnyJobContext, JobContext
 from veltrix.messaging.message_schemas import Texts
@@ -49,7 +49,7 @@ def _unknown_category(field: str, value: str, expected: Iterable[str]) -> Proble
 def has_category(registration: Registration, category: str) -> bool:
     """Whether a registration has, or is waitlisted for, a seat of this category."""
     return registration.status in ACTIVE and any(
-        seat.category == category for seat in registration.active_seats()
+        ticket.category == category for ticket in registration.active_seats()
     )
 
 
@@ -57,7 +57,9 @@ def discontinuation_requests(registration: Registration, category: str, to: str)
     """The requests that cancel a registration's seats of this category, or move them to the category `to`."""
     path = f"/v1/registrations/{registration.id}"
     seats = [
-        seat.number for seat in registration.active_seats() if seat.category == category and not seat.part_of
+        ticket.number
+        for ticket in registration.active_seats()
+        if ticket.category == category and not ticket.part_of
     ]
     if to:
         return [(f"{path}/move", {"seat": number, "category": to}) for number in seats]
@@ -70,9 +72,9 @@ def discontinuation_refund_minor(event: Event, registration: Registration, categ
     if not before.paid_minor:
         return 0
     target = event.spec.category(to)
-    discontinued = {seat.number for seat in registration.active_seats() if seat.category == category}
+    discontinued = {ticket.number for ticket in registration.active_seats() if ticket.category == category}
 
-    def change(seat: Seat) -> Seat:
+    def change(seat: Ticket) -> Ticket:
         if seat.number in discontinued and target is not None:
             return repriced(event, registration, seat, target, None)
         ends = seat.number in discontinued or (seat.addon is not UNSET and seat.addon.ticket in discontinued)

@@ -24,9 +24,9 @@ from veltrix.domain.commands import (
     RemoveAttendee,
 )
 from veltrix.domain.credentials import Signer
-from veltrix.domain.event import Event, Form, QuestionKind
+from veltrix.domain.events.event import Event, Form, QuestionKind
+from veltrix.domain.orders.registration import EncryptedPayload, Registration
 from veltrix.domain.outcomes import KEY_SEPARATOR
-from veltrix.domain.registration import EncryptedPayload, Registration
 from veltrix.encoding.encryption import NONCE_BYTES, Person, encrypt_person
 from veltrix.jobs.runner import AnyJobContext, JobContext, JobKind, JobRunner
 from veltrix.jobs.system_commands import SystemCommands, system_command_id

@@ -18,8 +18,8 @@ from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.domain.credentials import Signer
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.money.orders import buyer_in, order_of, order_of_holder, orders_of_person
+from veltrix.domain.orders.registration import EncryptedPayload, Registration, RegistrationStatus
 from veltrix.domain.outcomes import Decision, split_keys
-from veltrix.domain.registration import EncryptedPayload, Registration, RegistrationStatus
 from veltrix.encoding.encryption import AddressHashes, Person, PersonalData
 from veltrix.encoding.file_answers import shown_answers
 from veltrix.formatting.email_addresses import canonical_email, same_email, stored_email_forms
@@ -269,9 +269,9 @@ class PersonalDataExportOperations:
             if fact is not None and fact.fact.seat == subject.seat
         ]
         seat_numbers = [
-            seat.number
-            for seat in registration.seats
-            if subject.seat == (seat.number if seat.addon is UNSET else seat.addon.ticket)
+            ticket.number
+            for ticket in registration.seats
+            if subject.seat == (ticket.number if ticket.addon is UNSET else ticket.addon.ticket)
         ]
         export = KeptEvent(
             entry.event.id,
@@ -282,7 +282,7 @@ class PersonalDataExportOperations:
             await self._notices(registration.id, person, decisions),
             list(self._seats(registration, decrypted, seat_numbers)),
         )
-        own_seats = tuple(seat for seat in registration.seats if seat.number in seat_numbers)
+        own_seats = tuple(ticket for ticket in registration.seats if ticket.number in seat_numbers)
         return export, Presence(entry, person, [], guest_in=[replace(registration, seats=own_seats)])
 
     def _seats(

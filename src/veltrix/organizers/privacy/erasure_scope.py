@@ -10,7 +10,7 @@ from typing import Protocol
 from veltrix.commands.buyers import BuyerContact
 from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.domain.money.orders import buyer_in, order_of, orders_of_person
-from veltrix.domain.registration import Registration
+from veltrix.domain.orders.registration import Registration
 from veltrix.organizers.privacy.data_subject import DataSubject, Presence, earlier_contacts, find_presence
 from veltrix.ports.access import ApiKey
 from veltrix.ports.queries import Filter, Queries

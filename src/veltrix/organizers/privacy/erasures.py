@@ -27,8 +27,8 @@ from veltrix.domain.commands import (
     RemoveAttendee,
 )
 from veltrix.domain.identifiers import REGISTRATION, is_id
+from veltrix.domain.orders.registration import EncryptedPayload, Registration, RegistrationStatus
 from veltrix.domain.outcomes import Decision, split_keys
-from veltrix.domain.registration import EncryptedPayload, Registration, RegistrationStatus
 from veltrix.domain.rules.changes import Since
 from veltrix.encoding.encryption import NONCE_BYTES, Person, encrypt_person
 from veltrix.formatting.email_addresses import canonical_email, stored_email_forms

@@ -7,7 +7,7 @@ from enum import StrEnum
 import msgspec
 from msgspec import UNSET, UnsetType
 
-from veltrix.domain.account import MoneySource
+from veltrix.domain.accounts.account import MoneySource
 from veltrix.encoding.encryption import Answer as FormAnswer
 from veltrix.encoding.encryption import Person
 from veltrix.messaging.message_schemas import MessageWords

@@ -15,8 +15,8 @@ from veltrix.commands.event_cache import CachedEvent
 from veltrix.commands.submitter import CommandSubmitter
 from veltrix.domain import limits
 from veltrix.domain.commands import KIND_OF, AttributeKey, ErasePerson
+from veltrix.domain.orders.registration import FormerHolder, Registration
 from veltrix.domain.outcomes import Decision
-from veltrix.domain.registration import FormerHolder, Registration
 from veltrix.jobs.system_commands import SystemCommands
 from veltrix.organizers.privacy.data_subject import earlier_contacts
 from veltrix.ports.paging import history_of

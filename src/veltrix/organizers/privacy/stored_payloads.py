@@ -14,8 +14,8 @@ from typing import NamedTuple
 
 from veltrix.domain import limits
 from veltrix.domain.commands import IssueInvoice, Register
-from veltrix.domain.payloads import payloads_of
-from veltrix.domain.registration import EncryptedPayload
+from veltrix.domain.orders.payloads import payloads_of
+from veltrix.domain.orders.registration import EncryptedPayload
 from veltrix.encoding.wire import WireError, decode_command
 from veltrix.ports.paging import read_pages
 from veltrix.ports.registration import Ports
@@ -81,6 +81,6 @@ async def _in_facts(
             for box, person in payloads_of(registration):
                 if person is not None and box.key_id not in seen_keys:
                     seen_keys.add(box.key_id)
-                    is_guest = any(seat.box is box for seat in registration.seats)
+                    is_guest = any(ticket.box is box for ticket in registration.seats)
                     payloads.append(StoredPayload(registration.event, box, person, is_guest))
         yield payloads

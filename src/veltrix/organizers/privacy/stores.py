@@ -66,9 +66,9 @@ class NoteData(PersonalDataStore):
         """Notes are encrypted with the contact's key, but may also be about a guest."""
         for presence in subject.presences:
             for registration in presence.guest_in:
-                for seat in registration.seats:
-                    if seat.box is not None and seat.person == presence.person:
-                        await self._notes.move_to_key(subject.organizer, registration.id, seat.box.key_id)
+                for ticket in registration.seats:
+                    if ticket.box is not None and ticket.person == presence.person:
+                        await self._notes.move_to_key(subject.organizer, registration.id, ticket.box.key_id)
 
 
 class TemporaryFileData(PersonalDataStore):

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from typing import Final, NamedTuple
 
-from veltrix.domain.registration import Registration
+from veltrix.domain.orders.registration import Registration
 from veltrix.formatting.name_matching import phonetic_key
 from veltrix.payments.bank.unmatched_payments import Part
 

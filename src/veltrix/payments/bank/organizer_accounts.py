@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections import OrderedDict
 
 from veltrix.domain import limits
-from veltrix.domain.event import Event
+from veltrix.domain.events.event import Event
 from veltrix.ports.paging import all_events
 from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock

@@ -13,11 +13,11 @@ from msgspec import Meta
 
 from veltrix.commands.buyers import find_buyer
 from veltrix.commands.event_cache import EventCache
-from veltrix.domain.currencies import SEPA_CURRENCY
-from veltrix.domain.event import Event
+from veltrix.domain.events.event import Event
+from veltrix.domain.money.currencies import SEPA_CURRENCY
 from veltrix.domain.money.payment_reference import payment_reference
+from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.registration import Registration
 from veltrix.events.operations import load_own_event
 from veltrix.formatting.bank_accounts import parse_iban
 from veltrix.formatting.postal_addresses import PostalAddress

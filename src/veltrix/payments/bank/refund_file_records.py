@@ -15,7 +15,7 @@ from msgspec import UNSET
 from veltrix.commands.booked_occurrences import BookedOccurrence
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
-from veltrix.domain.event import Event
+from veltrix.domain.events.event import Event
 from veltrix.ports.documents import Documents
 from veltrix.ports.system import Entropy
 from veltrix.records.personal import PersonalRecords, Transform

@@ -22,15 +22,15 @@ from veltrix.commands.booked_occurrences import BookedOccurrence
 from veltrix.commands.event_cache import EventCache
 from veltrix.commands.gateway import CommandGateway, DecidedCommand
 from veltrix.domain import limits
-from veltrix.domain.account import MoneySource, RefundStatus
+from veltrix.domain.accounts.account import MoneySource, RefundStatus
+from veltrix.domain.accounts.statement import PaymentLine
 from veltrix.domain.commands import Actor, BeginRefund, Command, EndRefund, Envelope, RecordRefund
-from veltrix.domain.event import Event
+from veltrix.domain.events.event import Event
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.money.orders import order_of, refund_id
+from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import Outcome, Refusal
-from veltrix.domain.registration import Registration
 from veltrix.domain.rules.changes import Since
-from veltrix.domain.statement import PaymentLine
 from veltrix.jobs.due_work import DueWork, Retries
 from veltrix.jobs.stalls import WorkKind
 from veltrix.payments.bank.refund_accounts import transfer_lines

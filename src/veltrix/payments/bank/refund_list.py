@@ -14,9 +14,9 @@ from typing import NamedTuple, Protocol
 from veltrix.commands.booked_occurrences import BookedOccurrence, BookingLookup
 from veltrix.commands.feature_interfaces import SeriesReader
 from veltrix.domain import limits
-from veltrix.domain.event import Event
+from veltrix.domain.events.event import Event
 from veltrix.domain.money.orders import order_of
-from veltrix.domain.registration import PaymentState, Registration, RegistrationStatus
+from veltrix.domain.orders.registration import PaymentState, Registration, RegistrationStatus
 from veltrix.formatting.postal_addresses import PostalAddress
 from veltrix.payments.bank.organizer_accounts import organizer_iban
 from veltrix.payments.bank.refund_accounts import (

@@ -10,7 +10,7 @@ import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
 from veltrix.domain import limits
-from veltrix.domain.event import Event
+from veltrix.domain.events.event import Event
 from veltrix.payments.bank.refund_files import RefundFiles
 from veltrix.payments.bank.refund_list import BankRefund
 from veltrix.payments.bank.unconfirmed_refunds import UnconfirmedRefunds
@@ -84,7 +84,7 @@ class RestoreOperations:
             and is_recent
             and not await self._restores.has_statement(event, restore)
         )
-        is_paid = any(category.price_minor for category in event.spec.categories)
+        is_paid = any(ticket_type.price_minor for ticket_type in event.spec.categories)
         invoices_lost = is_recent and is_paid and await self._issues_invoices(event.organizer)
         count = len(await self._unconfirmed.registrations(event))
         return RestoreTasks(format_timestamp(restore.backup_ms), statements_due, count, invoices_lost)

@@ -7,7 +7,7 @@ from collections.abc import Sequence
 from typing import NamedTuple
 
 from veltrix.domain import limits
-from veltrix.domain.currencies import SEPA_CURRENCY
+from veltrix.domain.money.currencies import SEPA_CURRENCY
 from veltrix.payments.bank.refund_accounts import RefundAccounts
 from veltrix.payments.bank.refund_file_records import (
     FileState,

@@ -13,9 +13,9 @@ from copy import copy
 from dataclasses import dataclass
 
 from veltrix.domain import limits
-from veltrix.domain.event import Event, EventStatus
+from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.money.payment_reference import event_key
-from veltrix.domain.registration import SEATED, PaymentState, Registration
+from veltrix.domain.orders.registration import SEATED, PaymentState, Registration
 from veltrix.domain.rules.deadlines import overdue_until_ms
 from veltrix.domain.rules.lookup import payment_of
 from veltrix.formatting.formats import local_day

@@ -6,7 +6,7 @@ from collections import Counter
 from dataclasses import dataclass
 
 from veltrix.commands.event_cache import EventCache
-from veltrix.domain.event import Event
+from veltrix.domain.events.event import Event
 from veltrix.events.operations import load_own_event
 from veltrix.ports.access import ApiKey
 from veltrix.ports.paging import all_events
@@ -67,4 +67,6 @@ async def statement_scope(queries: Queries, scope: EventScope) -> StatementScope
 
 
 def currency_of(event: Event) -> str:
-    return next((category.currency for category in event.spec.categories if category.price_minor), "EUR")
+    return next(
+        (ticket_type.currency for ticket_type in event.spec.categories if ticket_type.price_minor), "EUR"
+    )

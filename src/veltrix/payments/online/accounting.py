@@ -17,7 +17,7 @@ from msgspec import UNSET, Meta, UnsetType
 
 from veltrix.commands.event_cache import EventCache
 from veltrix.domain import limits
-from veltrix.domain.event import Event
+from veltrix.domain.events.event import Event
 from veltrix.payments.online.accounts import StoredProviderAccount
 from veltrix.payments.online.lifecycle import OnlinePayments
 from veltrix.payments.online.problems import WaitingSum

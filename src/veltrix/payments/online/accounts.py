@@ -14,13 +14,13 @@ from msgspec import UNSET, Meta, UnsetType
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
-from veltrix.domain.event import Event
+from veltrix.domain.events.event import Event
 from veltrix.domain.outcomes import Refusal
 from veltrix.formatting.codes import parse_secret
 from veltrix.payments.online.account_numbers import AccountNumbers, live_account_id
-from veltrix.payments.online.practice_provider import PRACTICE
-from veltrix.payments.online.practice_tickets import PracticeTicketCleanup
 from veltrix.payments.online.records import TEST_SUFFIX
+from veltrix.payments.online.test_mode_cleanup import TestModeCleanup
+from veltrix.payments.online.test_mode_provider import PRACTICE
 from veltrix.ports.access import Scope
 from veltrix.ports.documents import Documents
 from veltrix.ports.errors import OutcomeUnknown, PortError, Rejected, Unavailable
@@ -254,7 +254,7 @@ class ProviderAccounts:
         clock: Clock,
         settings: LiveSettings,
         store: AccountStore,
-        practice_tickets: PracticeTicketCleanup,
+        practice_tickets: TestModeCleanup,
     ) -> None:
         self._clock = clock
         self._settings = settings

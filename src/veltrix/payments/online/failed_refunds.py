@@ -9,8 +9,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from dataclasses import dataclass
 
-from veltrix.domain.amounts import in_turn
-from veltrix.domain.registration import RegistrationStatus
+from veltrix.domain.accounts.amounts import in_turn
+from veltrix.domain.orders.registration import RegistrationStatus
 from veltrix.payments.online.holdings import Holding, HoldingLookup
 from veltrix.payments.online.records import OnlineRefund, PaymentRecord
 from veltrix.payments.online.refunds_legacy import LegacyFailures, account_knows_failure, still_owed_minor

@@ -18,18 +18,18 @@ from msgspec.structs import replace
 from veltrix.commands.event_cache import EventCache
 from veltrix.commands.gateway import CommandGateway
 from veltrix.domain import limits
-from veltrix.domain.account import MoneySource
+from veltrix.domain.accounts.account import MoneySource
+from veltrix.domain.accounts.statement import statement_of
 from veltrix.domain.commands import OpenPayment
-from veltrix.domain.event import EventStatus
+from veltrix.domain.events.event import EventStatus
 from veltrix.domain.facts import FactKind, NumberedFact
 from veltrix.domain.money.bookings import is_incomplete
 from veltrix.domain.money.orders import order_of
-from veltrix.domain.outcomes import Outcome
-from veltrix.domain.registration import (
+from veltrix.domain.orders.registration import (
     SEATED,
     Registration,
 )
-from veltrix.domain.statement import statement_of
+from veltrix.domain.outcomes import Outcome
 from veltrix.encoding.change_webhooks import ChangeData, ChangeKind, PublicRefund
 from veltrix.encoding.public_facts import public_registration
 from veltrix.jobs.due_work import DueWork, Retries, is_due_or_leased
@@ -44,8 +44,6 @@ from veltrix.payments.online.failed_refunds import FailedRefunds
 from veltrix.payments.online.holdings import Holding, holding_of
 from veltrix.payments.online.payer_mails import PayerRefundMails
 from veltrix.payments.online.poll_schedule import next_poll_ms
-from veltrix.payments.online.practice_provider import PRACTICE
-from veltrix.payments.online.practice_tickets import PracticeTicketCleanup
 from veltrix.payments.online.problems import PaymentProblemIndex
 from veltrix.payments.online.purchases import Purchases, RecordedPaymentResult, closing_periods, opened_of
 from veltrix.payments.online.records import (
@@ -59,6 +57,8 @@ from veltrix.payments.online.refund_takeover import RefundTakeover
 from veltrix.payments.online.refunds import OnlineRefundProcessor
 from veltrix.payments.online.refunds_legacy import too_late_minor
 from veltrix.payments.online.requested_polls import RequestedPolls
+from veltrix.payments.online.test_mode_cleanup import TestModeCleanup
+from veltrix.payments.online.test_mode_provider import PRACTICE
 from veltrix.payments.online.throttle import Endpoint, ProviderThrottle
 from veltrix.payments.online.unaccounted import UnaccountedStore
 from veltrix.ports.errors import OutcomeUnknown, PortError, Rejected, Unavailable
@@ -103,7 +103,7 @@ class OnlinePayments:
         accounts: AccountStore,
         purchases: Purchases,
         failures: FailedRefunds,
-        practice_tickets: PracticeTicketCleanup,
+        practice_tickets: TestModeCleanup,
         payer_mails: PayerRefundMails,
         webhooks: RecordWebhooks,
         retries: Retries,

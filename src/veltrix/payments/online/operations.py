@@ -14,10 +14,10 @@ from msgspec import UNSET, Meta, UnsetType
 
 from veltrix.commands.gateway import CommandGateway
 from veltrix.domain import limits
-from veltrix.domain.event import Event
+from veltrix.domain.accounts.statement import statement_of
+from veltrix.domain.events.event import Event
+from veltrix.domain.orders.registration import MoneySource
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.registration import MoneySource
-from veltrix.domain.statement import statement_of
 from veltrix.organizers.websites import WebsiteOperations, origin_of
 from veltrix.payments.online.accounts import SecretCheck, StoredProviderAccount
 from veltrix.payments.online.check.operations import AccountChecks
@@ -39,7 +39,7 @@ from veltrix.ports.system import Clock
 from veltrix.ports.vault import Vault
 from veltrix.records.store import Record
 from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
-from veltrix.schemas.registration_requests import SeatNumber
+from veltrix.schemas.registration_requests import TicketNumber
 from veltrix.schemas.registration_responses import format_timestamp
 from veltrix.web.authorization import Audience
 from veltrix.web.cursors import encode_time_cursor, page_size, parse_time_cursor
@@ -83,7 +83,7 @@ class RefundBody(msgspec.Struct, forbid_unknown_fields=True):
     payment: Annotated[str, Meta(max_length=64, examples=["pay_0123456789abcdef0123456789abcdef"])]
     amount_minor: Annotated[int, Meta(ge=1, le=limits.PRICE_MAX_MINOR)] | None = None
     accept_less: bool = False
-    seat: SeatNumber | UnsetType = UNSET
+    seat: TicketNumber | UnsetType = UNSET
 
 
 class DismissBody(msgspec.Struct, forbid_unknown_fields=True):

@@ -21,12 +21,12 @@ from veltrix.commands.event_cache import EventCache
 from veltrix.commands.feature_interfaces import OnlineSales
 from veltrix.commands.gateway import DecidedCommand
 from veltrix.domain import limits
-from veltrix.domain.account import Pot
+from veltrix.domain.accounts.account import Pot
 from veltrix.domain.commands import ClosePayment, Command, OpenPayment, RecordPayment
 from veltrix.domain.facts import FactKind, NumberedFact
 from veltrix.domain.money.bookings import awaits_payment, is_held_until_paid, is_incomplete
+from veltrix.domain.orders.registration import MoneySource, OpenedPayment, Registration, RegistrationStatus
 from veltrix.domain.outcomes import Outcome
-from veltrix.domain.registration import MoneySource, OpenedPayment, Registration, RegistrationStatus
 from veltrix.jobs.system_commands import SystemCommands
 from veltrix.payments.online.records import COMMAND_TOPIC, PaymentRecord
 from veltrix.ports.registration import Ports

@@ -14,12 +14,12 @@ from veltrix.commands.gateway import DecidedCommand
 from veltrix.domain import limits
 from veltrix.domain.commands import Command
 from veltrix.domain.credentials import Signer
-from veltrix.domain.event import Event
+from veltrix.domain.events.event import Event
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.money.orders import order_of
-from veltrix.domain.registration import EncryptedPayload, Registration
+from veltrix.domain.orders.registration import EncryptedPayload, Registration
 from veltrix.jobs.system_commands import named_command_id
-from veltrix.payments.online.practice_provider import PRACTICE
+from veltrix.payments.online.test_mode_provider import PRACTICE
 from veltrix.ports.documents import Documents
 from veltrix.ports.payment_provider import DisputeStatus, ProviderPayment, RefundState
 from veltrix.ports.system import Entropy

@@ -8,8 +8,8 @@ from typing import Final
 
 from msgspec import UNSET
 
-from veltrix.domain.account import Account, MoneySource, Pot, RefundStatus
-from veltrix.domain.registration import PaymentState, Registration
+from veltrix.domain.accounts.account import Account, MoneySource, Pot, RefundStatus
+from veltrix.domain.orders.registration import PaymentState, Registration
 from veltrix.observability.logging import get_logger
 from veltrix.payments.online.records import PaymentRecord
 from veltrix.payments.online.refunds_legacy import old_online_payments

@@ -2,9 +2,9 @@
 
 from __future__ import annotations
 
-from veltrix.domain.account import MoneySource, RefundStatus
+from veltrix.domain.accounts.account import MoneySource, RefundStatus
 from veltrix.domain.commands import BeginRefund, EndRefund
-from veltrix.domain.registration import Registration
+from veltrix.domain.orders.registration import Registration
 from veltrix.payments.online.records import OnlineRefund, PaymentRecord
 from veltrix.records.store import Record
 

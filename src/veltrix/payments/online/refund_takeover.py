@@ -13,11 +13,11 @@ from collections.abc import Awaitable, Callable, Mapping, Sequence
 from dataclasses import replace
 from typing import Final
 
-from veltrix.domain.account import MoneySource, Refund, RefundStatus
-from veltrix.domain.amounts import in_turn
+from veltrix.domain.accounts.account import MoneySource, Refund, RefundStatus
+from veltrix.domain.accounts.amounts import in_turn
+from veltrix.domain.accounts.statement import if_cancelled
 from veltrix.domain.commands import Command, QuestionPayment
 from veltrix.domain.outcomes import Outcome
-from veltrix.domain.statement import if_cancelled
 from veltrix.observability.logging import get_logger
 from veltrix.payments.online.holdings import Holding, holding_of
 from veltrix.payments.online.records import (
@@ -246,7 +246,7 @@ def _available(holdings: Holdings, at_ms: int) -> dict[tuple[str, int], int]:
         free_minor = refundable_minor = line.owed_minor + line.undecided_minor
         if not holding.is_gone:
             after = if_cancelled(
-                event, registration, {seat.number for seat in registration.active_seats()}, at_ms
+                event, registration, {ticket.number for ticket in registration.active_seats()}, at_ms
             )
             refundable_minor = max(free_minor, holding_of(event, after, line.payment.id).line.owed_minor)
         available[identity, 0] = free_minor

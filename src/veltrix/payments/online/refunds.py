@@ -22,9 +22,9 @@ from msgspec import UNSET
 
 from veltrix.commands.gateway import DecidedCommand
 from veltrix.domain import limits
-from veltrix.domain.account import RefundStatus
+from veltrix.domain.accounts.account import RefundStatus
+from veltrix.domain.orders.registration import Registration, RegistrationStatus
 from veltrix.domain.outcomes import Outcome
-from veltrix.domain.registration import Registration, RegistrationStatus
 from veltrix.observability.logging import get_logger
 from veltrix.payments.online.accounts import AccountStore, StoredProviderAccount
 from veltrix.payments.online.failed_refunds import FailedRefunds
@@ -448,5 +448,7 @@ def _is_announced(value: PaymentRecord, refund: OnlineRefund) -> bool:
 def _reason_for(registration: Registration) -> RefundReason:
     if registration.status is RegistrationStatus.EXPIRED:
         return RefundReason.TOO_LATE
-    is_cancelled = any(seat.kept_minor is not UNSET or seat.promised_minor for seat in registration.seats)
+    is_cancelled = any(
+        ticket.kept_minor is not UNSET or ticket.promised_minor for ticket in registration.seats
+    )
     return RefundReason.GIVEN_BACK if is_cancelled else RefundReason.TOO_MUCH

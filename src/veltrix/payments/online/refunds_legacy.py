@@ -14,10 +14,10 @@ from msgspec import UNSET
 
 from veltrix.commands.event_cache import EventCache
 from veltrix.commands.gateway import CommandGateway
-from veltrix.domain.account import MoneySource, RefundStatus
+from veltrix.domain.accounts.account import MoneySource, RefundStatus
 from veltrix.domain.money.orders import refund_id
+from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import Outcome
-from veltrix.domain.registration import Registration
 from veltrix.payments.online.holdings import Holding, HoldingLookup
 from veltrix.payments.online.records import OnlineRefund, PaymentRecord, Submit, payment_command_id
 from veltrix.payments.online.refund_commands import begin_command, end_command

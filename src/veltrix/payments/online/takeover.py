@@ -18,19 +18,19 @@ from msgspec.structs import replace
 
 from veltrix.commands.booked_occurrences import BookedOccurrence
 from veltrix.domain import limits
-from veltrix.domain.amounts import in_turn
+from veltrix.domain.accounts.amounts import in_turn
 from veltrix.domain.credentials import Signer
 from veltrix.domain.money.bookings import is_incomplete
 from veltrix.domain.money.orders import order_of
-from veltrix.domain.registration import Registration, RegistrationStatus
+from veltrix.domain.orders.registration import Registration, RegistrationStatus
 from veltrix.jobs.due_work import DueWork, Retries
 from veltrix.jobs.stalls import WorkKind
 from veltrix.observability.logging import get_logger
 from veltrix.payments.online.accounts import StoredProviderAccount
 from veltrix.payments.online.lifecycle import OnlinePayments
-from veltrix.payments.online.practice_provider import PRACTICE
 from veltrix.payments.online.purchases import opened_of
 from veltrix.payments.online.records import PAYMENT, PaymentRecord, Stage
+from veltrix.payments.online.test_mode_provider import PRACTICE
 from veltrix.payments.online.unaccounted import (
     Comparison,
     Unaccounted,
@@ -310,7 +310,8 @@ def _claim_minor(occurrence: BookedOccurrence) -> int:
     registration, statement = occurrence.registration, occurrence.statement
     if registration.status is RegistrationStatus.EXPIRED:
         return max(
-            0, sum(seat.price_minor for seat in registration.seats if seat.active) - statement.paid_minor
+            0,
+            sum(ticket.price_minor for ticket in registration.seats if ticket.active) - statement.paid_minor,
         )
     return statement.due_minor
 

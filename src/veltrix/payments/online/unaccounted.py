@@ -9,11 +9,11 @@ from typing import Final
 import msgspec
 
 from veltrix.domain import limits
+from veltrix.domain.accounts.statement import statement_of
 from veltrix.domain.credentials import Signer
-from veltrix.domain.event import Event, EventStatus
+from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.identifiers import command_id
-from veltrix.domain.registration import SEATED, Registration
-from veltrix.domain.statement import statement_of
+from veltrix.domain.orders.registration import SEATED, Registration
 from veltrix.payments.online.records import PAYMENT, TEST_SUFFIX, PaymentRecord, Stage
 from veltrix.ports.documents import Documents
 from veltrix.ports.payment_books import KnownPayment
@@ -129,7 +129,7 @@ async def record_of(
 def has_refunded_ticket(event: Event, registration: Registration) -> bool:
     """Whether a refund that was taken over has lowered the price of a valid seat, or left it unpaid."""
     is_valid = registration.status in SEATED and event.status is not EventStatus.CANCELLED
-    is_lowered = is_valid and any(seat.refunded_minor for seat in registration.active_seats())
+    is_lowered = is_valid and any(ticket.refunded_minor for ticket in registration.active_seats())
     return is_lowered or statement_of(event, registration).due_minor > 0
 
 

@@ -8,7 +8,7 @@ from dataclasses import replace
 from typing import Final
 
 from veltrix.domain import limits
-from veltrix.domain.registration import Registration
+from veltrix.domain.orders.registration import Registration
 from veltrix.jobs.due_work import DueWork, Retries
 from veltrix.jobs.stalls import WorkKind
 from veltrix.payments.online.accounts import StoredProviderAccount

@@ -6,8 +6,8 @@ from typing import Final
 
 from veltrix.domain import limits
 from veltrix.observability.logging import get_logger
-from veltrix.payments.online.practice_provider import PRACTICE
 from veltrix.payments.online.records import PaymentRecord
+from veltrix.payments.online.test_mode_provider import PRACTICE
 from veltrix.ports.documents import Document, Documents
 from veltrix.ports.payment_provider import RefundState
 from veltrix.ports.system import Clock

@@ -7,8 +7,8 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Protocol
 
-from veltrix.domain.event import Event
-from veltrix.domain.registration import Invoice, Registration
+from veltrix.domain.events.event import Event
+from veltrix.domain.orders.registration import Invoice, Registration
 
 
 @dataclass(frozen=True, slots=True)

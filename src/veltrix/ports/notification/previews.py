@@ -10,10 +10,10 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Protocol
 
-from veltrix.domain.event import Event
-from veltrix.domain.event_validation import Fault
+from veltrix.domain.events.event import Event
+from veltrix.domain.events.validation import Fault
 from veltrix.domain.mail.kinds import NoticeKind
-from veltrix.domain.registration import Registration
+from veltrix.domain.orders.registration import Registration
 from veltrix.ports.branding import NO_BRANDING, Branding
 from veltrix.ports.notification.settings import NoticeTemplate
 

@@ -14,7 +14,7 @@ import msgspec
 from veltrix.commands.cache_updates import CacheUpdates
 from veltrix.commands.event_cache import EventCache
 from veltrix.commands.settings import LiveSettings
-from veltrix.domain.event import EventStatus
+from veltrix.domain.events.event import EventStatus
 from veltrix.events.operations import can_read_as_organizer
 from veltrix.observability.logging import get_logger
 from veltrix.ports.access import Scope

@@ -10,10 +10,10 @@ from typing import NamedTuple
 from msgspec import UNSET
 
 from veltrix.commands.booked_occurrences import BookedOccurrence
-from veltrix.domain.event import BankTransfer
+from veltrix.domain.events.event import BankTransfer
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.money.payment_reference import payment_reference
-from veltrix.domain.registration import PaymentMethod
+from veltrix.domain.orders.registration import PaymentMethod
 from veltrix.domain.rules.billing import open_invoice
 from veltrix.formatting.formats import format_iban, local_day
 from veltrix.formatting.formatter import Formatter, Instant

@@ -30,8 +30,8 @@ from veltrix.commands.feature_interfaces import SeriesReader
 from veltrix.commands.gateway import DecidedCommand
 from veltrix.commands.submitter import CommandSubmitter, RequestIdentity, fingerprint_content
 from veltrix.domain import limits
-from veltrix.domain.account import DOOR_SOURCES
-from veltrix.domain.amounts import in_turn
+from veltrix.domain.accounts.account import DOOR_SOURCES
+from veltrix.domain.accounts.amounts import in_turn
 from veltrix.domain.commands import (
     Actor,
     Cancel,
@@ -45,8 +45,8 @@ from veltrix.domain.commands import (
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.money.course_fees import never_paid_minor
 from veltrix.domain.money.orders import order_of, payment_id
+from veltrix.domain.orders.registration import MoneySource, Registration, RegistrationStatus
 from veltrix.domain.outcomes import Outcome, Refusal
-from veltrix.domain.registration import MoneySource, Registration, RegistrationStatus
 from veltrix.jobs.runner import FINAL_JOB_STATUSES, Abandoned, Job, JobContext, JobKind, JobRunner, JobStatus
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.queries import Queries

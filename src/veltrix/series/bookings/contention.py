@@ -10,9 +10,9 @@ from typing import Final
 
 from msgspec import UNSET
 
-from veltrix.domain.event import EventSpec
+from veltrix.domain.events.event import EventSpec
 from veltrix.domain.identifiers import arrival_number
-from veltrix.domain.registration import Registration, RegistrationStatus
+from veltrix.domain.orders.registration import Registration, RegistrationStatus
 from veltrix.ports.paging import registration_pages, rows_of
 from veltrix.ports.queries import EventView, Filter, Queries
 from veltrix.records.bookings import Booking, BookingStage
@@ -66,7 +66,7 @@ class SeatContention:
         for hold in holds.values():
             booking = await self._bookings.get(event.organizer, hold.booking or "")
             if booking is not None and booking.value.stage in _PROVISIONAL_STAGES:
-                seats.update(_seats_by_pool(view.event.spec, [seat.category for seat in hold.seats]))
+                seats.update(_seats_by_pool(view.event.spec, [ticket.category for ticket in hold.seats]))
         return seats
 
     async def _booked(self, selection: Filter, after: int) -> dict[str, Registration]:
@@ -80,7 +80,9 @@ def _free_seats(view: EventView) -> Counter[str]:
 
 
 def _seats_by_pool(spec: EventSpec, categories: Sequence[str]) -> Counter[str]:
-    return Counter(pool for key in categories if (category := spec.category(key)) for pool in category.pools)
+    return Counter(
+        pool for key in categories if (ticket_type := spec.category(key)) for pool in ticket_type.pools
+    )
 
 
 def _fits(spec: EventSpec, categories: Sequence[str], seats: Counter[str]) -> bool:

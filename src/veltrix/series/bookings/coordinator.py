@@ -26,8 +26,8 @@ from veltrix.domain.credentials import Signer
 from veltrix.domain.identifiers import partition_of
 from veltrix.domain.money.bookings import awaits_payment, is_held_until_paid, is_incomplete
 from veltrix.domain.notices import payment_request_ms
+from veltrix.domain.orders.registration import ACTIVE, PaymentMethod, Registration, RegistrationStatus, Source
 from veltrix.domain.outcomes import Outcome, Refusal
-from veltrix.domain.registration import ACTIVE, PaymentMethod, Registration, RegistrationStatus, Source
 from veltrix.domain.rules.billing import wished_order
 from veltrix.jobs.due_work import DueWork, Retries
 from veltrix.jobs.stalls import WorkKind

@@ -21,20 +21,20 @@ from veltrix.commands.booked_occurrences import (
 )
 from veltrix.commands.calendar_sequence import entry_identity, latest_sequence
 from veltrix.commands.event_cache import EventCache
-from veltrix.domain.event import EventSpec
+from veltrix.domain.events.event import EventSpec
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.money.bookings import is_held_until_paid
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.notices import was_paid
-from veltrix.domain.passes import cards_of
-from veltrix.domain.registration import ACTIVE, PaymentMethod, Registration, RegistrationStatus
+from veltrix.domain.orders.passes import cards_of
+from veltrix.domain.orders.registration import ACTIVE, PaymentMethod, Registration, RegistrationStatus
 from veltrix.domain.slots.schedule import party_schedule, scheduled_for
 from veltrix.encoding.requested_files import missing_files_text
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.ical import calendar_periods
 from veltrix.formatting.mail_cards import EventCard, dates_card, event_deadline, event_time
+from veltrix.formatting.seat_labels import ticket_spots_label
 from veltrix.formatting.slot_labels import seat_label
-from veltrix.formatting.spot_labels import ticket_spots_label
 from veltrix.formatting.venues import join_url_for
 from veltrix.messaging.deliverability import DeliverabilityChecker, DeliveryProblem
 from veltrix.messaging.direct_mail_rendering import DirectMail
@@ -345,10 +345,12 @@ def _titles(booked: BookedRegistrations, fmt: Formatter) -> str:
 
 def _spots_and_addons(registration: Registration, spec: EventSpec, fmt: Formatter) -> str:
     addons = (
-        seat_label(spec, seat.kind, fmt) for seat in registration.seats if seat.addon and seat.has_place
+        seat_label(spec, ticket.kind, fmt)
+        for ticket in registration.seats
+        if ticket.addon and ticket.has_place
     )
-    spots = ticket_spots_label(spec, registration.spots().values(), fmt.language)
-    return " · ".join(filter(None, (spots, *dict.fromkeys(addons))))
+    seats = ticket_spots_label(spec, registration.spots().values(), fmt.language)
+    return " · ".join(filter(None, (seats, *dict.fromkeys(addons))))
 
 
 def _card(booked: BookedRegistrations, fmt: Formatter) -> EventCard:

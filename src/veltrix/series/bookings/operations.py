@@ -22,12 +22,12 @@ from veltrix.commands.feature_interfaces import SeriesReader
 from veltrix.commands.submitter import CommandSubmitter, RequestIdentity, canonical_json
 from veltrix.domain import limits
 from veltrix.domain.commands import Envelope, Register
-from veltrix.domain.event import EventSpec
-from veltrix.domain.groups import first_seats
+from veltrix.domain.events.event import EventSpec
 from veltrix.domain.identifiers import command_id, partition_of
 from veltrix.domain.money.transfer_calendar import offers_transfer
+from veltrix.domain.orders.groups import first_seats
+from veltrix.domain.orders.registration import PaymentMethod, RegistrationStatus, Source
 from veltrix.domain.outcomes import UNPAID_REFUSALS, Refusal
-from veltrix.domain.registration import PaymentMethod, RegistrationStatus, Source
 from veltrix.domain.rules.changes import Fix
 from veltrix.events.seat_availability import SeatAvailability
 from veltrix.formatting.formats import format_local_datetime
@@ -37,7 +37,7 @@ from veltrix.ports.registration import Ports
 from veltrix.records.bookings import BOOKING, Booking, BookingStage
 from veltrix.records.store import Record
 from veltrix.registrations.register import RegisterHandler
-from veltrix.schemas.group_seats import with_whole_groups
+from veltrix.schemas.group_tickets import with_whole_groups
 from veltrix.schemas.registration_requests import (
     Answers,
     Buyer,
@@ -287,13 +287,13 @@ class BookingOperations:
         ]
         seated, held = list(filter(None, pools)), begun.value.registrations() if begun else []
         if held and (registration := await self._queries.registration(held[0].registration)):
-            spots = iter(list(registration.spots().values()))
+            seats = iter(list(registration.spots().values()))
         elif seated and occupancy.has_room_for(seated):
             firsts = first_seats(entries[0].event.spec, compress(commands[0].categories, pools))
-            spots = iter(occupancy.choose(seated, firsts=firsts))
+            seats = iter(occupancy.choose(seated, firsts=firsts))
         else:
             return
-        wishes = tuple(pool and next(spots, None) for pool in pools)
+        wishes = tuple(pool and next(seats, None) for pool in pools)
         for command in commands:
             if not command.spots and len(command.categories) == len(wishes):
                 command.spots = wishes
@@ -349,7 +349,7 @@ class BookingOperations:
         for index, (entry, occurrence) in enumerate(zip(entries, body.dates, strict=True)):
             event, spec = entry.event, entry.event.spec
             is_separate = event.has_pending_draw or spec.needs_approval_for(
-                [seat.category for seat in occurrence.seats]
+                [ticket.category for ticket in occurrence.seats]
             )
             transfer = spec.payment.transfer if spec.payment else None
             by_transfer = _payment_method(spec, body.payment, self._clock.now_ms()) is PaymentMethod.TRANSFER

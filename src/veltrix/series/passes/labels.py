@@ -6,7 +6,7 @@ from __future__ import annotations
 from collections.abc import Mapping, Sequence
 from typing import Any
 
-from veltrix.domain.event import Text
+from veltrix.domain.events.event import Text
 from veltrix.domain.languages import best_tag
 from veltrix.formatting.formats import language_of
 from veltrix.texts import texts

@@ -11,10 +11,9 @@ from msgspec import UNSET, Meta, UnsetType
 from veltrix.commands.event_cache import CachedEvent
 from veltrix.commands.submitter import CommandSubmitter, RequestIdentity
 from veltrix.domain import limits
-from veltrix.domain.commands import CorrectCard, Withdraw
+from veltrix.domain.commands import CorrectPass, Withdraw
 from veltrix.domain.identifiers import EVENT, is_id
-from veltrix.domain.outcomes import Refusal
-from veltrix.domain.passes import (
+from veltrix.domain.orders.passes import (
     cards_of,
     may_withdraw,
     state_of,
@@ -23,8 +22,9 @@ from veltrix.domain.passes import (
     visits_of,
     withdrawal_ends_ms,
 )
-from veltrix.domain.registration import Registration, RegistrationStatus
-from veltrix.domain.spots.hall import hall_of
+from veltrix.domain.orders.registration import Registration, RegistrationStatus
+from veltrix.domain.outcomes import Refusal
+from veltrix.domain.seats.hall import hall_of
 from veltrix.jobs.system_commands import FENCED
 from veltrix.ports.access import Scope
 from veltrix.ports.queries import EventView, Queries
@@ -222,7 +222,7 @@ class PassOperations:
         until_ms = None if body.valid_until is None else parse_instant(body.valid_until)
         if body.valid_until is not None and until_ms is None:
             raise invalid_body(FieldFault("/valid_until", "no_time"))
-        command = CorrectCard(subject.registration.id, body.more, until_ms)
+        command = CorrectPass(subject.registration.id, body.more, until_ms)
         return await self._registrations.submit_action(request, "card", subject, command, body)
 
     @Operation(

@@ -15,9 +15,9 @@ from msgspec import UNSET, Meta, UnsetType
 
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
-from veltrix.domain.event import Event, EventStatus, OfSeries
-from veltrix.domain.passes import cards_of, state_of, valid_until_ms, visits_left, visits_of
-from veltrix.domain.registration import RegistrationStatus
+from veltrix.domain.events.event import Event, EventStatus, OfSeries
+from veltrix.domain.orders.passes import cards_of, state_of, valid_until_ms, visits_left, visits_of
+from veltrix.domain.orders.registration import RegistrationStatus
 from veltrix.jobs.api_requests import JobApiClient
 from veltrix.jobs.runner import JobContext, JobKind, JobRunner, JobStatus, NoProgress
 from veltrix.ports.access import ApiKey, Scope
@@ -186,14 +186,14 @@ class PassSaleOperations:
         )
         summary.offers = [
             OfferedCard(
-                category.key,
-                category.card.visits,
-                category.card.months,
-                category.card.ticket,
-                Price(category.price_minor, category.currency),
+                ticket_type.key,
+                ticket_type.card.visits,
+                ticket_type.card.months,
+                ticket_type.card.ticket,
+                Price(ticket_type.price_minor, ticket_type.currency),
             )
-            for category in spec.categories
-            if category.card is not None
+            for ticket_type in spec.categories
+            if ticket_type.card is not None
         ]
         now_ms = self._clock.now_ms()
         async for registration in all_registrations(queries, Filter(view.event.id)):

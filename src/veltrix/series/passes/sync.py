@@ -16,7 +16,7 @@ from typing import Any, Final
 import msgspec
 
 from veltrix.commands.event_cache import EventCache
-from veltrix.domain.event import Event, OfSeries, QuestionKind, Text, Told
+from veltrix.domain.events.event import Event, OfSeries, QuestionKind, Text, Told
 from veltrix.events.copies import copy_request_body
 from veltrix.formatting.formats import written_languages
 from veltrix.jobs.api_requests import JobApiClient

@@ -21,22 +21,22 @@ from veltrix.commands.booked_occurrences import is_same_person
 from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.commands.submitter import CommandSubmitter, RequestIdentity
 from veltrix.domain import limits
-from veltrix.domain.commands import Actor, Cancel, Envelope, Register, ReturnVisit, UseCard
+from veltrix.domain.commands import Actor, Cancel, Envelope, Register, ReturnVisit, UsePass
 from veltrix.domain.credentials import Signer
-from veltrix.domain.event import EventSpec, EventStatus
+from veltrix.domain.events.event import EventSpec, EventStatus
 from veltrix.domain.facts import FactKind, NumberedFact
 from veltrix.domain.identifiers import REGISTRATION, command_id, received_id
 from veltrix.domain.money.orders import transferred_registration_ids
-from veltrix.domain.outcomes import Decision, Outcome, Refusal
-from veltrix.domain.passes import cards_of, has_visit, is_late, pass_ids, state_of
-from veltrix.domain.registration import (
+from veltrix.domain.orders.passes import cards_of, has_visit, is_late, pass_ids, state_of
+from veltrix.domain.orders.registration import (
     ACTIVE,
-    CardVisit,
+    PassVisit,
     PaymentMethod,
     Registration,
     RegistrationStatus,
     Source,
 )
+from veltrix.domain.outcomes import Decision, Outcome, Refusal
 from veltrix.jobs.due_work import DueWork, Retries
 from veltrix.jobs.stalls import WorkKind
 from veltrix.jobs.system_commands import FENCED, SystemCommands
@@ -55,7 +55,7 @@ from veltrix.schemas.registration_requests import (
     Key,
     RegisterBody,
     SeatIn,
-    SpotKey,
+    SeatKey,
     TimedAddOnIn,
     escape_pointer,
 )
@@ -87,7 +87,7 @@ class VisitIn(msgspec.Struct, forbid_unknown_fields=True):
 
     event: Annotated[str, Meta(max_length=64, examples=["evt_0123456789abcdef0123456789abcdef"])]
     slot: Key | UnsetType = UNSET
-    spot: SpotKey | UnsetType = UNSET
+    spot: SeatKey | UnsetType = UNSET
     addons: Annotated[list[Key], Meta(max_length=limits.ADDONS_PER_TICKET_MAX)] | UnsetType = UNSET
     timed_addons: (
         Annotated[list[TimedAddOnIn], Meta(max_length=limits.TIMED_ADDONS_PER_TICKET_MAX)] | UnsetType
@@ -438,7 +438,7 @@ class PassVisits:
         yet."""
         visit = record.value
         sale = await self._event_cache.latest(visit.sale)
-        command = UseCard(visit.card, record.id, visit.date, visit.starts_ms)
+        command = UsePass(visit.card, record.id, visit.date, visit.starts_ms)
         settled = await self._commands.submit_named(sale, command, "card", f"{record.id}/use")
         return None if settled is None else settled.decision
 
@@ -496,7 +496,7 @@ class PassVisits:
         if (person := decrypted.person) is None:
             raise Problem("person_erased")
         choice = visit.choice or VisitIn(visit.date)
-        seat = SeatIn(
+        ticket = SeatIn(
             passes[0].ticket,
             answers=person.seat_answers[0] if person.seat_answers else None,
             addons=choice.addons,
@@ -504,7 +504,9 @@ class PassVisits:
             timed_addons=choice.timed_addons,
             spot=choice.spot,
         )
-        body = RegisterBody(Contact(person.name, person.email, person.locale or None), [seat], person.answers)
+        body = RegisterBody(
+            Contact(person.name, person.email, person.locale or None), [ticket], person.answers
+        )
         body.payment = choice.payment
         request = RequestIdentity(ROUTE, "", visit_id, generated_key=False, actor=visit.actor)
         source = Source.ORGANIZER if visit.actor is Actor.ORGANIZER else Source.PUBLIC
@@ -524,7 +526,7 @@ class PassVisits:
                 if not _drop_refused_answers(body, problem):
                     raise
         assert isinstance(envelope.body, Register)
-        envelope.body.visit = CardVisit(visit_id, visit_pass.id)
+        envelope.body.visit = PassVisit(visit_id, visit_pass.id)
         envelope.fingerprint = occurrence.hashes.request(visit_id.encode())
         return envelope
 
@@ -563,4 +565,4 @@ def _covers(visit_pass: Registration | None, ticket: Registration) -> bool:
 
 
 def _is_checked_in(registration: Registration) -> bool:
-    return any(seat.checked_in_ms is not None for seat in registration.active_seats())
+    return any(ticket.checked_in_ms is not None for ticket in registration.active_seats())

@@ -18,7 +18,6 @@ from veltrix.commands.code_lookup import resolve_code_name
 from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.commands.gateway import CommandGateway, DecidedCommand
 from veltrix.domain import limits
-from veltrix.domain.codes import MOVED, find_code
 from veltrix.domain.commands import (
     Actor,
     Command,
@@ -27,18 +26,19 @@ from veltrix.domain.commands import (
     LeaveOccurrence,
     ReleaseHold,
 )
-from veltrix.domain.event import EventStatus
+from veltrix.domain.events.codes import MOVED, find_code
+from veltrix.domain.events.event import EventStatus
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.money.moved_terms import moved_terms
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.money.pricing import all_steps
 from veltrix.domain.orders.payment import MovedDiscount
-from veltrix.domain.outcomes import Decision, Outcome, Refusal
-from veltrix.domain.registration import (
+from veltrix.domain.orders.registration import (
     SEATED,
     Registration,
-    Seat,
+    Ticket,
 )
+from veltrix.domain.outcomes import Decision, Outcome, Refusal
 from veltrix.domain.rules.changes import Fix
 from veltrix.domain.rules.lookup import addon_seats
 from veltrix.jobs.runner import Abandoned, JobContext, JobKind, Postponed
@@ -136,7 +136,7 @@ class RebookingJob:
         if new.event != context.params.to:
             return False
         is_paid = sum(funds.amount_minor for funds in handover.funds) >= sum(handover.prices_minor)
-        new_seats = tuple(seat.number for seat in _seats_by_ticket(new))
+        new_seats = tuple(ticket.number for ticket in _seats_by_ticket(new))
         context.progress.new_registration = new.id
         context.progress.departure = Departure(old.version, (), new_seats, is_paid)
         return True
@@ -145,8 +145,11 @@ class RebookingJob:
         to, booking = context.params.to, rebooking_booking_id(context.id)
         await self._replacements.claim(context.organizer, old, RebookingRecord(to, job=context.id))
         if slot := context.params.slot:
-            seats = (replace(seat, slot=slot) if seat.slot and not seat.addon else seat for seat in old.seats)
-            old = replace(old, seats=tuple(seats))
+            tickets = (
+                replace(ticket, slot=slot) if ticket.slot and not ticket.addon else ticket
+                for ticket in old.seats
+            )
+            old = replace(old, seats=tuple(tickets))
         try:
             return await self._replacements.register(
                 context,
@@ -168,7 +171,7 @@ class RebookingJob:
         if (
             new.status not in SEATED
             or target.status is EventStatus.CANCELLED
-            or not all(seat.has_place for seat in new_seats)
+            or not all(ticket.has_place for ticket in new_seats)
             or len(old_seats) != len(new_seats)
             or any(
                 target.spec.category(new_seat.category) not in all_steps(target.spec, old_seat.category)
@@ -179,8 +182,8 @@ class RebookingJob:
         event = (await self._event_cache.latest(old.event)).event
         return Departure(
             old.version,
-            tuple(seat.number for seat in old_seats),
-            tuple(seat.number for seat in new_seats),
+            tuple(ticket.number for ticket in old_seats),
+            tuple(ticket.number for ticket in new_seats),
             keeps_confirmation(event, old),
         )
 
@@ -212,7 +215,7 @@ class RebookingJob:
         await self._refund_accounts.copy_to_rebooking(organizer, old, new, self._clock.now_ms())
         if has_joined(old, new):
             return None
-        arranged = tuple(seat.arranged or None for seat in _seats_by_ticket(old))
+        arranged = tuple(ticket.arranged or None for ticket in _seats_by_ticket(old))
         command = JoinOccurrence(
             new.id, new.person, departure.new_seats, old.account.rebooked, departure.confirm,
             arranged if any(arranged) else UNSET,
@@ -221,7 +224,7 @@ class RebookingJob:
         if await self._gateway.has_rules(target.partition, Fix.TICKETS_MOVE_WHOLE.since):
             command = replace(
                 command,
-                discounts=tuple(_moved_discount(seat, source, target) for seat in _seats_by_ticket(old)),
+                discounts=tuple(_moved_discount(ticket, source, target) for ticket in _seats_by_ticket(old)),
                 terms=moved_terms(source.event, old, target.event.spec, new) if old.payment else UNSET,
                 test_payments=old.account.test_payments or UNSET,
             )
@@ -257,15 +260,15 @@ def has_joined(old: Registration, new: Registration) -> bool:
     return new.account is not UNSET and new.account.origin == old.id
 
 
-def _moved_discount(seat: Seat, source: CachedEvent, target: CachedEvent) -> MovedDiscount:
+def _moved_discount(ticket: Ticket, source: CachedEvent, target: CachedEvent) -> MovedDiscount:
     """The same code has another hash at each date."""
-    name = seat.code
+    name = ticket.code
     if name and (code := find_code(source.event.spec, name)) and code.encrypted:
         name = resolve_code_name(target, source.hashes.decrypt_code(code.encrypted))
-    return MovedDiscount(name and MOVED + name.lstrip(MOVED), seat.group_price, seat.refunded_minor)
+    return MovedDiscount(name and MOVED + name.lstrip(MOVED), ticket.group_price, ticket.refunded_minor)
 
 
-def _seats_by_ticket(registration: Registration) -> list[Seat]:
+def _seats_by_ticket(registration: Registration) -> list[Ticket]:
     """Each active ticket, followed by its add-ons."""
     return [
         seat

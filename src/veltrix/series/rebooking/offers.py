@@ -10,11 +10,11 @@ from veltrix.commands.booked_occurrences import is_same_person
 from veltrix.commands.event_cache import EventCache
 from veltrix.commands.submitter import CommandSubmitter
 from veltrix.domain import limits
-from veltrix.domain.event import Category, Event, EventSpec, EventStatus
+from veltrix.domain.events.event import Event, EventSpec, EventStatus, TicketType
 from veltrix.domain.money.bookings import is_incomplete
 from veltrix.domain.money.refunds import may_return_moved
 from veltrix.domain.money.unpaid import unpaid_tickets
-from veltrix.domain.registration import (
+from veltrix.domain.orders.registration import (
     ACTIVE,
     Registration,
 )
@@ -155,7 +155,7 @@ class Rebookings:
     async def _rules_can_move(self, registration: Registration, event: str) -> bool:
         """Without a journal, the tickets that remain after a transfer or have an arrangement cannot leave or
         join this event."""
-        if all(seat.passed_on is UNSET and seat.arranged is UNSET for seat in registration.seats):
+        if all(ticket.passed_on is UNSET and ticket.arranged is UNSET for ticket in registration.seats):
             return True
         return await self._has_journal(event)
 
@@ -167,26 +167,28 @@ class Rebookings:
     ) -> bool:
         """Buyers move neither to a higher regular price, nor ahead of the sale, nor to a date whose sale was
         stopped. Staff may, as far as the rules version can."""
-        spec, seats, now_ms = view.event.spec, registration.active_seats(), self._ports.clock.now_ms()
+        spec, tickets, now_ms = view.event.spec, registration.active_seats(), self._ports.clock.now_ms()
         keeps_prices = await self._has_journal(event.id) and await self._has_journal(view.event.id)
         has_any_step = keeps_prices and await self._gateway.has_rules(
             view.partition, Fix.ANY_PRICE_STEP.since
         )
         if view.event.status is not EventStatus.OPEN and not (by_staff and has_any_step):
             return False
-        for seat, key in zip(seats, categories_at(view, (seat.category for seat in seats)), strict=True):
-            category, own = spec.category(key), event.spec.category(key)
-            assert category is not None, "the occurrence can take the seat"
-            if key != seat.category and not has_any_step:
+        for ticket, key in zip(
+            tickets, categories_at(view, (ticket.category for ticket in tickets)), strict=True
+        ):
+            ticket_type, own = spec.category(key), event.spec.category(key)
+            assert ticket_type is not None, "the occurrence can take the seat"
+            if key != ticket.category and not has_any_step:
                 return False
             if (
                 not keeps_prices
-                and category.minimum_minor is None
-                and category.price_minor != seat.price_minor
+                and ticket_type.minimum_minor is None
+                and ticket_type.price_minor != ticket.price_minor
             ):
                 return False
-            allowed_minor = max(seat.price_minor + seat.covered_minor, _regular_minor(own) if own else 0)
-            if not by_staff and _regular_minor(category) > allowed_minor:
+            allowed_minor = max(ticket.price_minor + ticket.covered_minor, _regular_minor(own) if own else 0)
+            if not by_staff and _regular_minor(ticket_type) > allowed_minor:
                 return False
         return by_staff or min((window.opens_ms or 0 for window in spec.windows), default=0) <= now_ms
 
@@ -301,8 +303,8 @@ class Rebookings:
         )
 
 
-def _regular_minor(category: Category) -> int:
-    return category.price_minor if category.minimum_minor is None else category.minimum_minor
+def _regular_minor(ticket_type: TicketType) -> int:
+    return ticket_type.price_minor if ticket_type.minimum_minor is None else ticket_type.minimum_minor
 
 
 def _attempt_key(once: str, attempt: int) -> str:
@@ -316,7 +318,7 @@ def _may_rebook(
     was cancelled or moved, or for staff. Tickets that were checked in are never rebooked."""
     if is_incomplete(registration):  # it is paid together with the rest of its booking
         return False
-    if any(seat.checked_in_ms is not None for seat in registration.seats):
+    if any(ticket.checked_in_ms is not None for ticket in registration.seats):
         return False
     if event.status is EventStatus.CANCELLED or may_return_moved(event.spec, registration, now_ms):
         return True
@@ -335,19 +337,21 @@ def entry_times(spec: EventSpec, registration: Registration) -> list[Slot]:
 
 def _can_take(view: EventView, registration: Registration, now_ms: int, entry: str) -> bool:
     """Whether an occurrence is published and still to come, and has room for all seats."""
-    spec, seats = view.event.spec, registration.active_seats()
+    spec, tickets = view.event.spec, registration.active_seats()
     if view.event.status not in PUBLISHED or spec.starts_ms() <= now_ms or view.waiting:
         return False
     free = {pool.key: pool.free for pool in view.pools}
-    for seat, key in zip(seats, categories_at(view, (seat.category for seat in seats)), strict=True):
-        category = spec.category(key)
-        if category is None or category.currency != seat.currency:
+    for ticket, key in zip(
+        tickets, categories_at(view, (ticket.category for ticket in tickets)), strict=True
+    ):
+        ticket_type = spec.category(key)
+        if ticket_type is None or ticket_type.currency != ticket.currency:
             return False
-        if seat.slot:
-            slot = find_slot(spec, entry if entry and not seat.addon else seat.slot)
+        if ticket.slot:
+            slot = find_slot(spec, entry if entry and not ticket.addon else ticket.slot)
             if slot is None or slot.is_closed or key not in slot.row.categories:
                 return False
             free[slot.key] = free.get(slot.key, view.free_in(slot)) - 1
-        for pool in category.pools:
+        for pool in ticket_type.pools:
             free[pool] = free.get(pool, 0) - 1
-    return bool(seats) and min(free.values(), default=0) >= 0 and occupancy_of(view).free > 0
+    return bool(tickets) and min(free.values(), default=0) >= 0 and occupancy_of(view).free > 0

@@ -9,7 +9,7 @@ import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
 from veltrix.domain.identifiers import EVENT
-from veltrix.domain.registration import Registration
+from veltrix.domain.orders.registration import Registration
 from veltrix.ports.access import Scope
 from veltrix.registrations.actions import RegistrationAccess
 from veltrix.series.occupancy import occupancy_of

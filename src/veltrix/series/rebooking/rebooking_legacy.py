@@ -13,6 +13,7 @@ import msgspec
 from msgspec import UNSET, UnsetType
 
 from veltrix.commands.event_cache import EventCache
+from veltrix.domain.accounts.statement import statement_of
 from veltrix.domain.commands import (
     Cancel,
     Command,
@@ -21,10 +22,9 @@ from veltrix.domain.commands import (
     RecordPayment,
     Register,
 )
-from veltrix.domain.event import Event, EventStatus
+from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.money.orders import transferred_registration_ids
-from veltrix.domain.outcomes import Outcome
-from veltrix.domain.registration import (
+from veltrix.domain.orders.registration import (
     ACTIVE,
     SEATED,
     InvoiceWish,
@@ -33,7 +33,7 @@ from veltrix.domain.registration import (
     Registration,
     RegistrationStatus,
 )
-from veltrix.domain.statement import statement_of
+from veltrix.domain.outcomes import Outcome
 from veltrix.formatting.formats import local_day
 from veltrix.jobs.runner import JobContext, JobKind
 from veltrix.jobs.system_commands import SystemCommands
@@ -206,7 +206,7 @@ def _is_invoice_recipient(registration: Registration) -> bool:
 def _deferred_invoice(command: Register, old: Registration) -> InvoiceWish | UnsetType:
     """Defer the invoice until the payments have been moved. For a bank transfer it would otherwise be issued
     during the hold, and demand the money again."""
-    request, has_price = command.invoice, any(seat.price_minor for seat in old.active_seats())
+    request, has_price = command.invoice, any(ticket.price_minor for ticket in old.active_seats())
     if request is UNSET or request.receipt or command.payment is not PaymentMethod.TRANSFER or not has_price:
         return request
     return replace(request, together=True)

@@ -15,25 +15,25 @@ from veltrix.commands.gateway import DecidedCommand
 from veltrix.commands.origins import origin_of
 from veltrix.commands.submitter import CommandSubmitter, RequestIdentity
 from veltrix.domain import limits
+from veltrix.domain.accounts.statement import if_rebooked, statement_of
 from veltrix.domain.commands import (
     Actor,
     Envelope,
     Register,
 )
 from veltrix.domain.credentials import Signer
-from veltrix.domain.event import Event, EventSpec, EventStatus
+from veltrix.domain.events.event import Event, EventSpec, EventStatus
 from veltrix.domain.money.refunds import percent_back
-from veltrix.domain.outcomes import UNPAID_REFUSALS, Outcome, Refusal
-from veltrix.domain.registration import (
+from veltrix.domain.orders.registration import (
     ACTIVE,
     PaymentMethod,
     Registration,
     RegistrationStatus,
     Source,
 )
+from veltrix.domain.outcomes import UNPAID_REFUSALS, Outcome, Refusal
 from veltrix.domain.rules.changes import Since
 from veltrix.domain.rules.lookup import addon_seats
-from veltrix.domain.statement import if_rebooked, statement_of
 from veltrix.encoding.encryption import DateBefore, EntryBefore, Person, PersonalData
 from veltrix.jobs.runner import AnyJobContext
 from veltrix.ports.registration import Ports
@@ -195,8 +195,8 @@ class Replacements:
         )  # fmt: skip
         await self._submitter.mail_limit.mark_rebooking(envelope, old)
         assert isinstance(envelope.body, Register)
-        if target.event.spec.hall and (spots := old.spots()):
-            envelope.body.spots = tuple(spots.get(ticket.number) for ticket in old.tickets())
+        if target.event.spec.hall and (seats := old.spots()):
+            envelope.body.spots = tuple(seats.get(ticket.number) for ticket in old.tickets())
         was_at_door = old.payment and old.payment.method is PaymentMethod.AT_DOOR
         if was_at_door and old.seats[0].arranged and target.event.spec.payment and not body.payment:
             # It stays a sale of the box office, which takes money whatever methods buyers are offered.
@@ -252,21 +252,23 @@ def _request_body(
     registration: Registration, decrypted: PersonalData, person: Person, target: EventSpec
 ) -> RegisterBody:
     """The same attendees, with the same tickets, answers and chosen prices."""
-    seats, attendees, answers = [], dict(enumerate(person.attendees)), dict(enumerate(person.seat_answers))
-    for index, seat in enumerate(registration.seats):
-        if not seat.active or seat.addon is not UNSET:
+    tickets, attendees, answers = [], dict(enumerate(person.attendees)), dict(enumerate(person.seat_answers))
+    for index, ticket in enumerate(registration.seats):
+        if not ticket.active or ticket.addon is not UNSET:
             continue
-        guest, addons = decrypted.seats.get(seat.number), addon_seats(registration, seat.number)
-        attendee, category = guest or attendees.get(index), target.category(seat.category)
-        seats.append(
+        guest, addons = decrypted.seats.get(ticket.number), addon_seats(registration, ticket.number)
+        attendee, ticket_type = guest or attendees.get(index), target.category(ticket.category)
+        tickets.append(
             SeatIn(
-                seat.category,
+                ticket.category,
                 AttendeeIn(attendee.name, attendee.email) if attendee else None,
                 guest.answers if guest else answers.get(index),
                 addons=[addon.category for addon in addons if not addon.slot] or UNSET,
-                price_minor=seat.price_minor if category and category.minimum_minor is not None else UNSET,
-                slot=seat.slot,
-                joins_group=bool(seat.part_of) or UNSET,
+                price_minor=ticket.price_minor
+                if ticket_type and ticket_type.minimum_minor is not None
+                else UNSET,
+                slot=ticket.slot,
+                joins_group=bool(ticket.part_of) or UNSET,
                 timed_addons=[TimedAddOnIn(addon.category, addon.slot) for addon in addons if addon.slot]
                 or UNSET,
             )
@@ -277,4 +279,4 @@ def _request_body(
         if consent.withdrawn is None
     ]
     contact = Contact(person.name, person.email, person.locale)
-    return RegisterBody(contact, seats, person.answers, metadata=person.metadata, consents=consents)
+    return RegisterBody(contact, tickets, person.answers, metadata=person.metadata, consents=consents)

@@ -80,7 +80,7 @@ from veltrix.registrations.history import HistoryOperations
 from veltrix.registrations.lists import RegistrationListOperations
 from veltrix.registrations.note_operations import NoteOperations
 from veltrix.registrations.reports import ReportOperations
-from veltrix.registrations.spot_changes import SpotChanges
+from veltrix.registrations.seat_changes import SeatChanges
 from veltrix.registrations.summaries import SummaryOperations
 from veltrix.series.exports import SeriesExportOperations
 from veltrix.series.operations import SeriesOperations
@@ -190,7 +190,7 @@ def _events(base: Foundation, features: Features, pages: Pages) -> list[object]:
         features.passes.operations,
         series.pass_sales,
         features.seat_availability,
-        SpotChanges(actions),
+        SeatChanges(actions),
     ]
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from functools import partial
 
 from veltrix.commands.event_cache import CachedEvent, EventCache
-from veltrix.domain.event import Event
+from veltrix.domain.events.event import Event
 from veltrix.events.operations import load_own_event
 from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
 from veltrix.web.requests import HttpRequest

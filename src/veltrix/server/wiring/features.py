@@ -48,10 +48,10 @@ from veltrix.payments.online.failed_refunds import FailedRefunds
 from veltrix.payments.online.holdings import HoldingLookup
 from veltrix.payments.online.lifecycle import OnlinePayments
 from veltrix.payments.online.payer_mails import PayerRefundMails
-from veltrix.payments.online.practice_tickets import PracticeTicketCleanup
 from veltrix.payments.online.purchases import Purchases
 from veltrix.payments.online.refunds_legacy import LegacyFailures
 from veltrix.payments.online.takeover import PaymentTakeover
+from veltrix.payments.online.test_mode_cleanup import TestModeCleanup
 from veltrix.payments.online.unaccounted_work import UnaccountedWork
 from veltrix.payments.online.unresolved_refunds import UnresolvedRefundIndex
 from veltrix.payments.sales_pauses import SalesPauses
@@ -606,9 +606,7 @@ def _online_payments(base: Foundation, mails: MailParts) -> OnlinePayments:
     holdings = HoldingLookup(base.ports.queries, base.event_cache)
     rebookings = rebooking_records(base.ports.documents, base.signer, base.ports.entropy)
     legacy = LegacyFailures(base.event_cache, base.submitter.gateway, holdings, rebookings, purchases.submit)
-    practice_tickets = PracticeTicketCleanup(
-        records, base.stores.practice, purchases.submit, base.ports.clock
-    )
+    practice_tickets = TestModeCleanup(records, base.stores.practice, purchases.submit, base.ports.clock)
     return OnlinePayments(
         base.ports,
         base.links,

@@ -50,9 +50,9 @@ from veltrix.payments.bank.refund_file_records import RefundFileStore
 from veltrix.payments.bank.unconfirmed_refunds import UnconfirmedRefunds
 from veltrix.payments.bank.unmatched_payments import UnmatchedPaymentStore
 from veltrix.payments.online.accounts import AccountStore
-from veltrix.payments.online.practice_provider import PRACTICE, PracticeProvider
 from veltrix.payments.online.records import payment_records
 from veltrix.payments.online.refund_checks import RefundChecks
+from veltrix.payments.online.test_mode_provider import PRACTICE, BuiltInTestProvider
 from veltrix.payments.online.unaccounted import UnaccountedStore
 from veltrix.payments.personal_records import bank_records
 from veltrix.ports.beacon import Beacon
@@ -119,7 +119,7 @@ class Stores:
         self.series = SeriesStore(ports, signer)
         self.visits = VisitStore(ports.documents, ports.clock, ports.entropy, signer)
         self.payments = payment_records(ports.documents, signer, ports.entropy)
-        self.practice = PracticeProvider(ports.documents, ports.clock, ports.entropy, signer, base_url)
+        self.practice = BuiltInTestProvider(ports.documents, ports.clock, ports.entropy, signer, base_url)
         self.payment_accounts = AccountStore(
             ports.documents,
             ports.clock,

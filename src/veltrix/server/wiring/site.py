@@ -30,7 +30,7 @@ from veltrix.site.registration.email_change import AddressProofs, EmailChangeOpe
 from veltrix.site.registration.invitation_page import InvitationPages
 from veltrix.site.registration.invoice_pages import InvoicePages, InvoicePart
 from veltrix.site.registration.mail_preferences import MailPreferencePages
-from veltrix.site.registration.pay_page import PayPages, PracticeCheckoutPages
+from veltrix.site.registration.pay_page import PayPages, SimulatedCheckoutPages
 from veltrix.site.registration.refund_form import RefundFormLoader
 from veltrix.site.registration.refund_page import RefundAccountPages
 from veltrix.site.registration.refund_status import RefundStatus
@@ -40,8 +40,8 @@ from veltrix.site.registration.registration_page import (
     RegistrationViewLoader,
     SectionLoader,
 )
+from veltrix.site.registration.seat_page import SeatChoicePages
 from veltrix.site.registration.slot_page import SlotChoicePages
-from veltrix.site.registration.spot_page import SpotChoicePages
 from veltrix.site.registration.transfer_page import TicketTransferPages
 from veltrix.site.series.booking_page import BookingPages
 from veltrix.site.series.booking_section import BookingPart
@@ -234,7 +234,7 @@ def _registration_pages(
             base.ports.clock, base.settings, base.signer, pages, actions, payments, own_page, added, questions
         ),
         SlotChoicePages(base.ports.queries, pages, actions, questions),
-        SpotChoicePages(features.seat_availability, pages, actions),
+        SeatChoicePages(features.seat_availability, pages, actions),
         TicketTransferPages(
             base.ports.queries,
             base.ports.clock,
@@ -270,7 +270,7 @@ def _registration_pages(
             pay_pages,
             payments,
         ),
-        PracticeCheckoutPages(pages, base.stores.practice),
+        SimulatedCheckoutPages(pages, base.stores.practice),
         InvoicePages(pages, actions, own_page, features.invoices),
     ]
 

@@ -8,10 +8,10 @@ from typing import NamedTuple
 from markupsafe import Markup
 
 from veltrix.domain import limits
-from veltrix.domain.event import Change, Event
+from veltrix.domain.events.event import Change, Event
 from veltrix.domain.languages import best_tag
 from veltrix.domain.mail.announcements import OwnMove, own_moves
-from veltrix.domain.registration import ACTIVE
+from veltrix.domain.orders.registration import ACTIVE
 from veltrix.domain.rules.events import has_passed
 from veltrix.domain.slots.schedule import party_schedule
 from veltrix.formatting.event_changes import change_text

@@ -9,7 +9,7 @@ from hashlib import blake2b
 from typing import Final
 
 from veltrix.domain import limits
-from veltrix.domain.event import Event
+from veltrix.domain.events.event import Event
 
 WIDTH: Final = 960
 HEIGHT: Final = 600

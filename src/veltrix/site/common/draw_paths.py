@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from veltrix.domain.event import Event
+from veltrix.domain.events.event import Event
 
 
 def draw_page_path(event: Event) -> str:

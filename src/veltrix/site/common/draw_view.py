@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-from veltrix.domain.draw_protocol import EntryOutcome, entry_id, short_entry
-from veltrix.domain.event import DrawPhase, Event, EventSpec, EventStatus
+from veltrix.domain.draws.protocol import EntryOutcome, entry_id, short_entry
+from veltrix.domain.events.event import DrawPhase, Event, EventSpec, EventStatus
 from veltrix.domain.notices import drawn_place
-from veltrix.domain.registration import ACTIVE, SEATED, Registration, RegistrationStatus
+from veltrix.domain.orders.registration import ACTIVE, SEATED, Registration, RegistrationStatus
 from veltrix.encoding.wire import rfc3339
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.mail_cards import event_moment

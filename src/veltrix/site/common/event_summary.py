@@ -6,7 +6,7 @@ from datetime import date
 from typing import Final, NamedTuple
 from urllib.parse import quote_plus
 
-from veltrix.domain.event import EventSpec
+from veltrix.domain.events.event import EventSpec
 from veltrix.domain.events.local_times import instant_ms
 from veltrix.domain.slots.timetable import item_date, item_slots, item_start
 from veltrix.formatting.formatter import Formatter

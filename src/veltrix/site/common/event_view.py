@@ -16,9 +16,8 @@ from typing import Final, NamedTuple
 from markupsafe import Markup
 
 from veltrix.domain import limits
-from veltrix.domain.codes import locked_categories
-from veltrix.domain.currencies import MINOR_DIGITS
-from veltrix.domain.event import (
+from veltrix.domain.events.codes import locked_categories
+from veltrix.domain.events.event import (
     Event,
     EventSpec,
     EventStatus,
@@ -26,10 +25,11 @@ from veltrix.domain.event import (
     Text,
     Window,
 )
+from veltrix.domain.money.currencies import MINOR_DIGITS
 from veltrix.domain.money.pricing import AppliedCode
 from veltrix.domain.money.refunds import Course, promised_now, promised_until
 from veltrix.domain.money.transfer_calendar import offers_transfer, transfer_due_ms
-from veltrix.domain.registration import PaymentMethod
+from veltrix.domain.orders.registration import PaymentMethod
 from veltrix.formatting.formats import format_percent
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.markdown import markdown_to_html
@@ -39,9 +39,9 @@ from veltrix.site.common.draw_view import DrawView, awaits_draw, draw_view
 from veltrix.site.common.question_view import QuestionView, question_views
 from veltrix.site.common.ticket_types import (
     ON_SALE,
-    CategoryAvailability,
-    CategoryView,
-    CategoryViewBuilder,
+    TicketTypeAvailability,
+    TicketTypeView,
+    TicketTypeViewBuilder,
     has_strict_waitlist,
     moment_text,
     seats_in_scarcest_pool,
@@ -75,10 +75,10 @@ class EventPageView(NamedTuple):
     title: str
     description: Markup
     venue: str
-    tickets: list[CategoryView]
-    on_sale: list[CategoryView]
-    addons: list[CategoryView]
-    timed_addons: list[CategoryView]
+    tickets: list[TicketTypeView]
+    on_sale: list[TicketTypeView]
+    addons: list[TicketTypeView]
+    timed_addons: list[TicketTypeView]
     waitlist: int
     closed: str
     full: bool
@@ -105,7 +105,7 @@ class EventPageView(NamedTuple):
         return self.draw is not None and not self.draw.is_done
 
     @property
-    def orderable(self) -> list[CategoryView]:
+    def orderable(self) -> list[TicketTypeView]:
         """The tickets on sale, and their later price steps."""
         return _with_later_steps(self.on_sale, self.tickets)
 
@@ -138,10 +138,10 @@ class EventPageView(NamedTuple):
         )
 
     @property
-    def groups(self) -> list[tuple[str, list[CategoryView]]]:
+    def groups(self) -> list[tuple[str, list[TicketTypeView]]]:
         """The add-ons by exclusive group (one add-on per group can be chosen); ungrouped add-ons come
         last."""
-        groups: dict[str, list[CategoryView]] = {}
+        groups: dict[str, list[TicketTypeView]] = {}
         for addon in self.addons:
             groups.setdefault(addon.group or "", []).append(addon)
         return sorted(groups.items(), key=lambda group: not group[0])
@@ -160,22 +160,22 @@ def event_view(
     """Build the view of an event. `may_wait`: a party larger than the free seats may join the waitlist."""
     spec, text = event.spec, texts(language, "pages")
     views = _category_views(event, language, now_ms, pools, waiting, applied_code)
-    tickets = [category for category in views if category.addon_to is None]
-    on_sale = [category for category in tickets if category.offer in ON_SALE]
+    tickets = [ticket_type for ticket_type in views if ticket_type.addon_to is None]
+    on_sale = [ticket_type for ticket_type in tickets if ticket_type.offer in ON_SALE]
     closed, opens, full, opens_ms = "", "", False, _opens_ms(spec, now_ms, tickets)
     if event.status is not EventStatus.OPEN or opens_ms is None:
         closed = occurrence_cancelled_text(event, Formatter(language, now_ms))
         closed = closed or text["not_open_closed" if opens_ms is None else f"not_open_{event.status.value}"]
-        tickets = [category._replace(note="") for category in tickets]
+        tickets = [ticket_type._replace(note="") for ticket_type in tickets]
     elif opens_ms > now_ms:
         opens = text["opens"].format(time=moment_text(spec, opens_ms, Formatter(language, now_ms)))
         closed = "" if on_sale else opens
-    elif not on_sale and any(category.offer is CategoryAvailability.LOCKED for category in tickets):
+    elif not on_sale and any(ticket_type.offer is TicketTypeAvailability.LOCKED for ticket_type in tickets):
         closed = text["closed_without_code"]
     elif not on_sale:
         closed, full = text["full" if spec.waitlist is None else "full_waitlist"], True
     may_wait = may_wait or awaits_draw(event)
-    waits = bool(on_sale) and all(category.joins_waitlist for category in on_sale)
+    waits = bool(on_sale) and all(ticket_type.joins_waitlist for ticket_type in on_sale)
     addons, timed = [view for view in views if view.addon_to is not None], spec.timed_categories
     return EventPageView(
         id=event.id,
@@ -216,11 +216,11 @@ def _category_views(
     pools: Sequence[PoolView],
     waiting: int,
     code: AppliedCode | None,
-) -> list[CategoryView]:
+) -> list[TicketTypeView]:
     if not awaits_draw(event):
-        return CategoryViewBuilder(event.spec, language, now_ms, pools, waiting, code).views()
+        return TicketTypeViewBuilder(event.spec, language, now_ms, pools, waiting, code).views()
     empty_pools = [replace(pool, free=pool.capacity) for pool in pools]
-    views = CategoryViewBuilder(event.spec, language, now_ms, empty_pools, 0, code).views()
+    views = TicketTypeViewBuilder(event.spec, language, now_ms, empty_pools, 0, code).views()
     return [view._replace(note="") if view.offer in ON_SALE else view for view in views]
 
 
@@ -239,7 +239,7 @@ def cancellation_policy_text(
     `course`, the first occurrence determines the policy."""
     ends_ms, promised = spec.returning_ends_ms(), promised_now(spec)
     text, fmt = texts(language, "pages"), Formatter(language, now_ms, read_later=True)
-    costs = any(category.may_cost for category in spec.categories) and not spec.sells_cards
+    costs = any(ticket_type.may_cost for ticket_type in spec.categories) and not spec.sells_cards
     if not spec.returning or (course is not None and not course.returns_ms):
         return str(text["returning_never"]) if costs else ""
     if course is not None:
@@ -311,11 +311,13 @@ def paragraphs(text: str) -> list[str]:
     return [part.strip() for part in text.split("\n") if part.strip()]
 
 
-def _opens_ms(spec: EventSpec, now_ms: int, tickets: Sequence[CategoryView]) -> int | None:
+def _opens_ms(spec: EventSpec, now_ms: int, tickets: Sequence[TicketTypeView]) -> int | None:
     """When public registration opens: now or later; None if it has ended."""
     event_opens_ms = _next_open_ms(spec.windows or (Window(),), now_ms)
-    shown_keys = {ticket.key for ticket in tickets if ticket.offer is not CategoryAvailability.NEXT}
-    windows = [category.window or Window() for category in spec.categories if category.key in shown_keys]
+    shown_keys = {ticket.key for ticket in tickets if ticket.offer is not TicketTypeAvailability.NEXT}
+    windows = [
+        ticket_type.window or Window() for ticket_type in spec.categories if ticket_type.key in shown_keys
+    ]
     categories_open_ms = _next_open_ms(windows or (Window(),), now_ms)
     return (
         None
@@ -330,24 +332,28 @@ def _next_open_ms(windows: Sequence[Window], now_ms: int) -> int | None:
     return min((max(now_ms, window.opens_ms or 0) for window in remaining), default=None)
 
 
-def _with_later_steps(on_sale: Sequence[CategoryView], tickets: Sequence[CategoryView]) -> list[CategoryView]:
+def _with_later_steps(
+    on_sale: Sequence[TicketTypeView], tickets: Sequence[TicketTypeView]
+) -> list[TicketTypeView]:
     keys = {key for ticket in on_sale for key in ticket.steps}
     return [ticket for ticket in tickets if ticket.key in keys]
 
 
 def _max_seats(
-    spec: EventSpec, on_sale: Sequence[CategoryView], pools: Sequence[PoolView], *, may_wait: bool
+    spec: EventSpec, on_sale: Sequence[TicketTypeView], pools: Sequence[PoolView], *, may_wait: bool
 ) -> int:
     """The most seats that one registration can have, by the event's rules and by what is available."""
     upper_bounds = [spec.seats_per_registration, limits.SEATS_PER_REGISTRATION_MAX]
     if spec.seats_per_person is not None:
         upper_bounds.append(spec.seats_per_person)
-    if pools and on_sale and all(category.admits for category in on_sale):
-        waits = may_wait or any(category.offer is CategoryAvailability.WAITLIST for category in on_sale)
+    if pools and on_sale and all(ticket_type.admits for ticket_type in on_sale):
+        waits = may_wait or any(
+            ticket_type.offer is TicketTypeAvailability.WAITLIST for ticket_type in on_sale
+        )
         seats_by_pool = {pool.key: pool.capacity if waits else pool.free for pool in pools}
-        used_pools = {pool for category in on_sale for pool in category.pools}
+        used_pools = {pool for ticket_type in on_sale for pool in ticket_type.pools}
         upper_bounds.append(
-            sum(seats_in_scarcest_pool(seats_by_pool, category.pools) for category in on_sale)
+            sum(seats_in_scarcest_pool(seats_by_pool, ticket_type.pools) for ticket_type in on_sale)
         )
         upper_bounds.append(sum(seats_by_pool.get(pool, 0) for pool in used_pools))
     return max(1, min(upper_bounds))
@@ -366,10 +372,12 @@ def terms_fingerprint(spec: EventSpec) -> str:
         "where": _hash_text(spec.venue),
         "description": _hash_text(spec.description),
     }
-    for category in spec.categories:
-        if category.hidden:
+    for ticket_type in spec.categories:
+        if ticket_type.hidden:
             continue  # the page source must not reveal hidden categories
-        hashes[f".{category.key}"] = f"{_hash_text(category.title)}-{category.price_minor}{category.currency}"
+        hashes[f".{ticket_type.key}"] = (
+            f"{_hash_text(ticket_type.title)}-{ticket_type.price_minor}{ticket_type.currency}"
+        )
     return " ".join(f"{name}={value}" for name, value in hashes.items())
 
 
@@ -393,13 +401,13 @@ def describe_changes(
         for name in ("title", "when", "where", "description")
         if name in seen_terms and seen_terms[name][2] != current_terms[name][2]
     ]
-    for category in spec.categories:
-        old, new = seen_terms.get(f".{category.key}"), current_terms.get(f".{category.key}")
-        if old is None or new is None or category.key not in chosen:
+    for ticket_type in spec.categories:
+        old, new = seen_terms.get(f".{ticket_type.key}"), current_terms.get(f".{ticket_type.key}")
+        if old is None or new is None or ticket_type.key not in chosen:
             continue
         title, price = (
-            category.title.best(language),
-            fmt.price(category.price_minor, category.currency),
+            ticket_type.title.best(language),
+            fmt.price(ticket_type.price_minor, ticket_type.currency),
         )
         if old[2] != new[2]:
             sentences.append(words["changed_ticket"].format(ticket=title))

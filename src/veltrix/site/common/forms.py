@@ -19,10 +19,10 @@ import msgspec
 
 from veltrix.domain import limits
 from veltrix.domain.countries import COUNTRIES
-from veltrix.domain.event import Category, EventSpec, Form, Question, QuestionKind, QuestionScope
+from veltrix.domain.events.event import EventSpec, Form, Question, QuestionKind, QuestionScope, TicketType
 from veltrix.domain.events.questions import CHECKBOXES, is_asked, skipped_questions
-from veltrix.domain.groups import seat_count
 from veltrix.domain.money.pricing import TicketChoice, price_steps
+from veltrix.domain.orders.groups import seat_count
 from veltrix.encoding.encryption import Answer
 from veltrix.encoding.file_answers import file_name, shown_answers
 from veltrix.formatting.date_parsing import parse_date
@@ -38,7 +38,7 @@ from veltrix.formatting.pasted_text import plain_text
 from veltrix.formatting.phone_numbers import parse_phone_number
 from veltrix.schemas.registration_requests import BUYER_FIELDS, RegisterBody
 from veltrix.site.common.slot_fields import addon_slots, slot_request
-from veltrix.site.common.ticket_types import CategoryView
+from veltrix.site.common.ticket_types import TicketTypeView
 from veltrix.web.form_errors import form_error
 from veltrix.web.problems import FieldFault, Problem, invalid_body
 from veltrix.web.requests import parse_msgspec_error
@@ -81,7 +81,7 @@ def apply_quantities(values: dict[str, str], spec: EventSpec) -> list[int]:
     addon_fields = {QUANTITY_PREFIX + addon.key for addon in spec.categories if addon.addon_to is not None}
     if not any(name.startswith(QUANTITY_PREFIX) for name in values.keys() - addon_fields):
         return []
-    tickets = [category.key for category in spec.categories if category.addon_to is None]
+    tickets = [ticket_type.key for ticket_type in spec.categories if ticket_type.addon_to is None]
     unassigned = [key for key in tickets for _ in range(_quantity(values, key) * seat_count(spec, key))]
     unassigned = unassigned[: limits.SEATS_PER_REGISTRATION_MAX]
     seats: list[tuple[int, str]] = []
@@ -111,7 +111,9 @@ def _quantity(values: Mapping[str, str], key: str) -> int:
     return min(int(match[1]) if match else 0, limits.SEATS_PER_REGISTRATION_MAX)
 
 
-def assign_addons(values: dict[str, str], tickets: Mapping[int, str], addons: Sequence[CategoryView]) -> bool:
+def assign_addons(
+    values: dict[str, str], tickets: Mapping[int, str], addons: Sequence[TicketTypeView]
+) -> bool:
     """Give the seats as many of each add-on as its quantity field says, and return whether all have found a
     ticket. Seats keep what they have, as far as possible. `tickets` has the categories by index."""
     missing = {}
@@ -152,13 +154,13 @@ def _renumber_seats(values: dict[str, str], kept_indexes: list[int]) -> None:
                 values[f"s{kept_indexes.index(index)}.{field}"] = seat_values[name]
 
 
-def copy_first_seat(values: dict[str, str], name: str, categories: Iterable[Category]) -> None:
+def copy_first_seat(values: dict[str, str], name: str, ticket_types: Iterable[TicketType]) -> None:
     """Copy the first seat's answers and free add-ons to the seat whose button `name` (such as `s1.same`) was
     pressed. Files and paid add-ons must be chosen for each ticket."""
     match = re.fullmatch(r"(s[0-9]{1,2}\.)same", name)
     if match is None:
         return
-    free_keys = {category.key for category in categories if not category.may_cost}
+    free_keys = {ticket_type.key for ticket_type in ticket_types if not ticket_type.may_cost}
 
     def copyable_fields(seat: str) -> dict[str, str]:
         addon_prefixes = (f"{seat}a.", f"{seat}g.")
@@ -178,15 +180,15 @@ def copy_first_seat(values: dict[str, str], name: str, categories: Iterable[Cate
 
 
 def addons_chosen(
-    values: Mapping[str, str], seat: int, categories: Iterable[Category | CategoryView]
+    values: Mapping[str, str], seat: int, ticket_types: Iterable[TicketType | TicketTypeView]
 ) -> list[str]:
     """The add-ons among these categories that are chosen for a seat."""
     chosen = []
-    for category in categories:
-        if category.addon_to is not None:
-            name = addon_field(seat, category.key, category.group)
-            if values.get(name) == category.key:
-                chosen.append(category.key)
+    for ticket_type in ticket_types:
+        if ticket_type.addon_to is not None:
+            name = addon_field(seat, ticket_type.key, ticket_type.group)
+            if values.get(name) == ticket_type.key:
+                chosen.append(ticket_type.key)
     return sorted(chosen)
 
 
@@ -250,9 +252,9 @@ def register_body_from_form(
         raise invalid_body(parse_msgspec_error(str(error))) from None
 
 
-def _parse_chosen_price(text: str, seat: int, category: Category | None, language: str) -> int:
+def _parse_chosen_price(text: str, seat: int, ticket_type: TicketType | None, language: str) -> int:
     """Parse the price that the buyer entered for a seat. Raises `Problem` invalid_body."""
-    currency = "EUR" if category is None else category.currency
+    currency = "EUR" if ticket_type is None else ticket_type.currency
     minor = parse_amount(text, currency, language)
     if isinstance(minor, ParseFailure):
         raise invalid_body(FieldFault(f"/seats/{seat}/price_minor", minor.code, minor.params))
@@ -264,7 +266,9 @@ def chosen_prices(
 ) -> list[int | None]:
     """The price that the buyer entered for each ticket; None where it is fixed, missing or invalid."""
     currencies = {
-        category.key: category.currency for category in spec.categories if category.minimum_minor is not None
+        ticket_type.key: ticket_type.currency
+        for ticket_type in spec.categories
+        if ticket_type.minimum_minor is not None
     }
     prices = (
         parse_amount(values.get(price_field(seat, key), ""), currencies[key], language)
@@ -375,7 +379,7 @@ def lacks_fields(values: Mapping[str, str], seat: int, spec: EventSpec) -> bool:
     if rendered_for is None:
         return False
     ticket, addons = values.get(f"s{seat}.category", ""), addons_chosen(values, seat, spec.categories)
-    offered = {category.key for category in spec.categories if category.adds_to(ticket)}
+    offered = {ticket_type.key for ticket_type in spec.categories if ticket_type.adds_to(ticket)}
     if not offered.issuperset(addons):
         return True
     return not set(_visible_inputs(spec, ticket, addons)) <= set(
@@ -386,11 +390,11 @@ def lacks_fields(values: Mapping[str, str], seat: int, spec: EventSpec) -> bool:
 def _visible_inputs(spec: EventSpec, ticket: str, chosen: Collection[str]) -> Iterator[str]:
     """Identifiers of the add-ons, price input and questions that the form shows for this ticket and these
     add-ons."""
-    yield from (category.key for category in spec.categories if category.adds_to(ticket))
+    yield from (ticket_type.key for ticket_type in spec.categories if ticket_type.adds_to(ticket))
     yield from (
-        f"={category.key}"
-        for category in spec.categories
-        if category.key == ticket and category.minimum_minor is not None
+        f"={ticket_type.key}"
+        for ticket_type in spec.categories
+        if ticket_type.key == ticket and ticket_type.minimum_minor is not None
     )
     for question in spec.form.questions:
         if question.scope is QuestionScope.SEAT and is_asked(question, (ticket, *chosen)):

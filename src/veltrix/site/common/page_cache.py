@@ -14,7 +14,7 @@ from functools import lru_cache
 from typing import Final, NamedTuple
 
 from veltrix.domain import limits
-from veltrix.domain.event import EventSpec
+from veltrix.domain.events.event import EventSpec
 from veltrix.ports.system import Clock
 from veltrix.web.headers import parse_accept_language
 from veltrix.web.public_path import PublicPath
@@ -117,7 +117,7 @@ def next_sale_change_ms(events: Iterable[EventSpec], now_ms: int) -> float:
 
 
 def _sale_changes_ms(spec: EventSpec) -> Iterator[int | None]:
-    for window in (*spec.windows, *(category.window for category in spec.categories)):
+    for window in (*spec.windows, *(ticket_type.window for ticket_type in spec.categories)):
         if window is not None:
             yield from (window.opens_ms, window.closes_ms)
     if spec.draw is not None:

@@ -24,9 +24,9 @@ from veltrix.commands.submitter import CommandSubmitter, RequestIdentity, finger
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, Cancel, ChooseAddOn, Command
 from veltrix.domain.credentials import Signer
-from veltrix.domain.event import Event
+from veltrix.domain.events.event import Event
+from veltrix.domain.orders.registration import PaymentMethod, Registration, RegistrationStatus
 from veltrix.domain.outcomes import Outcome
-from veltrix.domain.registration import PaymentMethod, Registration, RegistrationStatus
 from veltrix.domain.slots.schedule import missed_slots
 from veltrix.encoding.file_answers import file_name
 from veltrix.formatting.formats import language_of, offered_languages

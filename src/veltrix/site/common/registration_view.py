@@ -12,35 +12,35 @@ from msgspec import UNSET
 
 from veltrix.commands.booked_occurrences import BookedOccurrence
 from veltrix.domain import limits
-from veltrix.domain.codes import find_code
+from veltrix.domain.accounts.statement import holder_statement, refunds_previous_holder
 from veltrix.domain.credentials import Signer
-from veltrix.domain.currencies import SEPA_CURRENCY
 from veltrix.domain.draws.model import DrawPhase
-from veltrix.domain.event import Event, EventStatus, QuestionKind, QuestionScope, Window
+from veltrix.domain.events.codes import find_code
+from veltrix.domain.events.event import Event, EventStatus, QuestionKind, QuestionScope, Window
+from veltrix.domain.money.currencies import SEPA_CURRENCY
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.money.pricing import AppliedCode
 from veltrix.domain.money.refunds import may_return
 from veltrix.domain.money.unpaid import needs_mail_code
-from veltrix.domain.passes import is_late, visit_returns_until_ms
-from veltrix.domain.registration import (
+from veltrix.domain.orders.passes import is_late, visit_returns_until_ms
+from veltrix.domain.orders.registration import (
     ACTIVE,
     SEATED,
     AddOnStatus,
     PaymentMethod,
     Registration,
     RegistrationStatus,
-    Seat,
+    Ticket,
 )
 from veltrix.domain.rules.transfers import may_transfer
 from veltrix.domain.slots.schedule import has_begun_slot, in_order_of_time
 from veltrix.domain.slots.spanning import spanning
-from veltrix.domain.statement import holder_statement, refunds_previous_holder
 from veltrix.encoding.encryption import Person, PersonalData
 from veltrix.encoding.requested_files import missing_answers, requested_files
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.refund_terms import refund_terms_for
+from veltrix.formatting.seat_labels import ticket_spots_label
 from veltrix.formatting.slot_labels import seat_label
-from veltrix.formatting.spot_labels import ticket_spots_label
 from veltrix.ports.queries import PoolView
 from veltrix.schemas.registration_responses import is_missing_details
 from veltrix.site.common.draw_view import (
@@ -62,7 +62,7 @@ from veltrix.site.common.payment_view import (
     payment_view,
     preview_cancellation,
 )
-from veltrix.site.common.ticket_types import ON_SALE, CategoryView, CategoryViewBuilder
+from veltrix.site.common.ticket_types import ON_SALE, TicketTypeView, TicketTypeViewBuilder
 from veltrix.texts import texts
 from veltrix.web.links import Links
 
@@ -82,8 +82,8 @@ class AddOnView(NamedTuple):
     is_timed: bool
 
 
-class SeatIdentity(NamedTuple):
-    """The texts of a `SeatView` that differ between tickets of the same kind."""
+class TicketIdentity(NamedTuple):
+    """The texts of a `TicketView` that differ between tickets of the same kind."""
 
     attendee: str
     email: str
@@ -92,7 +92,7 @@ class SeatIdentity(NamedTuple):
     spot: str
 
 
-class SeatView(NamedTuple):
+class TicketView(NamedTuple):
     """A ticket as its holder sees it. `place` is its position within the registration. `state` says why it is
     not active. `more`: the add-ons that can still be added. `back` describes the refund for the ticket with
     its add-ons. `claim` is the link with which its attendee enters missing details."""
@@ -112,7 +112,7 @@ class SeatView(NamedTuple):
     back: RefundPreview | None
     may_pass_on: bool
     addons: list[AddOnView]
-    more: list[CategoryView]
+    more: list[TicketTypeView]
     claim: str
     spot: str
     group_size: int
@@ -161,7 +161,7 @@ class RegistrationPageView(NamedTuple):
     lead: str
     name: str
     email: str
-    seats: list[SeatView]
+    seats: list[TicketView]
     payment: PaymentView | None
     refunds_others: bool
     pay_by: str
@@ -210,7 +210,7 @@ def offers_addons(event: Event, registration: Registration) -> bool:
     return (
         event.status is EventStatus.OPEN
         and registration.status in ACTIVE
-        and any(category.addon_to is not None for category in event.spec.categories)
+        and any(ticket_type.addon_to is not None for ticket_type in event.spec.categories)
     )
 
 
@@ -289,10 +289,10 @@ class RegistrationViewBuilder:
         _, _, lead = self._status()
         return lead
 
-    def seat_identity(self, index: int, seat: Seat, *, is_valid: bool) -> SeatIdentity:
+    def seat_identity(self, index: int, seat: Ticket, *, is_valid: bool) -> TicketIdentity:
         event, spot = self._event, self._registration.spot_of(seat)
         ticket = self._signer.ticket(event.id, seat.number, seat.holder) if is_valid else ""
-        return SeatIdentity(
+        return TicketIdentity(
             *self._attendee(index, seat),
             ticket,
             Markup(ticket and self._links.ticket_qr_code(event.id, ticket).svg()),  # noqa: S704 - only a path
@@ -303,10 +303,10 @@ class RegistrationViewBuilder:
         registration, only_seat = self._registration, self._only_seat
         status, status_text, lead = self._status()
         seats = [
-            self._seat_view(index, seat)
-            for index, seat in enumerate(registration.seats)
-            if seat.addon is UNSET
-            and (seat.number == only_seat if only_seat else not seat.is_of_former_holder)
+            self._seat_view(index, ticket)
+            for index, ticket in enumerate(registration.seats)
+            if ticket.addon is UNSET
+            and (ticket.number == only_seat if only_seat else not ticket.is_of_former_holder)
         ]
         if only_seat is not None and status in ACTIVE and not seats[0].active:
             status, status_text, lead = RegistrationStatus.CANCELLED, self._text["status_returned"], ""
@@ -395,8 +395,8 @@ class RegistrationViewBuilder:
             return True
         is_due = payment is not None and bool(payment.due) and (payment.online or not payment.at_door)
         return is_due or any(
-            seat.addon is not UNSET and seat.addon.status in (AddOnStatus.WAITING, AddOnStatus.HELD)
-            for seat in registration.active_seats()
+            ticket.addon is not UNSET and ticket.addon.status in (AddOnStatus.WAITING, AddOnStatus.HELD)
+            for ticket in registration.active_seats()
         )
 
     def _waitlist_hints(self) -> Iterator[str]:
@@ -404,8 +404,18 @@ class RegistrationViewBuilder:
         due."""
         spec = self._event.spec
         tickets = self._registration.tickets()
-        categories = [spec.category(ticket.category) for ticket in tickets]
-        if len({pool for category in categories if category is not None for pool in category.pools}) > 1:
+        ticket_types = [spec.category(ticket.category) for ticket in tickets]
+        if (
+            len(
+                {
+                    pool
+                    for ticket_type in ticket_types
+                    if ticket_type is not None
+                    for pool in ticket_type.pools
+                }
+            )
+            > 1
+        ):
             yield self._text["waits_rule"]
         if any(ticket.price_minor for ticket in tickets):
             yield self._text["pay_waits"]
@@ -423,19 +433,19 @@ class RegistrationViewBuilder:
             return ""
         return self._text["visit_returns"].format(deadline=self._fmt.deadline(until_ms, spec.time_zone, "by"))
 
-    def _refund_preview(self, seats: Sequence[Seat]) -> RefundPreview | None:
+    def _refund_preview(self, tickets: Sequence[Ticket]) -> RefundPreview | None:
         """Describe the refund if these seats are cancelled now: amount, method, fee and recipient."""
         registration, text = self._registration, self._text
         if self.holds_pass:
             late = is_late(self._event.spec, registration, self._now_ms)
             return RefundPreview(text["visit_lost" if late else "visit_back"])
-        is_cancellable = self._can_change and all(seat.active for seat in seats)
+        is_cancellable = self._can_change and all(ticket.active for ticket in tickets)
         if not is_cancellable or registration.payment is UNSET:
             return None
         if not (self._has_payments or registration.payment.discounts):
             return None
         preview = preview_cancellation(
-            self._event, registration, {seat.number for seat in seats}, self._now_ms, self.chargebacks
+            self._event, registration, {ticket.number for ticket in tickets}, self._now_ms, self.chargebacks
         )
         if not (self._has_payments or preview.lost_discount_minor):
             return None
@@ -447,9 +457,9 @@ class RegistrationViewBuilder:
             account_hint = text["refund_split"].format(accounts=", ".join(self.refund_ibans))
         elif self.refund_ibans:
             account_hint = text["refund_goes"].format(iban=self.refund_ibans[0])
-        elif seats[0].currency == SEPA_CURRENCY:
+        elif tickets[0].currency == SEPA_CURRENCY:
             account_hint = text["refund_asks"]
-        described = describe_cancellation(preview, seats[0].currency, account_hint, self._fmt)
+        described = describe_cancellation(preview, tickets[0].currency, account_hint, self._fmt)
         return described if self._has_payments else described._replace(headline=text["nothing_paid_yet"])
 
     def _missing_files(self) -> list[str]:
@@ -487,11 +497,11 @@ class RegistrationViewBuilder:
                     yield PermissionView(key, label, person.answers.get(key) is True)
                 continue
             answers_by_index = dict(enumerate(person.seat_answers))
-            for index, seat in enumerate(registration.seats):
-                if seat.active and seat.admits and seat.box is None:
+            for index, ticket in enumerate(registration.seats):
+                if ticket.active and ticket.admits and ticket.box is None:
                     allowed = (answers_by_index.get(index) or {}).get(key) is True
-                    position = registration.place_of(seat.number)
-                    yield PermissionView(key, label, allowed, seat.number, position)
+                    position = registration.place_of(ticket.number)
+                    yield PermissionView(key, label, allowed, ticket.number, position)
 
     def _status(self) -> tuple[RegistrationStatus, str, str]:
         """The status to show, its heading, and a sentence if that needs one."""
@@ -532,7 +542,7 @@ class RegistrationViewBuilder:
             lead = "lead_party_waitlisted" if len(registration.tickets()) > 1 else alone
             return status, heading, text[lead].format(count=(self._waitlist_ahead or 0) + 1)
         if status is RegistrationStatus.CANCELLED and all(
-            seat.passed_on is not UNSET for seat in registration.seats
+            ticket.passed_on is not UNSET for ticket in registration.seats
         ):
             return status, text["status_passed_on"], ""
         if self._is_released_as_suspicious():
@@ -565,22 +575,22 @@ class RegistrationViewBuilder:
             return False
         return spec.holds is None or spec.holds.registrant_may_confirm
 
-    def _may_cancel(self, seats: Sequence[Seat]) -> bool:
+    def _may_cancel(self, tickets: Sequence[Ticket]) -> bool:
         """Whether the holder may cancel these seats. Leaving a waitlist and releasing a hold are always
         allowed."""
-        if any(seat.checked_in_ms is not None for seat in seats):
+        if any(ticket.checked_in_ms is not None for ticket in tickets):
             return False
-        if any(seat.is_transferred and len(self._registration.group_of(seat)) > 1 for seat in seats):
+        if any(ticket.is_transferred and len(self._registration.group_of(ticket)) > 1 for ticket in tickets):
             return False
         confirmed = self._registration.status is RegistrationStatus.CONFIRMED
-        has_firm_seat = any(seat.has_place and seat.held_until_ms is None for seat in seats)
-        if confirmed and has_firm_seat and has_begun_slot(self._event.spec, seats, self._now_ms):
+        has_firm_seat = any(ticket.has_place and ticket.held_until_ms is None for ticket in tickets)
+        if confirmed and has_firm_seat and has_begun_slot(self._event.spec, tickets, self._now_ms):
             return False
         return may_return(self._event.spec, self._registration, self._now_ms) or not (
             confirmed and has_firm_seat
         )
 
-    def _seat_view(self, index: int, seat: Seat) -> SeatView:
+    def _seat_view(self, index: int, seat: Ticket) -> TicketView:
         registration, event = self._registration, self._event
         addons = [
             other
@@ -589,7 +599,7 @@ class RegistrationViewBuilder:
             and other.addon.ticket == seat.number
             and not other.is_of_former_holder
         ]
-        category_order = [category.key for category in event.spec.categories]
+        category_order = [ticket_type.key for ticket_type in event.spec.categories]
         addons.sort(
             key=lambda addon: (
                 category_order.index(addon.category)
@@ -610,7 +620,7 @@ class RegistrationViewBuilder:
         )
         transferred = seat.passed_on is not UNSET
         ticket_and_addons = registration.returned_with(seat)
-        return SeatView(
+        return TicketView(
             seat.number,
             registration.place_of(seat.number),
             self._title(seat),
@@ -640,42 +650,42 @@ class RegistrationViewBuilder:
             bool(seat.donation),
         )
 
-    def _claim_link(self, index: int, seat: Seat) -> str:
+    def _claim_link(self, index: int, ticket: Ticket) -> str:
         """The link with which a ticket's attendee enters missing details; empty if none are missing. The
         first ticket is the contact's."""
         person, spec = self._personal_data.person, self._event.spec
         if person is None or not is_missing_details(self._registration, index, person, spec):
             return ""
-        return self._links.page(self._signer.seat_link(self._registration.id, seat.number, seat.holder))
+        return self._links.page(self._signer.seat_link(self._registration.id, ticket.number, ticket.holder))
 
-    def _title(self, seat: Seat) -> str:
-        title = seat_label(self._event.spec, seat.kind, self._fmt)
-        if self._registration.is_practice and seat.addon is UNSET:
+    def _title(self, ticket: Ticket) -> str:
+        title = seat_label(self._event.spec, ticket.kind, self._fmt)
+        if self._registration.is_practice and ticket.addon is UNSET:
             colon = texts(self._language, "formats")["colon"]
             return f"{self._text['practice_ticket']}{colon} {title}"
         return title
 
-    def _attendee(self, index: int, seat: Seat) -> tuple[str, str]:
+    def _attendee(self, index: int, ticket: Ticket) -> tuple[str, str]:
         """Name and address of the ticket's attendee, if that is not the contact. The address is shown only if
         the contact entered it."""
         if self._only_seat is not None:
             return "", ""
         personal_data = self._personal_data
-        if seat.number in personal_data.seats:
-            holder = personal_data.seats[seat.number]
+        if ticket.number in personal_data.seats:
+            holder = personal_data.seats[ticket.number]
             if holder is None:
                 return "", ""
-            return holder.name, "" if seat.is_transferred else holder.email
+            return holder.name, "" if ticket.is_transferred else holder.email
         attendees = [] if personal_data.person is None else personal_data.person.attendees
         attendee = attendees[index] if index < len(attendees) else None
         return (attendee.name, attendee.email or "") if attendee else ("", "")
 
-    def _price(self, seat: Seat) -> str:
-        if _is_paid_elsewhere(seat):
+    def _price(self, ticket: Ticket) -> str:
+        if _is_paid_elsewhere(ticket):
             return str(self._text["paid_elsewhere"])
-        return self._fmt.price(seat.price_minor, seat.currency)
+        return self._fmt.price(ticket.price_minor, ticket.currency)
 
-    def _addon_view(self, seat: Seat, ticket: Seat) -> AddOnView:
+    def _addon_view(self, seat: Ticket, ticket: Ticket) -> AddOnView:
         assert seat.addon is not UNSET
         text, status, state = self._text, seat.addon.status, ""
         price = self._price(seat)
@@ -705,7 +715,7 @@ class RegistrationViewBuilder:
             bool(seat.slot),
         )
 
-    def _available_addons(self, ticket: Seat, addons: Sequence[Seat]) -> list[CategoryView]:
+    def _available_addons(self, ticket: Ticket, addons: Sequence[Ticket]) -> list[TicketTypeView]:
         """The add-ons that can still be added to this ticket."""
         spec = self._event.spec
         windows = spec.windows or (Window(),)
@@ -713,8 +723,8 @@ class RegistrationViewBuilder:
             return []
         code = None if ticket.code is UNSET else find_code(spec, ticket.code)
         applied = None if code is None else AppliedCode(code, None)
-        views = CategoryViewBuilder(spec, self._language, self._now_ms, self.pools, 0, applied).views()
-        chosen_keys = {seat.category for seat in addons if seat.active}
+        views = TicketTypeViewBuilder(spec, self._language, self._now_ms, self.pools, 0, applied).views()
+        chosen_keys = {ticket.category for ticket in addons if ticket.active}
         chosen_groups = {addon.group for addon in views if addon.key in chosen_keys and addon.group}
         return [
             addon
@@ -765,5 +775,5 @@ class RegistrationViewBuilder:
         )
 
 
-def _is_paid_elsewhere(seat: Seat) -> bool:
-    return seat.is_paid_elsewhere and not seat.price_minor
+def _is_paid_elsewhere(ticket: Ticket) -> bool:
+    return ticket.is_paid_elsewhere and not ticket.price_minor

@@ -13,7 +13,7 @@ from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.slot_labels import slot_place, slot_time
 from veltrix.ports.queries import EventView
 from veltrix.site.common.slot_fields import WAITS, entry_fields
-from veltrix.site.common.ticket_types import CategoryView
+from veltrix.site.common.ticket_types import TicketTypeView
 from veltrix.texts import texts
 
 
@@ -66,7 +66,7 @@ class SlotPicker:
         self,
         prefix: str,
         ticket: str,
-        addons: Iterable[CategoryView],
+        addons: Iterable[TicketTypeView],
         chosen: Collection[str],
         booked: Sequence[Slot] = (),
     ) -> list[SlotGroup]:

@@ -12,8 +12,8 @@ from enum import StrEnum
 from typing import Final, NamedTuple
 
 from veltrix.domain import limits
-from veltrix.domain.codes import locked_categories
-from veltrix.domain.event import Category, EventSpec, EventStatus, WaitlistMode, Window
+from veltrix.domain.events.codes import locked_categories
+from veltrix.domain.events.event import EventSpec, EventStatus, TicketType, WaitlistMode, Window
 from veltrix.domain.money.pricing import (
     AppliedCode,
     first_step,
@@ -22,19 +22,19 @@ from veltrix.domain.money.pricing import (
     prorated,
     steps_on_sale,
 )
+from veltrix.domain.seats.hall import WHEELCHAIR_POOL, hall_of
 from veltrix.domain.slots.schedule import has_no_day_left
 from veltrix.domain.slots.timetable import has_no_slot_left
-from veltrix.domain.spots.hall import WHEELCHAIR_POOL, hall_of
 from veltrix.formatting.formats import format_amount_input
 from veltrix.formatting.formatter import Formatter
-from veltrix.formatting.spot_labels import area_label
+from veltrix.formatting.seat_labels import area_label
 from veltrix.formatting.venues import may_attend_remotely
 from veltrix.ports.queries import EventView, PoolView
 from veltrix.site.common.draw_view import awaits_draw
 from veltrix.texts import texts
 
 
-class CategoryAvailability(StrEnum):
+class TicketTypeAvailability(StrEnum):
     """The availability of a category now.
 
     `FREE`: seats are available. `LATER`, `OVER`: outside its sales window. `NEXT`: it is sold once its
@@ -50,7 +50,7 @@ class CategoryAvailability(StrEnum):
     LOCKED = "locked"
 
 
-ON_SALE: Final = (CategoryAvailability.FREE, CategoryAvailability.WAITLIST)
+ON_SALE: Final = (TicketTypeAvailability.FREE, TicketTypeAvailability.WAITLIST)
 
 
 class PriceChoice(NamedTuple):
@@ -60,7 +60,7 @@ class PriceChoice(NamedTuple):
     usual: str
 
 
-class CategoryView(NamedTuple):
+class TicketTypeView(NamedTuple):
     """A ticket category or add-on in one language.
 
     `price_minor` is the price with the entered access code, `full_minor` the price without it; `before` is
@@ -81,7 +81,7 @@ class CategoryView(NamedTuple):
     currency: str
     pools: tuple[str, ...]
     free: int
-    offer: CategoryAvailability
+    offer: TicketTypeAvailability
     note: str
     period: str
     leads: bool
@@ -96,15 +96,15 @@ class CategoryView(NamedTuple):
 
     @property
     def joins_waitlist(self) -> bool:
-        return self.offer is CategoryAvailability.WAITLIST and not self.needs_approval
+        return self.offer is TicketTypeAvailability.WAITLIST and not self.needs_approval
 
     def fits(self, ticket: str) -> bool:
         """Whether it is an add-on to tickets of this category."""
         return self.addon_to is not None and (not self.addon_to or ticket in self.addon_to)
 
 
-class CategoryViewBuilder:
-    """Builds the `CategoryView`s of an event as a visitor with this access code sees them now."""
+class TicketTypeViewBuilder:
+    """Builds the `TicketTypeView`s of an event as a visitor with this access code sees them now."""
 
     def __init__(
         self,
@@ -127,175 +127,180 @@ class CategoryViewBuilder:
         self._code = None if applied is None else applied.code
         self._locked = locked_categories(spec)
         self._predecessor_keys = {
-            category.after for category in spec.categories if category.after is not None
+            ticket_type.after for ticket_type in spec.categories if ticket_type.after is not None
         }
 
-    def views(self) -> list[CategoryView]:
+    def views(self) -> list[TicketTypeView]:
         """All categories except hidden ones that the access code does not unlock."""
         return [
-            self._view(prorated(self._spec, category, self._now_ms))
-            for category in self._spec.categories
-            if self._is_shown(category)
+            self._view(prorated(self._spec, ticket_type, self._now_ms))
+            for ticket_type in self._spec.categories
+            if self._is_shown(ticket_type)
         ]
 
-    def _is_shown(self, category: Category) -> bool:
-        return not category.hidden or (
-            self._applied_code is not None and self._applied_code.code.unlocks((category.key,))
+    def _is_shown(self, ticket_type: TicketType) -> bool:
+        return not ticket_type.hidden or (
+            self._applied_code is not None and self._applied_code.code.unlocks((ticket_type.key,))
         )
 
-    def _view(self, category: Category) -> CategoryView:
-        text, language, currency = self._text, self._language, category.currency
-        availability = self._availability(category)
-        price_minor = price_with(self._code, category)
-        full_minor = category.price_minor
-        free = seats_in_scarcest_pool(self._free_by_pool, category.pools)
-        note = "" if availability is CategoryAvailability.NEXT else text[f"offer_{availability.value}"]
-        if availability is CategoryAvailability.FREE:
-            note = note.format(free=self._fmt.count(free // category.admits)) if category.admits else ""
-        elif availability is CategoryAvailability.LATER:
+    def _view(self, ticket_type: TicketType) -> TicketTypeView:
+        text, language, currency = self._text, self._language, ticket_type.currency
+        availability = self._availability(ticket_type)
+        price_minor = price_with(self._code, ticket_type)
+        full_minor = ticket_type.price_minor
+        free = seats_in_scarcest_pool(self._free_by_pool, ticket_type.pools)
+        note = "" if availability is TicketTypeAvailability.NEXT else text[f"offer_{availability.value}"]
+        if availability is TicketTypeAvailability.FREE:
+            note = note.format(free=self._fmt.count(free // ticket_type.admits)) if ticket_type.admits else ""
+        elif availability is TicketTypeAvailability.LATER:
             note = note.format(
-                time=moment_text(self._spec, (category.window or Window()).opens_ms or 0, self._fmt)
+                time=moment_text(self._spec, (ticket_type.window or Window()).opens_ms or 0, self._fmt)
             )
-        summary = category.summary.best(language) if category.summary else self._days_text(category)
-        return CategoryView(
-            category.key,
-            category.title.best(language),
+        summary = ticket_type.summary.best(language) if ticket_type.summary else self._days_text(ticket_type)
+        return TicketTypeView(
+            ticket_type.key,
+            ticket_type.title.best(language),
             " · ".join(
-                filter(None, (summary, admits_text(category.admits, language), self._seating_text(category)))
+                filter(
+                    None,
+                    (summary, admits_text(ticket_type.admits, language), self._seating_text(ticket_type)),
+                )
             ),
-            self._price_text(category, price_minor),
+            self._price_text(ticket_type, price_minor),
             price_minor,
             full_minor,
             self._fmt.money(full_minor, currency)
-            if price_minor != full_minor and category.minimum_minor is None
+            if price_minor != full_minor and ticket_type.minimum_minor is None
             else "",
-            bool(price_minor and any(category.tax_rates_bp)),
+            bool(price_minor and any(ticket_type.tax_rates_bp)),
             currency,
-            category.pools,
+            ticket_type.pools,
             free,
             availability,
             note,
-            self._sales_period_text(category) if availability in ON_SALE else "",
-            category.key in self._predecessor_keys,
-            category.key in self._locked,
-            category.addon_to,
-            category.group,
-            self._price_choice(category),
+            self._sales_period_text(ticket_type) if availability in ON_SALE else "",
+            ticket_type.key in self._predecessor_keys,
+            ticket_type.key in self._locked,
+            ticket_type.addon_to,
+            ticket_type.group,
+            self._price_choice(ticket_type),
             {
                 step.key: pools
-                for step, pools in steps_on_sale(self._spec, category.key, self._now_ms, self._code)
+                for step, pools in steps_on_sale(self._spec, ticket_type.key, self._now_ms, self._code)
             },
-            self._code is not None and self._code.opens((category.key,)),
-            category.addon_to is None and self._spec.needs_approval_for((category.key,)),
-            category.admits,
+            self._code is not None and self._code.opens((ticket_type.key,)),
+            ticket_type.addon_to is None and self._spec.needs_approval_for((ticket_type.key,)),
+            ticket_type.admits,
         )
 
-    def _seating_text(self, category: Category) -> str:
+    def _seating_text(self, ticket_type: TicketType) -> str:
         """The price area. Without the note about a companion seat, a family buys one ticket too many."""
         hall = hall_of(self._spec)
-        if hall is None or (pool := hall.pool_of(category)) is None:
+        if hall is None or (pool := hall.pool_of(ticket_type)) is None:
             return ""
         if pool == WHEELCHAIR_POOL:
             return self._text["companion_spot"] if hall.includes_companions else ""
         return area_label(hall, pool, self._language)
 
-    def _days_text(self, category: Category) -> str:
-        days = [day for day in self._spec.scheduled_days() if day.key in (category.valid_days or ())]
+    def _days_text(self, ticket_type: TicketType) -> str:
+        days = [day for day in self._spec.scheduled_days() if day.key in (ticket_type.valid_days or ())]
         return self._fmt.comma.join(
             self._fmt.day(day.starts_local, self._spec.time_zone, weekday=True, short=True) for day in days
         )
 
-    def _price_text(self, category: Category, price_minor: int) -> str:
-        minimum_minor, currency = category.minimum_minor, category.currency
+    def _price_text(self, ticket_type: TicketType, price_minor: int) -> str:
+        minimum_minor, currency = ticket_type.minimum_minor, ticket_type.currency
         if minimum_minor is None:
             return self._fmt.price(price_minor, currency)
         if not minimum_minor:
             return self._text["price_chosen"]
         return self._text["price_from"].format(least=self._fmt.money(minimum_minor, currency))
 
-    def _price_choice(self, category: Category) -> PriceChoice | None:
+    def _price_choice(self, ticket_type: TicketType) -> PriceChoice | None:
         """The price input; None if the price is fixed."""
-        minimum_minor, currency = category.minimum_minor, category.currency
+        minimum_minor, currency = ticket_type.minimum_minor, ticket_type.currency
         if minimum_minor is None:
             return None
-        suggested = self._fmt.money(category.price_minor, currency)
+        suggested = self._fmt.money(ticket_type.price_minor, currency)
         minimum = self._fmt.money(minimum_minor, currency)
         hint = self._text["price_choice" if minimum_minor else "price_any"].format(
             usual=suggested, least=minimum
         )
-        return PriceChoice(hint, format_amount_input(category.price_minor, currency, self._language))
+        return PriceChoice(hint, format_amount_input(ticket_type.price_minor, currency, self._language))
 
-    def _availability(self, category: Category) -> CategoryAvailability:
+    def _availability(self, ticket_type: TicketType) -> TicketTypeAvailability:
         """The availability, taking access codes and preceding or following categories into account."""
-        availability = self._base_availability(category)
-        if availability is CategoryAvailability.OVER:
+        availability = self._base_availability(ticket_type)
+        if availability is TicketTypeAvailability.OVER:
             return availability
-        if category.key in self._locked and (
-            self._applied_code is None or not self._applied_code.code.unlocks((category.key,))
+        if ticket_type.key in self._locked and (
+            self._applied_code is None or not self._applied_code.code.unlocks((ticket_type.key,))
         ):
-            return CategoryAvailability.LOCKED
-        predecessor = None if category.after is None else self._spec.category(category.after)
+            return TicketTypeAvailability.LOCKED
+        predecessor = None if ticket_type.after is None else self._spec.category(ticket_type.after)
         if predecessor is not None and any(
-            self._is_still_sold(earlier, category)
-            for earlier in (predecessor, *self._earlier_steps(category))
+            self._is_still_sold(earlier, ticket_type)
+            for earlier in (predecessor, *self._earlier_steps(ticket_type))
         ):
-            return CategoryAvailability.NEXT
-        successors = [other for other in self._spec.categories if other.after == category.key]
-        if availability is CategoryAvailability.WAITLIST and any(
-            not self._is_still_sold(category, successor) for successor in successors
+            return TicketTypeAvailability.NEXT
+        successors = [other for other in self._spec.categories if other.after == ticket_type.key]
+        if availability is TicketTypeAvailability.WAITLIST and any(
+            not self._is_still_sold(ticket_type, successor) for successor in successors
         ):
-            return CategoryAvailability.FULL  # nobody waits for the old price, which does not come back
+            return TicketTypeAvailability.FULL  # nobody waits for the old price, which does not come back
         return availability
 
-    def _earlier_steps(self, category: Category) -> list[Category]:
-        steps = price_steps(self._spec, first_step(self._spec, category.key, self._code), self._code)
-        return steps[: steps.index(category)]
+    def _earlier_steps(self, ticket_type: TicketType) -> list[TicketType]:
+        steps = price_steps(self._spec, first_step(self._spec, ticket_type.key, self._code), self._code)
+        return steps[: steps.index(ticket_type)]
 
-    def _is_still_sold(self, category: Category, following: Category) -> bool:
-        """Whether `category` is still sold or will be, so that `following` is not on sale yet. While only the
-        pools shared by both are full, visitors join the waitlist of `category`."""
-        availability = self._base_availability(category)
-        if availability is CategoryAvailability.WAITLIST:
-            own_pools = [pool for pool in category.pools if pool not in following.pools]
-            return not own_pools or seats_in_scarcest_pool(self._free_by_pool, own_pools) >= category.admits
-        return availability in (CategoryAvailability.FREE, CategoryAvailability.LATER)
+    def _is_still_sold(self, ticket_type: TicketType, following: TicketType) -> bool:
+        """Whether `ticket_type` is still sold or will be, so that `following` is not on sale yet. While only the
+        pools shared by both are full, visitors join the waitlist of `ticket_type`."""
+        availability = self._base_availability(ticket_type)
+        if availability is TicketTypeAvailability.WAITLIST:
+            own_pools = [pool for pool in ticket_type.pools if pool not in following.pools]
+            return (
+                not own_pools or seats_in_scarcest_pool(self._free_by_pool, own_pools) >= ticket_type.admits
+            )
+        return availability in (TicketTypeAvailability.FREE, TicketTypeAvailability.LATER)
 
-    def _base_availability(self, category: Category) -> CategoryAvailability:
+    def _base_availability(self, ticket_type: TicketType) -> TicketTypeAvailability:
         """The availability by sales window and free seats alone."""
-        window, waitlist = category.window, self._spec.waitlist
+        window, waitlist = ticket_type.window, self._spec.waitlist
         if window is not None and not window.contains(self._now_ms):
             early = window.opens_ms is not None and self._now_ms < window.opens_ms
-            return CategoryAvailability.LATER if early else CategoryAvailability.OVER
-        if has_no_day_left(self._spec, category, self._now_ms) or has_no_slot_left(
-            self._spec, category.key, self._now_ms
+            return TicketTypeAvailability.LATER if early else TicketTypeAvailability.OVER
+        if has_no_day_left(self._spec, ticket_type, self._now_ms) or has_no_slot_left(
+            self._spec, ticket_type.key, self._now_ms
         ):
-            return CategoryAvailability.OVER
-        if seats_in_scarcest_pool(self._free_by_pool, category.pools) >= category.admits and not (
-            category.admits and self._waiting and has_strict_waitlist(self._spec)
+            return TicketTypeAvailability.OVER
+        if seats_in_scarcest_pool(self._free_by_pool, ticket_type.pools) >= ticket_type.admits and not (
+            ticket_type.admits and self._waiting and has_strict_waitlist(self._spec)
         ):
-            return CategoryAvailability.FREE
+            return TicketTypeAvailability.FREE
         if waitlist is None:
-            return CategoryAvailability.FULL
+            return TicketTypeAvailability.FULL
         # Each add-on has a waitlist of its own.
-        is_full = category.addon_to is None and self._waiting >= waitlist.size
-        return CategoryAvailability.FULL if is_full else CategoryAvailability.WAITLIST
+        is_full = ticket_type.addon_to is None and self._waiting >= waitlist.size
+        return TicketTypeAvailability.FULL if is_full else TicketTypeAvailability.WAITLIST
 
-    def _sales_period_text(self, category: Category) -> str:
+    def _sales_period_text(self, ticket_type: TicketType) -> str:
         """Until when the category is sold or, without a deadline, how many tickets this price step has."""
-        if category.window is not None and category.window.closes_ms:
-            return self._fmt.deadline(category.window.closes_ms, self._spec.time_zone)
-        count = self._own_capacity(category) if category.key in self._predecessor_keys else 0
+        if ticket_type.window is not None and ticket_type.window.closes_ms:
+            return self._fmt.deadline(ticket_type.window.closes_ms, self._spec.time_zone)
+        count = self._own_capacity(ticket_type) if ticket_type.key in self._predecessor_keys else 0
         return self._text["until_sold"].format(count=count) if count else ""
 
-    def _own_capacity(self, category: Category) -> int:
+    def _own_capacity(self, ticket_type: TicketType) -> int:
         """The smallest capacity among the pools that only this category uses; 0 if there is no such pool."""
         shared_pools = {
-            pool for other in self._spec.categories if other is not category for pool in other.pools
+            pool for other in self._spec.categories if other is not ticket_type for pool in other.pools
         }
         capacities = [
-            pool.capacity for pool in self._spec.pools if pool.key in {*category.pools} - shared_pools
+            pool.capacity for pool in self._spec.pools if pool.key in {*ticket_type.pools} - shared_pools
         ]
-        return min(capacities, default=0) // category.seat_count
+        return min(capacities, default=0) // ticket_type.seat_count
 
 
 def admits_text(admits: int, language: str) -> str:
@@ -329,8 +334,8 @@ def would_be_waitlisted(view: EventView, tickets: Sequence[str]) -> bool:
         return False
     if spec.needs_approval_for(tickets) or awaits_draw(view.event):
         return False
-    categories = filter(None, map(spec.category, tickets))
-    taken = Counter(pool for category in categories for pool in category.pools)
+    ticket_types = filter(None, map(spec.category, tickets))
+    taken = Counter(pool for ticket_type in ticket_types for pool in ticket_type.pools)
     is_short = any(pool.free < taken[pool.key] for pool in view.pools)
     return is_short or (has_strict_waitlist(spec) and view.waiting > 0 and bool(taken))
 

@@ -5,11 +5,11 @@ from __future__ import annotations
 import re
 from typing import Any, Final, NamedTuple
 
-from veltrix.domain.event import Event
+from veltrix.domain.events.event import Event
 from veltrix.domain.money.pricing import (
     AppliedCode,
 )
-from veltrix.domain.registration import PaymentMethod
+from veltrix.domain.orders.registration import PaymentMethod
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.number_parsing import whole_number
 from veltrix.payments.online.accounts import NOT_SET_UP
@@ -27,10 +27,10 @@ from veltrix.site.common.pages import (
     Pages,
 )
 from veltrix.site.common.ticket_types import (
-    CategoryAvailability,
+    TicketTypeAvailability,
 )
 from veltrix.site.event.checkout_view import Checkout
-from veltrix.site.event.spot_selection import spot_wishes
+from veltrix.site.event.seat_selection import spot_wishes
 from veltrix.texts import texts
 from veltrix.web.headers import is_strong_key
 from veltrix.web.problem_codes import problem_text
@@ -116,7 +116,7 @@ def offered_page(
         full = texts(language, "pages")["offer_full"]  # a course has no waitlist
         tickets = [
             ticket._replace(note=full)
-            if ticket.offer is CategoryAvailability.WAITLIST and ticket.note
+            if ticket.offer is TicketTypeAvailability.WAITLIST and ticket.note
             else ticket
             for ticket in page_view.tickets
         ]
@@ -131,7 +131,9 @@ def offered_page(
         page_view = page_view._replace(ways_to_pay=options)
     if spec.payment is not None and not (page_view.ways_to_pay or page_view.closed):
         reason = request.caution or ("transfers_ended" if spec.payment.transfer else "")
-        if reason and not any(not category.price_minor or category.choice for category in page_view.on_sale):
+        if reason and not any(
+            not ticket_type.price_minor or ticket_type.choice for ticket_type in page_view.on_sale
+        ):
             page_view = page_view._replace(closed=texts(language, "pages")[reason])
     if any(_ATTENDEE_FIELD.fullmatch(name) and text for name, text in values.items()):
         page_view = page_view._replace(names=True)  # typed before the organizer stopped asking

@@ -10,10 +10,9 @@ from itertools import starmap
 from typing import Any, Final, NamedTuple
 
 from veltrix.domain import limits
-from veltrix.domain.currencies import MINOR_DIGITS
-from veltrix.domain.event import EventSpec
+from veltrix.domain.events.event import EventSpec
 from veltrix.domain.events.terms import QuantityDiscount
-from veltrix.domain.groups import first_seats, missing_seats
+from veltrix.domain.money.currencies import MINOR_DIGITS
 from veltrix.domain.money.pricing import (
     AppliedCode,
     Quote,
@@ -25,7 +24,8 @@ from veltrix.domain.money.pricing import (
     seats_across_steps,
     sells_at,
 )
-from veltrix.domain.registration import PaymentMethod
+from veltrix.domain.orders.groups import first_seats, missing_seats
+from veltrix.domain.orders.registration import PaymentMethod
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.number_parsing import whole_number
 from veltrix.formatting.refund_terms import discount_text
@@ -39,13 +39,13 @@ from veltrix.site.common.forms import (
     requested_seat_count,
     ticket_choices,
 )
-from veltrix.site.common.seat_forms import SeatForm, seat_form
 from veltrix.site.common.slot_fields import addon_slots
 from veltrix.site.common.slot_picker import SlotGroup, SlotPicker
+from veltrix.site.common.ticket_forms import TicketForm, seat_form
 from veltrix.site.common.ticket_types import (
     ON_SALE,
-    CategoryAvailability,
-    CategoryView,
+    TicketTypeAvailability,
+    TicketTypeView,
     free_by_pool,
     seats_in_scarcest_pool,
     would_be_waitlisted,
@@ -56,14 +56,14 @@ from veltrix.texts import texts
 _DETAILS_FIELD: Final = re.compile(r"name|email|key|again|payment|invoice(\..+)?|q\..+|s[0-9]+\..+")
 _CHOICE_FIELDS: Final = ("s0.category", "seats", "step")
 """A link with a number of seats, or straight to the details, means the first ticket."""
-_PAST: Final = (CategoryAvailability.FULL, CategoryAvailability.OVER)
+_PAST: Final = (TicketTypeAvailability.FULL, TicketTypeAvailability.OVER)
 
 
 class TicketRow(NamedTuple):
     """A ticket or add-on on the event page. `later_price` is that of its next price step. `most` is 0 if it
     cannot be chosen. `prices` are those of the first, the second one and so on; the last one repeats."""
 
-    category: CategoryView
+    category: TicketTypeView
     note: str
     later_price: str
     chosen: int
@@ -129,8 +129,8 @@ def has_too_low_price(
 ) -> bool:
     prices = chosen_prices(values, tickets, spec, language)
     return any(
-        price is not None and category is not None and not sells_at(category, price)
-        for category, price in zip(map(spec.category, tickets), prices, strict=True)
+        price is not None and ticket_type is not None and not sells_at(ticket_type, price)
+        for ticket_type, price in zip(map(spec.category, tickets), prices, strict=True)
     )
 
 
@@ -246,18 +246,19 @@ class Checkout:
     @property
     def needs_code(self) -> bool:
         is_locked = not self.page.on_sale and any(
-            ticket.offer is CategoryAvailability.LOCKED for ticket in self.page.tickets
+            ticket.offer is TicketTypeAvailability.LOCKED for ticket in self.page.tickets
         )
         return self.applied is None and (self.page.needs_code or is_locked)
 
     @cached_property
     def ticket_rows(self) -> list[TicketRow]:
         """One row for each ticket. Its past and later price steps have none."""
-        tickets = [ticket for ticket in self.page.tickets if ticket.offer is not CategoryAvailability.NEXT]
+        tickets = [ticket for ticket in self.page.tickets if ticket.offer is not TicketTypeAvailability.NEXT]
         current = [
             ticket
             for ticket in tickets
-            if ticket.offer is not CategoryAvailability.OVER and not (ticket.leads and ticket.offer in _PAST)
+            if ticket.offer is not TicketTypeAvailability.OVER
+            and not (ticket.leads and ticket.offer in _PAST)
         ]
         counts = Counter(self._tickets)
         return [self._row(ticket, counts[ticket.key]) for ticket in current or tickets]
@@ -265,40 +266,42 @@ class Checkout:
     @cached_property
     def addon_rows(self) -> list[TicketRow]:
         counts = Counter(addon.key for seat in self.seats for addon in seat.addons)
-        hidden = (CategoryAvailability.NEXT, CategoryAvailability.OVER)
+        hidden = (TicketTypeAvailability.NEXT, TicketTypeAvailability.OVER)
         return [
             self._row(addon, counts[addon.key]) for addon in self.page.addons if addon.offer not in hidden
         ]
 
-    def _row(self, category: CategoryView, chosen: int) -> TicketRow:
-        steps = [step.key for step in price_steps(self._spec, category.key, self._code)]
+    def _row(self, ticket_type: TicketTypeView, chosen: int) -> TicketRow:
+        steps = [step.key for step in price_steps(self._spec, ticket_type.key, self._code)]
         later = next((ticket for ticket in self.page.tickets if [ticket.key] == steps[1:2]), None)
-        note, most = category.note, self.page.seats_most
-        if category.offer is CategoryAvailability.FREE and category.free > limits.FEW_TICKETS_LEFT:
+        note, most = ticket_type.note, self.page.seats_most
+        if ticket_type.offer is TicketTypeAvailability.FREE and ticket_type.free > limits.FEW_TICKETS_LEFT:
             note = ""
-        if self.page.closed or category.offer not in ON_SALE:
+        if self.page.closed or ticket_type.offer not in ON_SALE:
             most = 0
         elif self._spec.waitlist is None:
-            last_step = self._spec.category(next(reversed(category.steps), category.key))
-            most = min(most, seats_in_scarcest_pool(self._free, (last_step or category).pools))
-        later_price = later.price if later is not None and later.price != category.price else ""
-        size = category.admits or 1
+            last_step = self._spec.category(next(reversed(ticket_type.steps), ticket_type.key))
+            most = min(most, seats_in_scarcest_pool(self._free, (last_step or ticket_type).pools))
+        later_price = later.price if later is not None and later.price != ticket_type.price else ""
+        size = ticket_type.admits or 1
         return TicketRow(
-            category,
+            ticket_type,
             "" if self._spec.sells_cards else note,
             later_price,
             chosen // size,
             most // size,
-            self._prices(category, most),
+            self._prices(ticket_type, most),
         )
 
-    def _prices(self, category: CategoryView, count: int) -> list[int]:
+    def _prices(self, ticket_type: TicketTypeView, count: int) -> list[int]:
         seats = seats_across_steps(
-            self._spec, [category.key] * count, self._fmt.now_ms, self._free, self._code
+            self._spec, [ticket_type.key] * count, self._fmt.now_ms, self._free, self._code
         )
-        prices = marginal_prices(self._spec, seats, self.applied, self._fmt.now_ms)[:: category.admits or 1]
-        if category.addon_to is not None:  # one without a seat costs nothing yet
-            prices[category.free :] = [0] * (count - category.free)
+        prices = marginal_prices(self._spec, seats, self.applied, self._fmt.now_ms)[
+            :: ticket_type.admits or 1
+        ]
+        if ticket_type.addon_to is not None:  # one without a seat costs nothing yet
+            prices[ticket_type.free :] = [0] * (count - ticket_type.free)
         while len(prices) > 1 and prices[-1] == prices[-2]:
             prices.pop()
         return prices
@@ -350,7 +353,7 @@ class Checkout:
         return len(self.steps) > 1 and (has_addons or "extras" in self.values)
 
     @cached_property
-    def seats(self) -> list[SeatForm]:
+    def seats(self) -> list[TicketForm]:
         firsts = first_seats(self._spec, self.steps)
         covered = {firsts[line.ticket] for line in self.quote.lines if line.uses_code}
         is_used_up = self.applied is not None and len(covered) == self.applied.left
@@ -368,7 +371,7 @@ class Checkout:
         ]
         return list(starmap(self._with_slots, enumerate(seats))) if self.page.timed_addons else seats
 
-    def _with_slots(self, index: int, seat: SeatForm) -> SeatForm:
+    def _with_slots(self, index: int, seat: TicketForm) -> TicketForm:
         addons = [
             addon._replace(price=seat.price_of(addon))
             for addon in self.page.timed_addons
@@ -394,7 +397,10 @@ class Checkout:
     def titles(self) -> dict[str, str]:
         """The categories that the summary names."""
         timed = (addon for addon in self.page.timed_addons if addon.full_minor)
-        return {category.key: category.title for category in (*self.page.tickets, *self.page.addons, *timed)}
+        return {
+            ticket_type.key: ticket_type.title
+            for ticket_type in (*self.page.tickets, *self.page.addons, *timed)
+        }
 
     @cached_property
     def lines(self) -> list[SummaryLine]:
@@ -410,17 +416,19 @@ class Checkout:
         """By field, what is wrong with the prices that the buyer typed. With any, there is no total."""
         prices, errors = chosen_prices(self.values, self.steps, self._spec, self._fmt.language), {}
         for index, (seat, price) in enumerate(zip(self.seats, prices, strict=True)):
-            category = self._spec.category(seat.category)
+            ticket_type = self._spec.category(seat.category)
             if not (
-                category and seat.choice and self.values.get(price_field(index, category.key), "").strip()
+                ticket_type
+                and seat.choice
+                and self.values.get(price_field(index, ticket_type.key), "").strip()
             ):
                 continue
             if price is None:
                 errors[f"s{index}.price_minor"] = self._text["price_unreadable"].format(
                     usual=seat.choice.usual
                 )
-            elif not sells_at(category, price):
-                least = self._fmt.money(category.minimum_minor or 0, category.currency)
+            elif not sells_at(ticket_type, price):
+                least = self._fmt.money(ticket_type.minimum_minor or 0, ticket_type.currency)
                 errors[f"s{index}.price_minor"] = self._text["price_too_low"].format(least=least)
         return errors
 
@@ -432,7 +440,9 @@ class Checkout:
     def currency(self) -> str:
         """The currency of the total; empty if everything is free, or with several currencies."""
         on_sale = [*self.page.orderable, *self.page.addons, *self.page.timed_addons]
-        currencies = {category.currency for category in on_sale if category.full_minor or category.choice}
+        currencies = {
+            ticket_type.currency for ticket_type in on_sale if ticket_type.full_minor or ticket_type.choice
+        }
         return currencies.pop() if len(currencies) == 1 else ""
 
     @property

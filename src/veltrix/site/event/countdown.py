@@ -5,10 +5,10 @@ from __future__ import annotations
 from typing import Final, NamedTuple
 
 from veltrix.domain import limits
-from veltrix.domain.event import EventSpec
+from veltrix.domain.events.event import EventSpec
 from veltrix.formatting.formatter import Formatter
 from veltrix.site.common.event_view import EventPageView
-from veltrix.site.common.ticket_types import CategoryAvailability, moment_text
+from veltrix.site.common.ticket_types import TicketTypeAvailability, moment_text
 from veltrix.texts import texts
 
 _OLDEST_PAGE_S: Final = int(limits.EVENT_PAGE_FRESH_S) + limits.PAGE_SHARED_S + 1
@@ -29,14 +29,14 @@ def countdown_of(
 ) -> Countdown | None:
     """To the opening of registration; else, while tickets are chosen, to the next one that goes on sale."""
     later = {
-        category.key: category.window.opens_ms
-        for category in spec.categories
-        if category.window is not None and category.window.opens_ms
+        ticket_type.key: ticket_type.window.opens_ms
+        for ticket_type in spec.categories
+        if ticket_type.window is not None and ticket_type.window.opens_ms
     }
     waiting = sorted(
         (later[ticket.key], ticket.title)
         for ticket in page_view.tickets
-        if ticket.offer is CategoryAvailability.LATER and ticket.note
+        if ticket.offer is TicketTypeAvailability.LATER and ticket.note
     )
     if page_view.opens:
         opens_ms, title = fmt.now_ms + page_view.opens_in_ms, page_view.opens

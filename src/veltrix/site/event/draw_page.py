@@ -10,9 +10,10 @@ from typing import Any, Final, NamedTuple
 import msgspec
 
 from veltrix.commands.settings import LiveSettings
-from veltrix.domain import draw_protocol, limits
-from veltrix.domain.event import Event
-from veltrix.domain.registration import Registration
+from veltrix.domain import limits
+from veltrix.domain.draws import protocol
+from veltrix.domain.events.event import Event
+from veltrix.domain.orders.registration import Registration
 from veltrix.events.draw_files import draw_proof
 from veltrix.formatting.formatter import Formatter
 from veltrix.ports.queries import Queries
@@ -123,12 +124,12 @@ def _view(
     fmt: Formatter,
 ) -> DrawView:
     own = (registration.entry or None) if registration else None
-    entry = draw_protocol.entry_id(registration.id) if registration and own and own.listed else ""
+    entry = protocol.entry_id(registration.id) if registration and own and own.listed else ""
     proof_path = f"/v1/events/{event.id}/draw"
     weaknesses = _weaknesses(proof)
     caveats = [words["weaknesses"][weakness] for weakness in weaknesses]
     is_from_drand = proof.signature is not None and "test_beacon" not in weaknesses
-    proves_winners = proof.protocol != draw_protocol.VERSION_1
+    proves_winners = proof.protocol != protocol.VERSION_1
     is_revealed = (proof.results_hash if proves_winners else proof.secret) is not None
     if is_revealed:
         caveats.append(words["limit" if proves_winners else "limit_of_order"])
@@ -159,7 +160,7 @@ def _view(
 def _weaknesses(proof: DrawProof) -> list[Weakness]:
     """Said by the server, so that readers without scripts learn of them too. The explanation of a draw
     without a beacon says so itself."""
-    found = weaknesses_of(proof, is_test=proof.public_key not in (None, draw_protocol.QUICKNET.public_key))
+    found = weaknesses_of(proof, is_test=proof.public_key not in (None, protocol.QUICKNET.public_key))
     return [weakness for weakness in found if proof.secret or weakness is not Weakness.NO_BEACON]
 
 
@@ -182,7 +183,7 @@ def _steps(
     else:
         source = steps["from_test" if "test_beacon" in weaknesses else "from_drand"]
         claim = steps["beacon_first" if Weakness.PUBLISHED_LATE in weaknesses else "beacon"]
-        beacon = claim, source.format(time=fmt.time(draw_protocol.round_time_ms(proof.round), zone))
+        beacon = claim, source.format(time=fmt.time(protocol.round_time_ms(proof.round), zone))
     listed = "own_entry" if has_entry else "list"
     return [
         Step("secret", steps["secret"], steps["sealed"], steps["secret_failed"]),
@@ -194,7 +195,7 @@ def _steps(
 def _numbers(proof: DrawProof, entry: str, labels: _Words) -> list[tuple[str, str]]:
     """Whole values: whoever forges one can make its beginning match."""
     numbers = {
-        "entry": entry and f"{draw_protocol.short_entry(entry)} ({entry})",
+        "entry": entry and f"{protocol.short_entry(entry)} ({entry})",
         "commitment": proof.commitment,
         "list_hash": proof.list_hash,
         "published_at": proof.published_at,

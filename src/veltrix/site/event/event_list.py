@@ -17,7 +17,7 @@ from markupsafe import Markup
 
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
-from veltrix.domain.event import EventStatus, Text
+from veltrix.domain.events.event import EventStatus, Text
 from veltrix.domain.identifiers import EVENT, is_id
 from veltrix.formatting.ical import build_calendar_entry, calendar_days, new_calendar, utc_datetime
 from veltrix.formatting.markdown import markdown_to_text

@@ -26,14 +26,14 @@ from veltrix.commands.settings import LiveSettings
 from veltrix.commands.submitter import RequestIdentity
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, Envelope, Register
-from veltrix.domain.event import Event, EventSpec, EventStatus, QuestionScope
+from veltrix.domain.events.event import Event, EventSpec, EventStatus, QuestionScope
 from veltrix.domain.identifiers import EVENT, SERIES
 from veltrix.domain.money.pricing import (
     AppliedCode,
     Quote,
 )
+from veltrix.domain.orders.registration import Source
 from veltrix.domain.outcomes import Outcome, Refusal
-from veltrix.domain.registration import Source
 from veltrix.events.seat_availability import SeatAvailability
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.number_parsing import whole_number
@@ -73,7 +73,7 @@ from veltrix.site.common.pages import (
 from veltrix.site.common.slot_fields import SLOT_FIELD
 from veltrix.site.common.ticket_types import (
     ON_SALE,
-    CategoryAvailability,
+    TicketTypeAvailability,
     would_be_waitlisted,
 )
 from veltrix.site.event.checkout_rendering import SLOTS_NOTICE, Feedback, offered_page, render_checkout
@@ -93,9 +93,9 @@ from veltrix.site.event.reservations import (
     next_idempotency_key,
     without_reservation,
 )
+from veltrix.site.event.seat_selection import checkout_map, keep_reserved_spots
 from veltrix.site.event.shown_state import counted_seats, edition, shown_state
 from veltrix.site.event.slot_selection import SlotSelection
-from veltrix.site.event.spot_selection import checkout_map, keep_reserved_spots
 from veltrix.web.authorization import Audience
 from veltrix.web.headers import is_strong_key
 from veltrix.web.links import Links
@@ -368,9 +368,9 @@ class EventPages:
         language, now_ms = self._pages.language(request), self._ports.clock.now_ms()
         page_view = event_view(view.event, language, now_ms, view.pools, view.waiting, code.applied)
         offered = {
-            category.key
-            for category in page_view.orderable
-            if category.offer is not CategoryAvailability.FULL
+            ticket_type.key
+            for ticket_type in page_view.orderable
+            if ticket_type.offer is not TicketTypeAvailability.FULL
         }
         return page_view.waits or (offered.issuperset(tickets) and would_be_waitlisted(view, tickets))
 

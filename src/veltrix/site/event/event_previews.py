@@ -15,8 +15,8 @@ import msgspec
 from veltrix.commands.event_cache import EventCache
 from veltrix.commands.submitter import RandomBytes
 from veltrix.domain import limits
-from veltrix.domain.event import Event, EventStatus
-from veltrix.domain.event_validation import check_spec
+from veltrix.domain.events.event import Event, EventStatus
+from veltrix.domain.events.validation import check_spec
 from veltrix.domain.identifiers import EVENT, is_id
 from veltrix.encoding.encryption import KeyedHashes
 from veltrix.ports.access import ApiKey, Scope

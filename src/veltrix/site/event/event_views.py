@@ -9,7 +9,7 @@ from starlette.requests import empty_receive
 
 from veltrix.commands.feature_interfaces import SeriesReader
 from veltrix.domain import limits
-from veltrix.domain.event import EventStatus
+from veltrix.domain.events.event import EventStatus
 from veltrix.domain.identifiers import EVENT, is_id
 from veltrix.domain.money.refunds import Course
 from veltrix.invoices.issuer import InvoiceDetailsOperations
@@ -115,7 +115,9 @@ def as_invited(view: EventView, invitee: Invitee | None) -> EventView:
         seats_per_registration=invitee.tickets,
         needs_approval=False,
         draw=None,
-        categories=tuple(replace(category, needs_approval=False) for category in view.event.spec.categories),
+        categories=tuple(
+            replace(ticket_type, needs_approval=False) for ticket_type in view.event.spec.categories
+        ),
     )
     return replace(view, event=replace(view.event, spec=spec))
 

@@ -10,15 +10,15 @@ from typing import Any, Final, NamedTuple
 import msgspec
 from markupsafe import Markup
 
-from veltrix.domain.currencies import MINOR_DIGITS
-from veltrix.domain.event import Event, EventStatus
+from veltrix.domain.events.event import Event, EventStatus
+from veltrix.domain.money.currencies import MINOR_DIGITS
 from veltrix.formatting.formats import format_iso_local
 from veltrix.formatting.markdown import markdown_to_text
 from veltrix.formatting.venues import Attendance, attendance_of
 from veltrix.ports.branding import Branding
 from veltrix.site.common.event_summary import event_venue
 from veltrix.site.common.event_view import EventPageView
-from veltrix.site.common.ticket_types import CategoryAvailability, CategoryView
+from veltrix.site.common.ticket_types import TicketTypeAvailability, TicketTypeView
 from veltrix.web.links import Links
 
 PREVIEW_IMAGE_SIZE: Final = (1200, 630)
@@ -26,11 +26,11 @@ PREVIEW_IMAGE_SIZE: Final = (1200, 630)
 _EXCERPT_CHARS: Final = 200
 _SCHEMA: Final = "https://schema.org"
 _SCHEMA_AVAILABILITY: Final = {
-    CategoryAvailability.FREE: "InStock",
-    CategoryAvailability.WAITLIST: "SoldOut",
-    CategoryAvailability.LATER: "PreOrder",
-    CategoryAvailability.NEXT: "PreOrder",
-    CategoryAvailability.FULL: "SoldOut",
+    TicketTypeAvailability.FREE: "InStock",
+    TicketTypeAvailability.WAITLIST: "SoldOut",
+    TicketTypeAvailability.LATER: "PreOrder",
+    TicketTypeAvailability.NEXT: "PreOrder",
+    TicketTypeAvailability.FULL: "SoldOut",
 }
 """The schema.org availability. Tickets in other states are left out, because the public cannot buy them."""
 
@@ -122,7 +122,7 @@ def _json_ld(event: Event, page_view: EventPageView, language: str, url: str) ->
     return data
 
 
-def _schema_offer(ticket: CategoryView, url: str, *, early: bool) -> dict[str, Any]:
+def _schema_offer(ticket: TicketTypeView, url: str, *, early: bool) -> dict[str, Any]:
     digits = MINOR_DIGITS.get(ticket.currency, 2)
     return {
         "@type": "Offer",

@@ -11,7 +11,7 @@ from typing import Final
 import msgspec
 
 from veltrix.commands.event_cache import EventCache
-from veltrix.domain.event import Event, EventStatus
+from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.identifiers import EVENT, is_id
 from veltrix.events.operations import load_own_event
 from veltrix.formatting.formats import format_day, format_day_and_hours, written_language

@@ -7,7 +7,7 @@ from typing import Final, TypeVar
 import msgspec
 
 from veltrix.commands.settings import LiveSettings
-from veltrix.domain.event import EventStatus
+from veltrix.domain.events.event import EventStatus
 from veltrix.domain.identifiers import SERIES, is_id
 from veltrix.ports.queries import EventView
 from veltrix.ports.system import Clock

@@ -268,7 +268,7 @@ class QueuedRegistrationOperations:
         """The free seats, if this registration is new and would join the waitlist."""
         event = request.params["event"]
         view = await self._queries.event(event)
-        if view is None or not would_be_waitlisted(view, [seat.category for seat in body.seats]):
+        if view is None or not would_be_waitlisted(view, [ticket.category for ticket in body.seats]):
             return None
         command = self._submitter.command_id(
             self._submitter.request(request, REGISTER), await self._event_cache.find(event)

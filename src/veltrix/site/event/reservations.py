@@ -25,12 +25,12 @@ from veltrix.commands.submitter import CommandSubmitter, RequestIdentity
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, ReleaseHold
 from veltrix.domain.credentials import Signer
-from veltrix.domain.event import Event, EventSpec, EventStatus
+from veltrix.domain.events.event import Event, EventSpec, EventStatus
 from veltrix.domain.money.bookings import awaits_payment
 from veltrix.domain.money.pricing import first_step
 from veltrix.domain.money.transfer_calendar import offers_transfer
+from veltrix.domain.orders.registration import PaymentMethod, Registration, RegistrationStatus
 from veltrix.domain.outcomes import Outcome
-from veltrix.domain.registration import PaymentMethod, Registration, RegistrationStatus
 from veltrix.formatting.email_addresses import same_email
 from veltrix.payments.online.lifecycle import OnlinePayments
 from veltrix.payments.online.records import Stage
@@ -177,9 +177,9 @@ class Reservations:
         if has_code(order) and not code:
             return ""
         counts = Counter(
-            QUANTITY_PREFIX + first_step(spec, seat.category)
-            for seat in order.active_seats()
-            if not seat.part_of
+            QUANTITY_PREFIX + first_step(spec, ticket.category)
+            for ticket in order.active_seats()
+            if not ticket.part_of
         )
         codes = {"code": code} if has_code(order) else {}
         return urlencode({**counts, **codes, **slot_fields_of(order, spec), "replaces": self._token(order)})
@@ -211,14 +211,18 @@ def without_reservation(view: EventView, order: Registration | None) -> EventVie
     """The event as it is for whoever replaces this order. If others wait, the seats would go to them."""
     if order is None or not is_reservation(order) or view.waiting:
         return view
-    categories = (view.event.spec.category(seat.category) for seat in order.active_seats() if seat.has_place)
-    own = Counter(pool for category in categories if category is not None for pool in category.pools)
+    ticket_types = (
+        view.event.spec.category(ticket.category) for ticket in order.active_seats() if ticket.has_place
+    )
+    own = Counter(
+        pool for ticket_type in ticket_types if ticket_type is not None for pool in ticket_type.pools
+    )
     pools = tuple(
         replace(pool, taken=taken, free=max(pool.free, min(pool.free + own[pool.key], pool.capacity - taken)))
         for pool in view.pools
         for taken in (pool.taken - own[pool.key],)
     )
-    own_slots = Counter(seat.slot for seat in order.seats if seat.slot and seat.has_place)
+    own_slots = Counter(ticket.slot for ticket in order.seats if ticket.slot and ticket.has_place)
     return replace(view, pools=pools, slots_taken=Counter(view.slots_taken) - own_slots)
 
 

@@ -16,7 +16,7 @@ from typing import Any, Final, NamedTuple
 from markupsafe import Markup
 
 from veltrix.domain import limits
-from veltrix.domain.event import Event, EventSpec, EventStatus, Text
+from veltrix.domain.events.event import Event, EventSpec, EventStatus, Text
 from veltrix.domain.identifiers import SERIES
 from veltrix.domain.money.pricing import AppliedCode, TicketChoice, first_step, quote
 from veltrix.domain.money.transfer_calendar import offers_transfer
@@ -43,7 +43,7 @@ from veltrix.site.common.event_summary import RemoteTimes, remote_times
 from veltrix.site.common.event_view import EventPageView, event_view
 from veltrix.site.common.page_cache import RenderedPage
 from veltrix.site.common.pages import Pages
-from veltrix.site.common.ticket_types import CategoryView, free_by_pool
+from veltrix.site.common.ticket_types import TicketTypeView, free_by_pool
 from veltrix.site.event.page_metadata import EventHead, series_head
 from veltrix.texts import texts
 from veltrix.web.links import Links
@@ -470,7 +470,8 @@ def _remaining_if_too_few(sale: EventSpec, series: Series, now_ms: int) -> int |
     None."""
     remaining = sum(not occurrence.left_out for occurrence in active_occurrences(series, now_ms))
     max_visits = max(
-        (category.card.visits for category in sale.categories if category.card is not None), default=0
+        (ticket_type.card.visits for ticket_type in sale.categories if ticket_type.card is not None),
+        default=0,
     )
     return remaining if remaining < max_visits and is_finite(series.calendar, series.zone) else None
 
@@ -505,7 +506,7 @@ def _calendar_days(month: date) -> list[int]:
 
 
 def course_price(
-    category: CategoryView, occurrences: Sequence[tuple[EventView, AppliedCode | None]], fmt: Formatter
+    category: TicketTypeView, occurrences: Sequence[tuple[EventView, AppliedCode | None]], fmt: Formatter
 ) -> str:
     """The price of one ticket or add-on for all these occurrences, each with its own price steps and code."""
     total_minor = 0
@@ -517,7 +518,7 @@ def course_price(
 
 def allows_booking(spec: EventSpec, now_ms: int) -> bool:
     """Whether the tickets are free, or can still be paid in some way."""
-    terms, has_price = spec.payment, any(category.price_minor for category in spec.categories)
+    terms, has_price = spec.payment, any(ticket_type.price_minor for ticket_type in spec.categories)
     return (
         not has_price
         or terms is None

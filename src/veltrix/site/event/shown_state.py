@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from veltrix.domain import limits
-from veltrix.domain.event import Event, EventSpec
+from veltrix.domain.events.event import Event, EventSpec
 from veltrix.ports.queries import EventView
 from veltrix.schemas.events import seats_out
 from veltrix.site.common.draw_view import awaits_draw

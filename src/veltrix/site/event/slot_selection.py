@@ -51,9 +51,9 @@ class SlotSelection:
             self.entry_fault = self.entry_fault if self.waits else self._text["too_few"]
 
     def _add_addons(self, index: int, ticket: str, *, needs_one: bool) -> None:
-        spec, text, category = self._spec, self._text, self._spec.category(ticket)
+        spec, text, ticket_type = self._spec, self._text, self._spec.category(ticket)
         slots = [slot for slot in addon_slots(self._values, index, spec) if is_on_days_of(spec, ticket, slot)]
-        if needs_one and not slots and category and category.valid_days == ():
+        if needs_one and not slots and ticket_type and ticket_type.valid_days == ():
             self.faults.append(text["choose_time"])
         if len(slots) > limits.TIMED_ADDONS_PER_TICKET_MAX:
             self.faults.append(text["too_many"].format(most=limits.TIMED_ADDONS_PER_TICKET_MAX))

@@ -14,8 +14,8 @@ import msgspec
 
 from veltrix.commands.submitter import CommandSubmitter
 from veltrix.domain.commands import AddTicket, ChooseAddOn, Command, Move
-from veltrix.domain.event import Form, Question, QuestionScope
-from veltrix.domain.registration import Seat
+from veltrix.domain.events.event import Form, Question, QuestionScope
+from veltrix.domain.orders.registration import Ticket
 from veltrix.domain.rules.lookup import active_seat
 from veltrix.encoding.requested_files import answer_sets, is_answered
 from veltrix.ports.queries import Queries
@@ -100,7 +100,7 @@ class AddedQuestions:
 
     async def _open_questions(
         self, subject: RegistrationAccess, command: _Addition
-    ) -> tuple[Seat | None, Form]:
+    ) -> tuple[Ticket | None, Form]:
         """The ticket that a command changes, or None for a new one, and a form with the unanswered questions
         that the command's category brings."""
         order, form = subject.registration, subject.entry.event.spec.form

@@ -46,8 +46,8 @@ class BouncedAttendeesSection:
     async def unreached(self, _: HttpRequest, subject: RegistrationAccess) -> list[BouncedAttendee]:
         """The friends of the contact whose tickets did not arrive."""
         registration, event = subject.registration, subject.entry.event
-        own = {seat.number for seat in registration.tickets() if seat.active and seat.box is not None}
-        own -= {seat.number for seat in registration.seats if seat.is_transferred}
+        own = {ticket.number for ticket in registration.tickets() if ticket.active and ticket.box is not None}
+        own -= {ticket.number for ticket in registration.seats if ticket.is_transferred}
         if not own or subject.seat is not None or not can_change(registration, event):
             return []
         (opened,) = await decrypt_registrations(self._vault, [registration])

@@ -10,7 +10,7 @@ from veltrix.site.common.pages import SECURITY_HEADERS, Pages, awaits_online_pay
 from veltrix.site.event.recent_registrations import RecentRegistrationCookie
 from veltrix.site.event.reservations import Reservations
 from veltrix.site.registration.pay_page import PayPages
-from veltrix.site.registration.spot_warnings import spot_warnings
+from veltrix.site.registration.seat_warnings import spot_warnings
 from veltrix.web.authorization import Audience
 from veltrix.web.operations import html_page
 from veltrix.web.patience import is_brief_outage

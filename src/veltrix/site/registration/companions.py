@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from veltrix.commands.gateway import CommandGateway
 from veltrix.domain.money.repricing import added_ticket_minor
-from veltrix.domain.registration import ACTIVE
+from veltrix.domain.orders.registration import ACTIVE
 from veltrix.domain.rules.changes import Fix
 from veltrix.domain.rules.changing import party_size
 from veltrix.ports.queries import Queries
@@ -12,7 +12,7 @@ from veltrix.registrations.actions import RegistrationAccess
 from veltrix.registrations.invitation_links import InvitationLinks
 from veltrix.site.common.event_view import event_view
 from veltrix.site.common.pages import Pages
-from veltrix.site.common.ticket_types import ON_SALE, CategoryView
+from veltrix.site.common.ticket_types import ON_SALE, TicketTypeView
 from veltrix.web.requests import HttpRequest
 
 
@@ -25,7 +25,7 @@ class CompanionSection:
         self._pages = pages
         self._invitations = invitations
 
-    async def tickets(self, request: HttpRequest, subject: RegistrationAccess) -> list[CategoryView]:
+    async def tickets(self, request: HttpRequest, subject: RegistrationAccess) -> list[TicketTypeView]:
         registration, event = subject.registration, subject.entry.event
         if subject.seat is not None or registration.status not in ACTIVE:
             return []
@@ -39,11 +39,13 @@ class CompanionSection:
         return [
             ticket._replace(
                 price=fmt.price(
-                    added_ticket_minor(event, registration, category, fmt.now_ms, as_checkout=as_checkout),
+                    added_ticket_minor(event, registration, ticket_type, fmt.now_ms, as_checkout=as_checkout),
                     ticket.currency,
                 )
             )
             for ticket in page.on_sale
             if 0 < ticket.admits <= 1 + allowance.companions - party_size(registration)
-            if not page.closed and ticket.offer in ON_SALE and (category := event.spec.category(ticket.key))
+            if not page.closed
+            and ticket.offer in ON_SALE
+            and (ticket_type := event.spec.category(ticket.key))
         ]

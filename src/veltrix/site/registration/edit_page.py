@@ -14,7 +14,7 @@ from typing import Any, NamedTuple
 import msgspec
 
 from veltrix.commands.submitter import canonical_json
-from veltrix.domain.event import Event, Question, QuestionScope
+from veltrix.domain.events.event import Event, Question, QuestionScope
 from veltrix.domain.events.questions import skipped_questions
 from veltrix.formatting.email_addresses import same_email
 from veltrix.ports.system import Clock
@@ -41,7 +41,7 @@ from veltrix.web.problems import Problem, invalid_body
 from veltrix.web.requests import HttpRequest, HttpResponse, parse_msgspec_error
 
 
-class SeatFields(NamedTuple):
+class TicketFields(NamedTuple):
     """A ticket in the form: its seat number, its position within the registration, and the keys of its
     questions."""
 
@@ -141,7 +141,7 @@ class EditRegistrationPages:
         if subject.seat is not None:
             return {"name": person.name, **answers_to_fields("s0.q.", person.answers, form)}
         fields = {"name": person.name, **answers_to_fields("q.", person.answers, form)}
-        numbers = [seat.number for seat in subject.registration.seats]
+        numbers = [ticket.number for ticket in subject.registration.seats]
         for index, seat in enumerate(_editable_seats(subject)):
             seat_index = numbers.index(seat.number)
             attendee = person.attendees[seat_index] if seat_index < len(person.attendees) else None
@@ -186,19 +186,19 @@ class EditRegistrationPages:
         return response
 
 
-def _editable_seats(subject: RegistrationAccess) -> list[SeatFields]:
+def _editable_seats(subject: RegistrationAccess) -> list[TicketFields]:
     """The tickets that this link may edit. Attendees with their own personal data edit it through their own
     link."""
     registration, form = subject.registration, subject.entry.event.spec.form
     return [
-        SeatFields(
-            seat.number,
-            registration.place_of(seat.number),
-            {question.key for question in seat_questions(form, registration.categories_of(seat.number))},
+        TicketFields(
+            ticket.number,
+            registration.place_of(ticket.number),
+            {question.key for question in seat_questions(form, registration.categories_of(ticket.number))},
         )
-        for seat in registration.tickets()
-        if seat.admits
-        if (seat.box is None if subject.seat is None else seat.number == subject.seat)
+        for ticket in registration.tickets()
+        if ticket.admits
+        if (ticket.box is None if subject.seat is None else ticket.number == subject.seat)
     ]
 
 

@@ -21,11 +21,11 @@ from veltrix.commands.settings import LiveSettings
 from veltrix.commands.submitter import CommandSubmitter, RandomBytes, RequestIdentity, fingerprint_content
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, ChangeAnswers, Transfer
-from veltrix.domain.event import Event
-from veltrix.domain.holder_versions import version_after
+from veltrix.domain.events.event import Event
 from veltrix.domain.mail.kinds import NoticeKind
+from veltrix.domain.orders.holder_versions import version_after
+from veltrix.domain.orders.registration import ACTIVE, Registration, Ticket
 from veltrix.domain.outcomes import Outcome, Refusal
-from veltrix.domain.registration import ACTIVE, Registration, Seat
 from veltrix.encoding.encryption import NONCE_BYTES, Person
 from veltrix.encoding.url_tokens import decrypt_token, encrypt_token
 from veltrix.formatting.email_addresses import canonical_email, same_email
@@ -116,11 +116,11 @@ _token_decoder: Final = msgspec.msgpack.Decoder(_ConfirmationToken)
 _sent_mail_decoder: Final = msgspec.msgpack.Decoder(_SentMail)
 
 
-def _change_target(token: _ConfirmationToken, registration: Registration) -> Registration | Seat | None:
+def _change_target(token: _ConfirmationToken, registration: Registration) -> Registration | Ticket | None:
     """The registration or ticket whose address changes; None if the ticket no longer exists."""
     if not token.seat:
         return registration
-    return next((seat for seat in registration.tickets() if seat.number == token.seat), None)
+    return next((ticket for ticket in registration.tickets() if ticket.number == token.seat), None)
 
 
 class AddressProofs:
@@ -452,7 +452,7 @@ class EmailChangeOperations:
             path=f"/a/{request.params['proof']}?lang={language}",
             email=token.email,
             for_all=await self._applies_to_booking(registration, token.seat),
-            friends=not token.seat and any(seat.box for seat in registration.mailed_tickets()),
+            friends=not token.seat and any(ticket.box for ticket in registration.mailed_tickets()),
             problem=None if problem is None else problem.body(language, request.trace_id),
         )
         if problem is not None:

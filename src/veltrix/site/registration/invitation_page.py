@@ -11,8 +11,8 @@ from typing import Final
 
 from markupsafe import Markup
 
-from veltrix.domain.event import EventSpec, EventStatus
-from veltrix.domain.registration import PaymentState, RegistrationStatus
+from veltrix.domain.events.event import EventSpec, EventStatus
+from veltrix.domain.orders.registration import PaymentState, RegistrationStatus
 from veltrix.domain.rules.changing import party_size
 from veltrix.invitations.answers import InvitationAnswers, OpenedInvitation
 from veltrix.invitations.schemas import InvitationAnswer

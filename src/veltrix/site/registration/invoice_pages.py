@@ -13,7 +13,7 @@ from msgspec import UNSET
 
 from veltrix.domain.commands import IssueInvoice
 from veltrix.domain.money.invoicing import is_settled
-from veltrix.domain.registration import Invoice
+from veltrix.domain.orders.registration import Invoice
 from veltrix.invoices.content import ADDRESS_FIELDS, InvoiceParty, InvoiceTexts, lacks_address
 from veltrix.invoices.e_invoice import has_electronic
 from veltrix.invoices.issuer import BuyerForm

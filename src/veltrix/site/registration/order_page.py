@@ -7,17 +7,17 @@ import re
 from collections.abc import Callable, Iterator, Mapping
 from typing import Any, Final, NamedTuple
 
-from veltrix.domain.event import Event
+from veltrix.domain.events.event import Event
 from veltrix.domain.money.unpaid import needs_mail_code, was_asked_to_confirm
 from veltrix.formatting.formatter import Formatter
-from veltrix.formatting.spot_labels import ticket_spots_label
+from veltrix.formatting.seat_labels import ticket_spots_label
 from veltrix.registrations.actions import RegistrationAccess
 from veltrix.site.common.cover_images import event_cover
 from veltrix.site.common.draw_view import EntryView
 from veltrix.site.common.payment_view import BankTransferView, PaymentView, RefundPreview
-from veltrix.site.common.registration_view import AddOnView, PermissionView, RegistrationPageView, SeatView
+from veltrix.site.common.registration_view import AddOnView, PermissionView, RegistrationPageView, TicketView
 from veltrix.site.common.shared_renderings import field_indexes
-from veltrix.site.registration.spot_warnings import spot_warnings
+from veltrix.site.registration.seat_warnings import spot_warnings
 from veltrix.site.tickets.ticket_validity import TicketValidity, scheduled_validity
 from veltrix.texts import texts
 
@@ -36,7 +36,7 @@ Validity = Callable[[frozenset[str]], TicketValidity]
 class TicketCard(NamedTuple):
     """A ticket with its QR code. `cover` is the SVG behind its header, for events without a picture."""
 
-    seat: SeatView
+    seat: TicketView
     name: str
     caption: str
     cover: str
@@ -112,7 +112,7 @@ PERSONAL_FIELDS: Final = field_indexes(
     {
         RegistrationPageView: "lead name email seats payment permissions invitation entry",
         EntryView: "code place",
-        SeatView: "number attendee email ticket qr addons claim spot",
+        TicketView: "number attendee email ticket qr addons claim spot",
         AddOnView: "number",
         PermissionView: "seat",
         PaymentView: "transfer",
@@ -188,7 +188,7 @@ class OrderPageBuilder:
         is_pass = self._parts["card"] and self._view.status == "confirmed"
         return str(self._text["status_pass"]) if is_pass else self._view.status_text
 
-    def _name(self, seat: SeatView) -> str:
+    def _name(self, seat: TicketView) -> str:
         """The attendee; else the reader for donations and their first ticket, or a number."""
         first = next((ticket for ticket in self._active if not ticket.is_donation), None)
         is_own = seat.is_donation or seat is first

@@ -14,25 +14,25 @@ from typing import Any, Final, NamedTuple
 from msgspec import UNSET, defstruct
 
 from veltrix.domain import limits
-from veltrix.domain.account import Account, Funds, ReceivedPayment, SeatCharge
-from veltrix.domain.event import Event, QuestionKind
+from veltrix.domain.accounts.account import Account, Funds, ReceivedPayment, TicketCharge
+from veltrix.domain.accounts.statement import holder_statement
+from veltrix.domain.events.event import Event, QuestionKind
 from veltrix.domain.money.payment_reference import payment_reference
-from veltrix.domain.registration import AddOn, Origin, Registration, Seat
-from veltrix.domain.statement import holder_statement
+from veltrix.domain.orders.registration import AddOn, Origin, Registration, Ticket
 from veltrix.encoding.encryption import Consent, Person
-from veltrix.formatting.spot_labels import ticket_spots_label
+from veltrix.formatting.seat_labels import ticket_spots_label
 from veltrix.registrations.actions import RegistrationAccess
 from veltrix.site.common.payment_view import BankTransferView, with_transfer_code
 from veltrix.site.common.registration_view import (
     RegistrationPageView,
     RegistrationViewBuilder,
-    SeatIdentity,
-    SeatView,
+    TicketIdentity,
+    TicketView,
 )
 from veltrix.site.common.shared_renderings import MINUTE_MS, SECOND_MS, Placeholders, identity_of
 from veltrix.site.registration.order_page import OrderPage
+from veltrix.site.registration.seat_warnings import spot_warnings
 from veltrix.site.registration.slot_page import TicketSchedule
-from veltrix.site.registration.spot_warnings import spot_warnings
 
 _OWN_TEXTS: Final = ("name", "email", "lead")
 _TYPED: Final = frozenset(map(QuestionKind, ("text", "long_text", "email", "phone", "date")))
@@ -50,12 +50,12 @@ _ORDER: Final = _fields_except(
     Registration,
     "id arrival person box seats decided_ms changed_ms hold_deadline_ms account origin external_ref",
 )
-_SEAT: Final = _fields_except(Seat, "number addon spot wished_spot")
+_SEAT: Final = _fields_except(Ticket, "number addon spot wished_spot")
 _ADDON: Final = _fields_except(AddOn, "ticket arrival")
 _ACCOUNT: Final = _fields_except(Account, "order charges funds payments")
 _FUNDS: Final = _fields_except(Funds, "payment seat order")
 _RECEIVED: Final = _fields_except(ReceivedPayment, "id payer reference at_ms")
-_CHARGE: Final = _fields_except(SeatCharge, "seat order")
+_CHARGE: Final = _fields_except(TicketCharge, "seat order")
 _ORIGIN: Final = _fields_except(Origin, "network mailbox")
 _PERSON: Final = _fields_except(Person, "name email attendees answers seat_answers consents")
 _CONSENT: Final = _fields_except(Consent, "time")
@@ -101,8 +101,8 @@ class OrderSkeletons:
         """The model, whose personal values are in `placeholders`. `inputs` is what else `arrange` reads."""
         order, shape = subject.registration, self._shape(subject, viewer, inputs)
         placeholders.known[subject.link] = placeholders.name("link", subject.link)
-        for index, seat in enumerate(order.seats):
-            placeholders.known[seat.number] = placeholders.name(f"number{index}", seat.number)
+        for index, ticket in enumerate(order.seats):
+            placeholders.known[ticket.number] = placeholders.name(f"number{index}", ticket.number)
         known, second = self._by_shape.get(shape), now_ms // SECOND_MS
         if known is not None and known.is_proven and known.second == second:
             placeholders.numbered.update(known.numbered)
@@ -168,7 +168,7 @@ def _with_placeholders(
     order: Registration, view: RegistrationPageView, arrange: Arrange, placeholders: Placeholders
 ) -> OrderModel:
     """Texts are replaced first, as `arrange` combines them. It needs the real numbers of the seats."""
-    payment, indexes = view.payment, {seat.number: index for index, seat in enumerate(order.seats)}
+    payment, indexes = view.payment, {ticket.number: index for index, ticket in enumerate(order.seats)}
     if payment and payment.transfer:
         payment = payment._replace(transfer=_name_transfer(payment.transfer, placeholders))
     seats = [seat._replace(**_name_seat(indexes[seat.number], seat, placeholders)) for seat in view.seats]
@@ -178,9 +178,9 @@ def _with_placeholders(
     return OrderModel(placeholders.insert(view), placeholders.insert(page), schedules)
 
 
-def _name_seat(index: int, seat: SeatIdentity | SeatView, placeholders: Placeholders) -> dict[str, Any]:
+def _name_seat(index: int, seat: TicketIdentity | TicketView, placeholders: Placeholders) -> dict[str, Any]:
     return {
-        field: placeholders.name(f"{field}{index}", getattr(seat, field)) for field in SeatIdentity._fields
+        field: placeholders.name(f"{field}{index}", getattr(seat, field)) for field in TicketIdentity._fields
     }
 
 
@@ -194,7 +194,7 @@ def _blank_order(order: Registration, event: Event) -> object:
     first, account = order.seats[0].number, order.account
     return (
         _ORDER(order),
-        [_blank_seat(seat, first) for seat in order.seats],
+        [_blank_seat(ticket, first) for ticket in order.seats],
         _rounded(order.decided_ms, event),
         _rounded(order.changed_ms, event),
         None if account is UNSET else _blank_account(account, first, event),
@@ -202,9 +202,9 @@ def _blank_order(order: Registration, event: Event) -> object:
     )
 
 
-def _blank_seat(seat: Seat, first: int) -> object:
-    addon = None if seat.addon is UNSET else (_ADDON(seat.addon), seat.addon.ticket - first)
-    return _SEAT(seat), seat.number - first, addon, bool(seat.spot)
+def _blank_seat(ticket: Ticket, first: int) -> object:
+    addon = None if ticket.addon is UNSET else (_ADDON(ticket.addon), ticket.addon.ticket - first)
+    return _SEAT(ticket), ticket.number - first, addon, bool(ticket.spot)
 
 
 def _blank_account(account: Account, first: int, event: Event) -> object:

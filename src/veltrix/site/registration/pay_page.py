@@ -10,8 +10,8 @@ from veltrix.domain import limits
 from veltrix.domain.commands import OpenPayment
 from veltrix.domain.identifiers import PAYMENT, is_id
 from veltrix.payments.online.lifecycle import OnlinePayments
-from veltrix.payments.online.practice_provider import PracticePayment, PracticeProvider
 from veltrix.payments.online.records import PaymentRecord, Stage
+from veltrix.payments.online.test_mode_provider import BuiltInTestPayment, BuiltInTestProvider
 from veltrix.payments.online.throttle import ask_again_s
 from veltrix.ports.errors import Rejected
 from veltrix.ports.payment_provider import ProviderPaymentState
@@ -160,10 +160,10 @@ def _redirect_to_shop(url: str, result: str) -> HttpResponse:
     )
 
 
-class PracticeCheckoutPages:
+class SimulatedCheckoutPages:
     """The simulated checkout page of practice mode."""
 
-    def __init__(self, pages: Pages, practice: PracticeProvider) -> None:
+    def __init__(self, pages: Pages, practice: BuiltInTestProvider) -> None:
         self._pages = pages
         self._practice = practice
 
@@ -183,13 +183,13 @@ class PracticeCheckoutPages:
             record = await self._practice.end(record.id, ProviderPaymentState.PAID)
         return HttpResponse(303, b"", [(b"location", record.value.back_url.encode()), *SECURITY_HEADERS])
 
-    async def _load_payment(self, request: HttpRequest) -> Record[PracticePayment]:
+    async def _load_payment(self, request: HttpRequest) -> Record[BuiltInTestPayment]:
         try:
             return await self._practice.found(request.params["payment"])
         except Rejected:
             raise Problem("not_found") from None
 
-    def _render(self, request: HttpRequest, record: Record[PracticePayment]) -> HttpResponse:
+    def _render(self, request: HttpRequest, record: Record[BuiltInTestPayment]) -> HttpResponse:
         payment = record.value
         price = self._pages.formatter(request).money(payment.amount_minor, payment.currency)
         finished = payment.state is not ProviderPaymentState.OPEN

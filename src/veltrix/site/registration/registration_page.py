@@ -21,15 +21,15 @@ from veltrix.commands.gateway import CommandGateway
 from veltrix.commands.settings import LiveSettings
 from veltrix.commands.waitlist_positions import WaitlistPositions
 from veltrix.domain import limits
+from veltrix.domain.accounts.statement import holder_statement
 from veltrix.domain.commands import AddTicket, Cancel, ChooseAddOn, Command, ConfirmHold
 from veltrix.domain.credentials import Signer
-from veltrix.domain.event import Event, EventStatus
+from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.money.repricing import prorate_waiting_tickets
 from veltrix.domain.money.unpaid import needs_mail_code
-from veltrix.domain.registration import SEATED, FormerHolder, Registration, RegistrationStatus, Seat
+from veltrix.domain.orders.registration import SEATED, FormerHolder, Registration, RegistrationStatus, Ticket
 from veltrix.domain.rules.changes import Fix
 from veltrix.domain.slots.schedule import as_scheduled, missed_slots, party_schedule
-from veltrix.domain.statement import holder_statement
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.slot_labels import seat_label
 from veltrix.formatting.venues import join_url_for
@@ -510,12 +510,14 @@ class RegistrationPages:
         query, text = lenient_query(request.scope), texts(self._pages.language(request), "pages")
         registration: Registration = subject.registration
         done, number, status = query.get("done", ""), query.get("seat", ""), registration.status
-        seat = next((candidate for candidate in registration.seats if str(candidate.number) == number), None)
+        ticket = next(
+            (candidate for candidate in registration.seats if str(candidate.number) == number), None
+        )
         if done == "cancel" and status is not RegistrationStatus.CANCELLED:
-            if seat is None or seat.active or seat.number == subject.seat:  # the heading says that
+            if ticket is None or ticket.active or ticket.number == subject.seat:  # the heading says that
                 return ""
-            return self._cancellation_message(request, subject, seat)
-        if done == "addons" and (seat is None or not seat.active):
+            return self._cancellation_message(request, subject, ticket)
+        if done == "addons" and (ticket is None or not ticket.active):
             return ""
         is_due = done in (*_UNPAID_ACTIONS, "paid") and bool(
             registration.payment and holder_statement([(subject.entry.event, registration)]).due_minor
@@ -528,14 +530,14 @@ class RegistrationPages:
             return str(texts(self._pages.language(request), "invoices")["page"]["done"])
         return text.get(f"done_{done}", "") if _STATUS_AFTER_ACTION.get(done, status) is status else ""
 
-    def _cancellation_message(self, request: HttpRequest, subject: RegistrationAccess, seat: Seat) -> str:
+    def _cancellation_message(self, request: HttpRequest, subject: RegistrationAccess, ticket: Ticket) -> str:
         """The message that confirms a cancellation: it names an add-on by its title, and a ticket by its
         position."""
         text: Mapping[str, str] = texts(self._pages.language(request), "pages")
-        if seat.addon is UNSET:
-            return text["done_seat"].format(number=subject.registration.place_of(seat.number))
+        if ticket.addon is UNSET:
+            return text["done_seat"].format(number=subject.registration.place_of(ticket.number))
         spec = self._pages.translated(request, subject.entry.event).spec
-        return text["done_addon"].format(addon=seat_label(spec, seat.kind, self._pages.formatter(request)))
+        return text["done_addon"].format(addon=seat_label(spec, ticket.kind, self._pages.formatter(request)))
 
 
 def _invoice_summary(part: Mapping[str, Any] | None) -> dict[str, Any] | None:

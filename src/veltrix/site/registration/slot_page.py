@@ -10,11 +10,11 @@ from typing import NamedTuple
 from msgspec import UNSET
 
 from veltrix.domain.commands import ChooseAddOn, Move
-from veltrix.domain.event import Event, EventSpec, EventStatus
+from veltrix.domain.events.event import Event, EventSpec, EventStatus
 from veltrix.domain.money.pricing import AppliedCode
 from veltrix.domain.money.refunds import may_return
+from veltrix.domain.orders.registration import SEATED, Registration, Ticket
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.registration import SEATED, Registration, Seat
 from veltrix.domain.rules.admission import ticket_code_at
 from veltrix.domain.rules.lookup import active_seat, addon_seats
 from veltrix.domain.slots.schedule import closed_slots, has_begun_slot, missed_slots, overlapping_slots
@@ -28,7 +28,12 @@ from veltrix.site.common.pages import Pages
 from veltrix.site.common.registration_view import RegistrationPageView, can_change
 from veltrix.site.common.slot_fields import WAITS
 from veltrix.site.common.slot_picker import SlotGroup, SlotPicker
-from veltrix.site.common.ticket_types import ON_SALE, CategoryAvailability, CategoryView, CategoryViewBuilder
+from veltrix.site.common.ticket_types import (
+    ON_SALE,
+    TicketTypeAvailability,
+    TicketTypeView,
+    TicketTypeViewBuilder,
+)
 from veltrix.site.registration.added_questions import AddedQuestions
 from veltrix.texts import texts
 from veltrix.web.authorization import Audience
@@ -60,13 +65,13 @@ def order_schedule(
 ) -> list[TicketSchedule]:
     """The slots of each ticket, and its add-ons with alternatives. A shared entry time is listed once."""
     spec, order, text = event.spec, subject.registration, texts(fmt.language, "pages")
-    if not (spec.slot_rows or any(category.group for category in spec.categories)) or not can_change(
+    if not (spec.slot_rows or any(ticket_type.group for ticket_type in spec.categories)) or not can_change(
         order, event
     ):
         return []
-    seats, may_change = {seat.number: seat for seat in order.seats}, subject.seat is None
+    seats, may_change = {ticket.number: ticket for ticket in order.seats}, subject.seat is None
 
-    def line(seat: Seat, state: str = "") -> ScheduleLine:
+    def line(seat: Ticket, state: str = "") -> ScheduleLine:
         slot = find_slot(spec, seat.slot)
         is_open = may_change and seat.checked_in_ms is None and not has_begun_slot(spec, [seat], fmt.now_ms)
         dialog = f"add={seat.addon.ticket}" if seat.addon and not seat.active else f"seat={seat.number}"
@@ -79,15 +84,15 @@ def order_schedule(
     tickets, missed = [ticket for ticket in view.seats if ticket.active], missed_slots(order)
     cancelled = closed_slots(spec, order)
     entries = {seats[ticket.number].slot: seats[ticket.number] for ticket in reversed(tickets)}
-    schedules = [TicketSchedule("", [line(seat) for seat in entries.values() if seat.slot], "")]
+    schedules = [TicketSchedule("", [line(ticket) for ticket in entries.values() if ticket.slot], "")]
     for ticket in tickets:
         addons = [(seats[addon.number], addon.state) for addon in ticket.addons]
         lines = [
-            line(seat, state)
-            for seat, state in addons
-            if seat in missed
-            or seat.slot in cancelled
-            or (seat.active and (seat.slot or _alternatives(spec, seat)))
+            line(ticket, state)
+            for ticket, state in addons
+            if ticket in missed
+            or ticket.slot in cancelled
+            or (ticket.active and (ticket.slot or _alternatives(spec, ticket)))
         ]
         may_add = (
             may_change and event.status is EventStatus.OPEN and _timed_addons(spec, seats[ticket.number], fmt)
@@ -100,23 +105,23 @@ def order_schedule(
 
 
 def _addons(
-    spec: EventSpec, ticket: Seat, fmt: Formatter, pools: Sequence[PoolView] = ()
-) -> list[CategoryView]:
+    spec: EventSpec, ticket: Ticket, fmt: Formatter, pools: Sequence[PoolView] = ()
+) -> list[TicketTypeView]:
     """The add-ons that are sold with this ticket now, even if they are full."""
     code = ticket_code_at(spec, ticket, fmt.now_ms)
-    applied, sold = AppliedCode(code, None) if code else None, (*ON_SALE, CategoryAvailability.FULL)
-    views = CategoryViewBuilder(spec, fmt.language, fmt.now_ms, pools, 0, applied).views()
+    applied, sold = AppliedCode(code, None) if code else None, (*ON_SALE, TicketTypeAvailability.FULL)
+    views = TicketTypeViewBuilder(spec, fmt.language, fmt.now_ms, pools, 0, applied).views()
     return [addon for addon in views if addon.fits(ticket.category) and addon.offer in sold]
 
 
-def _timed_addons(spec: EventSpec, ticket: Seat, fmt: Formatter) -> list[CategoryView]:
+def _timed_addons(spec: EventSpec, ticket: Ticket, fmt: Formatter) -> list[TicketTypeView]:
     timed = spec.timed_categories
     return [addon for addon in _addons(spec, ticket, fmt) if addon.key in timed] if timed else []
 
 
-def _alternatives(spec: EventSpec, seat: Seat) -> list[str]:
+def _alternatives(spec: EventSpec, ticket: Ticket) -> list[str]:
     """The other categories of an add-on's group."""
-    own = spec.category(seat.category)
+    own = spec.category(ticket.category)
     return [
         other.key
         for other in spec.categories
@@ -189,11 +194,11 @@ class SlotChoicePages:
         return response
 
 
-def _named_seat(order: Registration, values: Mapping[str, str]) -> Seat | None:
+def _named_seat(order: Registration, values: Mapping[str, str]) -> Ticket | None:
     return active_seat(order, whole_number(values.get("add", values.get("seat", ""))) or 0)
 
 
-def _party(order: Registration, seat: Seat) -> list[Seat]:
+def _party(order: Registration, seat: Ticket) -> list[Ticket]:
     """The unused tickets with the same entry time."""
     return [
         ticket
@@ -203,7 +208,7 @@ def _party(order: Registration, seat: Seat) -> list[Seat]:
 
 
 def _slot_groups(
-    view: EventView, order: Registration, ticket: Seat, swapped: Seat | None, fmt: Formatter
+    view: EventView, order: Registration, ticket: Ticket, swapped: Ticket | None, fmt: Formatter
 ) -> list[SlotGroup]:
     """Nobody gives up a place for a waitlist. The swapped slot's own group comes first."""
     spec, has_place = view.event.spec, swapped is not None and swapped.has_place and order.status in SEATED
@@ -225,15 +230,15 @@ def _slot_groups(
 
 def _command(subject: RegistrationAccess, values: Mapping[str, str]) -> Move | ChooseAddOn:
     order, spec = subject.registration, subject.entry.event.spec
-    seat, slot = _named_seat(order, values), find_slot(spec, values.get("slot", "").removesuffix(WAITS))
-    if seat is not None and values.get("category") in (seat.category, *_alternatives(spec, seat)):
-        return Move(order.id, seat.number, values["category"])
-    if seat is None or slot is None:
+    ticket, slot = _named_seat(order, values), find_slot(spec, values.get("slot", "").removesuffix(WAITS))
+    if ticket is not None and values.get("category") in (ticket.category, *_alternatives(spec, ticket)):
+        return Move(order.id, ticket.number, values["category"])
+    if ticket is None or slot is None:
         raise Problem(Refusal.SLOT_NOT_OFFERED.value)
     if "add" in values:
-        return ChooseAddOn(order.id, seat.number, slot.row.categories[0], slot.key)
-    if seat.addon:
-        return Move(order.id, seat.number, slot.row.categories[0], slot=slot.key)
-    first, *others = [ticket for ticket in order.tickets() if values.get(f"with.{ticket.number}")] or [seat]
+        return ChooseAddOn(order.id, ticket.number, slot.row.categories[0], slot.key)
+    if ticket.addon:
+        return Move(order.id, ticket.number, slot.row.categories[0], slot=slot.key)
+    first, *others = [ticket for ticket in order.tickets() if values.get(f"with.{ticket.number}")] or [ticket]
     together = tuple(ticket.number for ticket in others) or UNSET
     return Move(order.id, first.number, first.category, slot=slot.key, together=together)

@@ -14,14 +14,14 @@ from veltrix.commands.gateway import DecidedCommand
 from veltrix.commands.settings import LiveSettings
 from veltrix.commands.submitter import CommandSubmitter, RequestIdentity, canonical_json, fingerprint_content
 from veltrix.domain import limits
+from veltrix.domain.accounts.statement import unpaid_minor
 from veltrix.domain.commands import Actor
 from veltrix.domain.credentials import Signer
-from veltrix.domain.event import QuestionScope
+from veltrix.domain.events.event import QuestionScope
+from veltrix.domain.orders.registration import PaymentMethod, Registration, RegistrationStatus, Ticket
 from veltrix.domain.outcomes import Outcome
-from veltrix.domain.registration import PaymentMethod, Registration, RegistrationStatus, Seat
 from veltrix.domain.rules.lookup import addon_seats
 from veltrix.domain.slots.schedule import as_scheduled, party_schedule
-from veltrix.domain.statement import unpaid_minor
 from veltrix.formatting.slot_labels import seat_label
 from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock
@@ -118,7 +118,7 @@ class TicketTransferPages:
             _ROUTE, request.params["offer"].lower(), values["key"][:256], False, Actor.REGISTRANT
         )
         try:
-            subject, seat = await self._offers.resolve_offer(request.params["offer"])
+            subject, ticket = await self._offers.resolve_offer(request.params["offer"])
         except Problem:
             earlier_path = await self._accepted_before(request.params["offer"], request_identity)
             if earlier_path is None:
@@ -126,7 +126,7 @@ class TicketTransferPages:
             return self._pages.redirect(request, earlier_path)
         try:
             return self._pages.redirect(
-                request, await self._transfer_ticket(request, values, request_identity, subject, seat)
+                request, await self._transfer_ticket(request, values, request_identity, subject, ticket)
             )
         except Problem as problem:
             values["key"] = self._pages.new_idempotency_key()
@@ -138,12 +138,12 @@ class TicketTransferPages:
         values: dict[str, str],
         identity: RequestIdentity,
         subject: RegistrationAccess,
-        seat: Seat,
+        ticket: Ticket,
     ) -> str:
         """Transfer the ticket. Returns the path of the new holder's page. Raises `Problem`."""
         event = subject.entry.event
         body = _build_transfer_body(
-            values, subject, seat, self._settings.current.private_domains, self._pages.language(request)
+            values, subject, ticket, self._settings.current.private_domains, self._pages.language(request)
         )
         locale = self._pages.mail_locale(request, event)
         command = await self._registrations.transfer_command(subject, body, identity, locale)
@@ -161,19 +161,19 @@ class TicketTransferPages:
             updated_registration = None if outcome.own is None else outcome.own.fact.registration
         if updated_registration is None:  # not decided yet
             split = await self._registrations.transfer_splits_off(
-                subject.registration, seat.number, subject.entry.partition
+                subject.registration, ticket.number, subject.entry.partition
             )
-            return f"/r/{await self._offers.new_holder_link(subject.registration, seat, split=split)}"
-        return f"/r/{await self._new_link(updated_registration, seat)}"
+            return f"/r/{await self._offers.new_holder_link(subject.registration, ticket, split=split)}"
+        return f"/r/{await self._new_link(updated_registration, ticket)}"
 
-    async def _new_link(self, updated_registration: Registration, seat: Seat) -> str:
+    async def _new_link(self, updated_registration: Registration, ticket: Ticket) -> str:
         """The new holder's link. `updated_registration` is the previous holder's registration after the
         transfer."""
         transferred_seat = next(
-            candidate for candidate in updated_registration.seats if candidate.number == seat.number
+            candidate for candidate in updated_registration.seats if candidate.number == ticket.number
         )
         return await self._offers.new_holder_link(
-            updated_registration, seat, split=transferred_seat.passed_on is not UNSET
+            updated_registration, ticket, split=transferred_seat.passed_on is not UNSET
         )
 
     async def _accepted_before(self, token: str, request: RequestIdentity) -> str | None:
@@ -193,28 +193,28 @@ class TicketTransferPages:
         ):
             return None
         previous_state = prior_decision[1].fact.previous
-        seat = next((candidate for candidate in registration.seats if candidate.number == offer.seat), None)
-        if seat is None:
+        ticket = next((candidate for candidate in registration.seats if candidate.number == offer.seat), None)
+        if ticket is None:
             return None
         if previous_state is not None:
-            seat = next(candidate for candidate in previous_state.seats if candidate.number == offer.seat)
-        return f"/r/{await self._new_link(prior_decision[1].fact.registration or registration, seat)}"
+            ticket = next(candidate for candidate in previous_state.seats if candidate.number == offer.seat)
+        return f"/r/{await self._new_link(prior_decision[1].fact.registration or registration, ticket)}"
 
     async def _render_offer(
         self, request: HttpRequest, values: dict[str, str], problem: Problem | None = None
     ) -> HttpResponse:
         pages, token = self._pages, request.params["offer"]
-        subject, seat = await self._offers.resolve_offer(token)
+        subject, ticket = await self._offers.resolve_offer(token)
         await pages.load_branding(request, subject.entry.event.organizer, subject.entry.event.id)
         event, language = pages.translated(request, subject.entry.event), pages.language(request)
         page_view = event_view(event, language, self._clock.now_ms())
         offer = await self._offers.describe_offer(token, language)
         registration = subject.registration
-        categories = registration.categories_of(seat.number)
+        categories = registration.categories_of(ticket.number)
         question_keys = {question.key for question in seat_questions(event.spec.form, categories)}
-        seats, fmt = (seat, *addon_seats(registration, seat.number)), pages.formatter(request)
-        schedule = party_schedule(event.spec, registration, [seat.number])
-        numbers = {offered.number for offered in seats}
+        tickets, fmt = (ticket, *addon_seats(registration, ticket.number)), pages.formatter(request)
+        schedule = party_schedule(event.spec, registration, [ticket.number])
+        numbers = {offered.number for offered in tickets}
         due_minor = 0 if registration.payment is UNSET else unpaid_minor(event, registration, numbers)
         at_door = registration.payment is not UNSET and registration.payment.method is PaymentMethod.AT_DOOR
         errors = faults_by_field(problem, language)
@@ -224,8 +224,8 @@ class TicketTransferPages:
             event=page_view,
             facts=event_facts(as_scheduled(event.spec, schedule), fmt),
             giver=offer.giver or texts(language, "pages")["somebody"],
-            going=[seat_label(event.spec, offered.kind, fmt) for offered in seats],
-            due=fmt.money(due_minor, seat.currency) if due_minor > 0 else "",
+            going=[seat_label(event.spec, offered.kind, fmt) for offered in tickets],
+            due=fmt.money(due_minor, ticket.currency) if due_minor > 0 else "",
             at_door=at_door,
             waits=registration.status is RegistrationStatus.WAITLISTED,
             practice=registration.is_practice,
@@ -247,12 +247,12 @@ class TicketTransferPages:
 def _build_transfer_body(
     values: dict[str, str],
     subject: RegistrationAccess,
-    seat: Seat,
+    ticket: Ticket,
     private_domains: tuple[str, ...],
     language: str,
 ) -> TransferBody:
     """The API request body for these fields. Raises `Problem` invalid_body."""
-    form, categories = subject.entry.event.spec.form, subject.registration.categories_of(seat.number)
+    form, categories = subject.entry.event.spec.form, subject.registration.categories_of(ticket.number)
     questions = seat_questions(form, categories)
     seat_answers = parse_form_answers(values, "s0.q.", questions, QuestionScope.SEAT, language)
     registration_answers = parse_form_answers(
@@ -261,7 +261,7 @@ def _build_transfer_body(
     contact = {"name": values.get("name", ""), "email": values.get("email", "")}
     try:
         body = msgspec.convert(
-            {"contact": contact, "seat": seat.number, "answers": registration_answers | seat_answers},
+            {"contact": contact, "seat": ticket.number, "answers": registration_answers | seat_answers},
             TransferBody,
         )
     except msgspec.ValidationError as error:

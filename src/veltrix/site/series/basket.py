@@ -19,7 +19,7 @@ from typing import Final, NamedTuple
 from msgspec import UNSET
 
 from veltrix.domain import limits
-from veltrix.domain.event import Event, EventSpec
+from veltrix.domain.events.event import Event, EventSpec
 from veltrix.domain.money.pricing import AppliedCode, QuoteLine, first_step, price_steps
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.slots.timetable import find_slot
@@ -36,7 +36,7 @@ from veltrix.site.common.forms import (
     register_body_from_form,
 )
 from veltrix.site.common.question_view import QuestionView
-from veltrix.site.common.ticket_types import ON_SALE, CategoryView, free_by_pool
+from veltrix.site.common.ticket_types import ON_SALE, TicketTypeView, free_by_pool
 from veltrix.site.event.checkout_view import Checkout, SummaryLine, TicketRow
 from veltrix.site.event.series_page import common_value, course_price
 from veltrix.site.series.booking_section import format_start
@@ -233,13 +233,13 @@ class Basket(Checkout):
             for _, lines in sorted(groups.items())
         )
 
-    def _row(self, category: CategoryView, chosen: int) -> TicketRow:
+    def _row(self, ticket_type: TicketTypeView, chosen: int) -> TicketRow:
         """Each date says itself how many seats it has left. A course has one price for all dates."""
-        row = super()._row(category, chosen)
+        row = super()._row(ticket_type, chosen)
         if self.is_course:
-            price = course_price(category, [(date.view, date.applied) for date in self.dates], self._fmt)
+            price = course_price(ticket_type, [(date.view, date.applied) for date in self.dates], self._fmt)
             price += " " + self._text["several_price"].format(count=len(self.dates))
-            row = row._replace(category=category._replace(price=price, before=""), later_price="")
+            row = row._replace(category=ticket_type._replace(price=price, before=""), later_price="")
         return row._replace(note="") if row.most else row
 
     @property
@@ -349,5 +349,9 @@ def _distinct(forms: Iterable[list[QuestionView]]) -> list[QuestionView]:
 
 def _terms(spec: EventSpec) -> str:
     """The start and the prices of a date, which the form sends back to detect changes."""
-    prices = [f"{category.key}={category.price_minor}" for category in spec.categories if not category.hidden]
+    prices = [
+        f"{ticket_type.key}={ticket_type.price_minor}"
+        for ticket_type in spec.categories
+        if not ticket_type.hidden
+    ]
     return " ".join((spec.starts_local, *prices))

@@ -16,10 +16,10 @@ from veltrix.commands.submitter import RequestIdentity
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor
 from veltrix.domain.credentials import Signer
-from veltrix.domain.event import EventSpec
+from veltrix.domain.events.event import EventSpec
 from veltrix.domain.money.refunds import Course
+from veltrix.domain.orders.registration import PaymentMethod
 from veltrix.domain.outcomes import UNPAID_REFUSALS
-from veltrix.domain.registration import PaymentMethod
 from veltrix.domain.slots.schedule import missed_slots
 from veltrix.events.seat_availability import SeatAvailability
 from veltrix.formatting.formatter import Formatter
@@ -42,11 +42,11 @@ from veltrix.site.event.code_checks import AccessCodeCheck, CodeChecks
 from veltrix.site.event.event_views import EventViews
 from veltrix.site.event.recent_registrations import RecentRegistrationCookie
 from veltrix.site.event.reservations import next_idempotency_key
+from veltrix.site.event.seat_selection import checkout_map
 from veltrix.site.event.series_page import (
     SeriesPages,
     with_series_title,
 )
-from veltrix.site.event.spot_selection import checkout_map
 from veltrix.site.registration.registration_page import RegistrationRenderer
 from veltrix.site.series.basket import (
     DATE_PREFIX,

@@ -15,15 +15,15 @@ from veltrix.commands.booked_occurrences import (
     total_amount_due,
 )
 from veltrix.commands.feature_interfaces import SeriesReader
+from veltrix.domain.accounts.statement import holder_statement
 from veltrix.domain.credentials import Signer
-from veltrix.domain.event import Event
+from veltrix.domain.events.event import Event
 from veltrix.domain.money.bookings import is_incomplete
 from veltrix.domain.money.refunds import may_return_moved
-from veltrix.domain.registration import ACTIVE, Registration, RegistrationStatus
+from veltrix.domain.orders.registration import ACTIVE, Registration, RegistrationStatus
 from veltrix.domain.slots.schedule import scheduled_for
-from veltrix.domain.statement import holder_statement
 from veltrix.formatting.formatter import Formatter
-from veltrix.formatting.spot_labels import ticket_spots_label
+from veltrix.formatting.seat_labels import ticket_spots_label
 from veltrix.payments.online.purchases import Purchases
 from veltrix.ports.system import Clock
 from veltrix.registrations.actions import RegistrationAccess
@@ -92,7 +92,7 @@ class BookingSectionView(NamedTuple):
 def _active_view(active: Sequence[BookedOccurrence], fmt: Formatter) -> ActiveOccurrencesView:
     return ActiveOccurrencesView(
         len(active),
-        sum(seat.active for occurrence in active for seat in occurrence.registration.tickets()),
+        sum(ticket.active for occurrence in active for ticket in occurrence.registration.tickets()),
         paid_phrases(holder_statement((event, registration) for registration, event in active), fmt),
     )
 
@@ -207,12 +207,12 @@ class BookingPart:
 
     def _occurrence_link(self, occurrence: BookedOccurrence, language: str) -> OccurrenceLink:
         link = self._signer.link(occurrence.registration.id, occurrence.registration.holder)
-        spots = occurrence.registration.spots().values() if occurrence.is_active else ()
+        seats = occurrence.registration.spots().values() if occurrence.is_active else ()
         return OccurrenceLink(
             _ticket_start(occurrence, self._fmt(language)),
             link,
             occurrence.is_event_cancelled,
-            ticket_spots_label(occurrence.event.spec, spots, language),
+            ticket_spots_label(occurrence.event.spec, seats, language),
         )
 
     def _cancelled_view(

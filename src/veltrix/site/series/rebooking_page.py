@@ -11,11 +11,11 @@ from msgspec import UNSET
 from veltrix.commands.booked_occurrences import BookingLookup, is_same_person
 from veltrix.commands.event_cache import EventCache
 from veltrix.commands.submitter import CommandSubmitter
+from veltrix.domain.accounts.statement import if_decided, statement_of
 from veltrix.domain.commands import ReturnMoney
 from veltrix.domain.credentials import Signer
-from veltrix.domain.event import EventStatus
-from veltrix.domain.registration import ACTIVE
-from veltrix.domain.statement import if_decided, statement_of
+from veltrix.domain.events.event import EventStatus
+from veltrix.domain.orders.registration import ACTIVE
 from veltrix.formatting.slot_labels import slot_label
 from veltrix.jobs.system_commands import SystemCommands
 from veltrix.ports.vault import Vault
@@ -82,7 +82,7 @@ class RebookingPart:
         zone, fmt = event.spec.time_zone, self._pages.formatter(request)
         times, own = (
             entry_times(event.spec, subject.registration),
-            {seat.slot for seat in subject.registration.tickets()},
+            {ticket.slot for ticket in subject.registration.tickets()},
         )
         when = partial(fmt.day, weekday=True) if own != {UNSET} else fmt.when
         dates = [
@@ -151,7 +151,7 @@ class RebookingPart:
         if subject.seat is not None or event.status is not EventStatus.CANCELLED or not event.spec.is_date:
             return 0
         statement = statement_of(event, registration)
-        used = any(seat.checked_in_ms is not None for seat in registration.seats)
+        used = any(ticket.checked_in_ms is not None for ticket in registration.seats)
         if used or registration.status not in ACTIVE or statement.undecided_minor:
             return 0
         if await self._refunds.chargebacks(subject):

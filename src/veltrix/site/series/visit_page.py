@@ -5,7 +5,7 @@ from __future__ import annotations
 from msgspec import UNSET
 
 from veltrix.domain import limits
-from veltrix.domain.passes import cards_of
+from veltrix.domain.orders.passes import cards_of
 from veltrix.events.seat_availability import SeatAvailability
 from veltrix.ports.queries import EventView
 from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
@@ -16,8 +16,8 @@ from veltrix.series.passes.visits import VisitIn, VisitStage
 from veltrix.site.common.pages import Pages
 from veltrix.site.common.slot_fields import slot_request
 from veltrix.site.common.slot_picker import SlotPicker
-from veltrix.site.common.ticket_types import ON_SALE, CategoryViewBuilder
-from veltrix.site.event.spot_selection import checkout_map
+from veltrix.site.common.ticket_types import ON_SALE, TicketTypeViewBuilder
+from veltrix.site.event.seat_selection import checkout_map
 from veltrix.site.registration.registration_page import RegistrationRenderer
 from veltrix.web.authorization import Audience
 from veltrix.web.operations import html_page
@@ -91,7 +91,7 @@ class VisitPages:
         sent = {"key": pages.new_idempotency_key(), "event": event.id, "s0.category": ticket}
         free_addons = [
             addon
-            for addon in CategoryViewBuilder(spec, fmt.language, fmt.now_ms, view.pools, 0, None).views()
+            for addon in TicketTypeViewBuilder(spec, fmt.language, fmt.now_ms, view.pools, 0, None).views()
             if addon.fits(ticket) and addon.offer in ON_SALE and not addon.full_minor
         ]
         picker, seat_map = SlotPicker(view, fmt, may_wait=False), None

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-from veltrix.domain.event import EventSpec
+from veltrix.domain.events.event import EventSpec
 from veltrix.domain.slots.schedule import has_only_cancelled_days
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.schedules import Schedule, describe_days

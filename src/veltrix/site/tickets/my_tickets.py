@@ -16,9 +16,9 @@ from typing import Final, NamedTuple
 from veltrix.commands.mail_limit import Allowance, MailLimit
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
-from veltrix.domain.event import Event
+from veltrix.domain.events.event import Event
 from veltrix.domain.mail.kinds import NoticeKind
-from veltrix.domain.registration import ACTIVE, Registration
+from veltrix.domain.orders.registration import ACTIVE, Registration
 from veltrix.formatting.formats import language_of, written_languages
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.locales import regional
@@ -219,6 +219,6 @@ def _ticket_counts(event: Event, registration: Registration, language: str) -> l
     for key, count in Counter(
         ticket.category for ticket in registration.tickets() if not ticket.part_of
     ).items():
-        category = event.spec.category(key)
-        counts.append((count, key if category is None else category.title.best(language)))
+        ticket_type = event.spec.category(key)
+        counts.append((count, key if ticket_type is None else ticket_type.title.best(language)))
     return counts

@@ -14,8 +14,8 @@ from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.commands.mail_limit import Allowance, MailLimit
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
-from veltrix.domain.event import EventStatus
-from veltrix.domain.registration import ACTIVE
+from veltrix.domain.events.event import EventStatus
+from veltrix.domain.orders.registration import ACTIVE
 from veltrix.ports.access import Scope
 from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind, AdminActions
 from veltrix.ports.notification.notices import Wanted

@@ -6,8 +6,8 @@ from collections.abc import Collection
 from datetime import date
 from typing import NamedTuple
 
-from veltrix.domain.event import EventSpec
-from veltrix.domain.registration import Registration
+from veltrix.domain.events.event import EventSpec
+from veltrix.domain.orders.registration import Registration
 from veltrix.domain.slots.schedule import as_scheduled, has_only_cancelled_days, party_schedule
 from veltrix.formatting.formats import local_day
 from veltrix.formatting.formatter import Formatter

@@ -6,7 +6,7 @@ from __future__ import annotations
 from typing import NamedTuple
 
 from veltrix.commands.feature_interfaces import OnlineSales
-from veltrix.domain.event import Event
+from veltrix.domain.events.event import Event
 from veltrix.domain.slots.schedule import ScheduleEntry, party_schedule
 from veltrix.encoding.encryption import Person
 from veltrix.ports.system import Clock
@@ -14,7 +14,7 @@ from veltrix.ports.vault import Vault
 from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
 from veltrix.schemas.personal_data import decrypt_registrations
 from veltrix.site.common.pages import Pages
-from veltrix.site.common.registration_view import RegistrationPageView, RegistrationViewBuilder, SeatView
+from veltrix.site.common.registration_view import RegistrationPageView, RegistrationViewBuilder, TicketView
 from veltrix.web.links import Links
 from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpRequest
@@ -27,7 +27,7 @@ class ValidTickets(NamedTuple):
     subject: RegistrationAccess
     event: Event
     view: RegistrationPageView
-    seats: list[SeatView]
+    seats: list[TicketView]
     person: Person | None
 
     @property

@@ -4,9 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 
-from veltrix.domain.event import Event
+from veltrix.domain.events.event import Event
 from veltrix.domain.mail.announcements import changes_since, own_moves
-from veltrix.domain.registration import Registration
+from veltrix.domain.orders.registration import Registration
 from veltrix.domain.slots.schedule import ScheduleEntry, as_scheduled, party_schedule
 from veltrix.domain.slots.spanning import spanning
 from veltrix.formatting.event_changes import change_text
@@ -14,7 +14,7 @@ from veltrix.formatting.formats import format_iso_local
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.sanitizing import sanitize_multiline
 from veltrix.ports.branding import Branding
-from veltrix.site.common.registration_view import RegistrationPageView, SeatView
+from veltrix.site.common.registration_view import RegistrationPageView, TicketView
 from veltrix.wallets.pass_content import WalletPassContent
 from veltrix.web.links import Links
 
@@ -24,7 +24,7 @@ def pass_content(
     registration: Registration,
     event: Event,
     view: RegistrationPageView,
-    seat: SeatView,
+    seat: TicketView,
     branding: Branding,
     language: str,
     now_ms: int,

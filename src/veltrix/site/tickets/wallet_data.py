@@ -40,14 +40,14 @@ def _tickets(presence: Presence) -> set[WalletPassSerial]:
     """The tickets that the person has or had: a guest's own, and the contact's without those of guests."""
     versions = presence.versions()
     as_contact = {
-        WalletPassSerial(version.id, seat.number, seat.holder)
+        WalletPassSerial(version.id, ticket.number, ticket.holder)
         for version in versions
-        for seat in version.seats
-        if seat.box is None
+        for ticket in version.seats
+        if ticket.box is None
     }
     return as_contact | {
-        WalletPassSerial(registration.id, seat.number, seat.holder)
+        WalletPassSerial(registration.id, ticket.number, ticket.holder)
         for registration in (*versions, *presence.guest_in)
-        for seat in registration.seats
-        if seat.person == presence.person
+        for ticket in registration.seats
+        if ticket.person == presence.person
     }

@@ -8,7 +8,7 @@ from tests.support.conformance.batches import gateway
 from tests.support.domain.partition import event_spec
 from tests.support.manual_clock import ManualClock
 from veltrix.adapters.sqlite import SqliteLedger
-from veltrix.domain.event import Holds
+from veltrix.domain.events.event import Holds
 
 DAY_MS = 24 * 3600 * 1000
 

@@ -13,7 +13,7 @@ from tests.support.messaging.accounts import a_post_office
 from tests.support.payments.shop import eventually
 from veltrix.console.common.event_days import split_into_days
 from veltrix.console.event import days as day_pages
-from veltrix.domain.event import Day
+from veltrix.domain.events.event import Day
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.schedules import describe_days, list_days
 

@@ -13,7 +13,7 @@ from tests.support.console.browsing import a_console
 from tests.support.draws import OPEN_FOR_MS, draw_body, open_draw
 from tests.support.house import EVENT, QUICK
 from tests.support.planning import CALIBRATION
-from veltrix.domain.draw_protocol import short_entry
+from veltrix.domain.draws.protocol import short_entry
 from veltrix.encoding.wire import rfc3339
 from veltrix.planning.store import save_calibration
 from veltrix.ports.members import Role

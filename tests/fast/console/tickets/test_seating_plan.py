@@ -17,7 +17,7 @@ from tests.support.house import EVENT, person
 from tests.support.series.series import a_series, dates, settled
 from veltrix.console.tickets.hall_edits import with_rows
 from veltrix.domain import limits
-from veltrix.domain.spots.hall import parse_hall
+from veltrix.domain.seats.hall import parse_hall
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")
 ONE_TICKET = {"categories": [{"key": "std"}]}

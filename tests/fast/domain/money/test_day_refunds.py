@@ -21,7 +21,7 @@ from veltrix.domain.commands import (
     RefundDay,
     Transfer,
 )
-from veltrix.domain.event import CheckInList, Day, PaymentTerms, RefundStep
+from veltrix.domain.events.event import CheckInList, Day, PaymentTerms, RefundStep
 from veltrix.domain.facts import DAY_REFUND, FactKind
 from veltrix.domain.notices import is_in_fan_out
 from veltrix.domain.outcomes import Refusal

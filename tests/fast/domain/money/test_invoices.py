@@ -22,9 +22,10 @@ from tests.support.domain.partition import Partition, category, event_spec, seal
 from tests.support.rules_versions import VERSION_7, VERSION_8, VERSION_9
 from veltrix.domain import commands as ask
 from veltrix.domain import limits
+from veltrix.domain.accounts.statement import statement_of
 from veltrix.domain.commands import Actor
 from veltrix.domain.decider import NEWEST_RULES, Judgement
-from veltrix.domain.event import OnlinePayment, PaymentTerms, PoolSpec, TaxPart, Waitlist
+from veltrix.domain.events.event import OnlinePayment, PaymentTerms, PoolSpec, TaxPart, Waitlist
 from veltrix.domain.identifiers import received_id
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.money.invoicing import (
@@ -37,8 +38,7 @@ from veltrix.domain.money.invoicing import (
 )
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.notices import addressees
-from veltrix.domain.outcomes import Outcome, Refusal
-from veltrix.domain.registration import (
+from veltrix.domain.orders.registration import (
     Invoice,
     InvoiceLine,
     InvoiceWish,
@@ -47,8 +47,8 @@ from veltrix.domain.registration import (
     Registration,
     RegistrationStatus,
 )
+from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.domain.rules.billing import invoiced_orders, invoices_of, open_invoice
-from veltrix.domain.statement import statement_of
 from veltrix.invoices.content import title_of
 
 BOX = sealed("cmd_" + "7" * 32)

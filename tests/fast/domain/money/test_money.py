@@ -25,18 +25,18 @@ from tests.support.rules_versions import MONEY_SOURCES
 from veltrix.domain import commands as ask
 from veltrix.domain.commands import Actor
 from veltrix.domain.decider import NEWEST_RULES, Judgement
-from veltrix.domain.event import PaymentTerms
+from veltrix.domain.events.event import PaymentTerms
 from veltrix.domain.facts import LATE_PAYMENT, NEARLY_PAID, PASSED_ON, PAYMENT_QUESTION, FactKind
 from veltrix.domain.identifiers import received_id
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.notices import addressees
-from veltrix.domain.outcomes import Refusal
-from veltrix.domain.registration import (
+from veltrix.domain.orders.registration import (
     AddOnStatus,
     MoneySource,
     Registration,
     RegistrationStatus,
 )
+from veltrix.domain.outcomes import Refusal
 
 CONFIRMED, HELD, EXPIRED = (
     RegistrationStatus.CONFIRMED,

@@ -12,12 +12,12 @@ from tests.support.domain.refunds import held_money
 from veltrix.domain import commands as ask
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor
-from veltrix.domain.event import OnlinePayment, PaymentTerms
+from veltrix.domain.events.event import OnlinePayment, PaymentTerms
 from veltrix.domain.facts import FactKind
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.notices import addressees
+from veltrix.domain.orders.registration import AddOnStatus, MoneySource, PaymentMethod, RegistrationStatus
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.registration import AddOnStatus, MoneySource, PaymentMethod, RegistrationStatus
 
 MINUTE_S = 60
 

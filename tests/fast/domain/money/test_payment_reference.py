@@ -7,7 +7,7 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from veltrix.domain import limits
-from veltrix.domain.event import BankTransfer
+from veltrix.domain.events.event import BankTransfer
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.money.payment_reference import (
     find_payment_references,
@@ -17,7 +17,13 @@ from veltrix.domain.money.payment_reference import (
     read_payment_reference,
     transfer_code,
 )
-from veltrix.domain.registration import EncryptedPayload, FormerHolder, Registration, RegistrationStatus, Seat
+from veltrix.domain.orders.registration import (
+    EncryptedPayload,
+    FormerHolder,
+    Registration,
+    RegistrationStatus,
+    Ticket,
+)
 
 EVENT = "evt_" + "0" * 32
 OTHER = "evt_" + "1" * 32
@@ -27,7 +33,7 @@ NUMBERS = st.integers(1, 2**31)
 def reference(number: int, event: str = EVENT) -> str:
     """Return the reference of a registration whose first ticket has this number."""
     box = EncryptedPayload("key", "cmd", 1, b"")
-    seats = Seat(number, "std", 4900, "EUR"), Seat(number + 1, "std", 4900, "EUR")
+    seats = Ticket(number, "std", 4900, "EUR"), Ticket(number + 1, "std", 4900, "EUR")
     return payment_reference(
         Registration("reg_" + "a" * 32, event, 1, RegistrationStatus.HELD, "p", box, seats, 0, 0)
     )
@@ -47,7 +53,7 @@ def test_reference_decodes_to_its_ticket_regardless_of_case_and_separators(numbe
 @given(st.integers(1, 10**7), st.integers(1, limits.FORMER_HOLDERS_MAX))
 def test_each_holder_has_a_reference_that_names_their_order(number, transfers):
     box = EncryptedPayload("key", "cmd", 1, b"")
-    seats = (Seat(number, "std", 4900, "EUR"),)
+    seats = (Ticket(number, "std", 4900, "EUR"),)
     registration = Registration("reg_" + "a" * 32, EVENT, 1, RegistrationStatus.HELD, "p", box, seats, 0, 0)
     registration.former_holders = tuple(
         FormerHolder(f"ord_{index}", index + 1, "p", box) for index in range(transfers)

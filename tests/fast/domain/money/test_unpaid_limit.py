@@ -15,10 +15,17 @@ from msgspec import UNSET
 from tests.support.domain.partition import category, event_spec, sealed, under_rules
 from veltrix.domain import commands as ask
 from veltrix.domain import limits
-from veltrix.domain.event import BankTransfer, OnlinePayment, PaymentTerms, PoolSpec, UnpaidLimit, Waitlist
+from veltrix.domain.events.event import (
+    BankTransfer,
+    OnlinePayment,
+    PaymentTerms,
+    PoolSpec,
+    UnpaidLimit,
+    Waitlist,
+)
 from veltrix.domain.money.unpaid import paid_capacity
+from veltrix.domain.orders.registration import ACTIVE, Origin, PaymentMethod, RegistrationStatus
 from veltrix.domain.outcomes import UNPAID_REFUSALS
-from veltrix.domain.registration import ACTIVE, Origin, PaymentMethod, RegistrationStatus
 
 PRICE = 1_000
 SPEC = event_spec(

@@ -8,13 +8,13 @@ import pytest
 from tests.support.domain.partition import category, event_spec, sealed, under_rules
 from tests.support.draws import PartitionDraw
 from veltrix.domain import commands as ask
-from veltrix.domain.event import BankTransfer, PaymentTerms, Waitlist
+from veltrix.domain.events.event import BankTransfer, PaymentTerms, Waitlist
 from veltrix.domain.facts import LATE_PAYMENT
 from veltrix.domain.notices import NoticeKind, addressees
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.spots.hall import parse_hall
-from veltrix.domain.spots.validation import with_hall_capacities
-from veltrix.lab.invariants.spots import SpotLaws
+from veltrix.domain.seats.hall import parse_hall
+from veltrix.domain.seats.validation import with_hall_capacities
+from veltrix.lab.invariants.reserved_seats import ReservedSeatLaws
 
 HALL = "[front]\nA-B: 1-3 _ 4-8\n[back]\nC-D: 1-6 7"
 CATEGORIES = (
@@ -69,7 +69,7 @@ class Sale:
             ask.Move(order.id, seat, keys[0]),
             ask.AddTicket(order.id, keys[0]),
             ask.Approve(order.id),
-            ask.ChangeSpots(order.id, (seat,), spots[:1]),
+            ask.ChangeSeats(order.id, (seat,), spots[:1]),
             ask.Transfer(order.id, f"friend-{drawn}", sealed("cmd_t"), random.choice([seat, None])),
             ask.RecordPayment(order.id, order.person, random.choice([500, 4000])),
         ]
@@ -80,7 +80,7 @@ def test_random_sales_keep_the_seat_invariants():
     """The pools and the plan also agree on what is free."""
     seen = set()
     for seed in range(30):
-        sale, laws, random = Sale(), SpotLaws(SPEC), Random(seed)
+        sale, laws, random = Sale(), ReservedSeatLaws(SPEC), Random(seed)
         for _ in range(150):
             judgement = sale.random_step(random)
             command = None if judgement.decision.refusal else sale.partition.log[-1][0].body
@@ -134,7 +134,7 @@ def test_a_swap_notifies_each_guest_who_moves_and_keeps_the_deadline():
     """The guest who stays gets no mail."""
     sale = Sale()
     order = sale.buy("/A/1", "/A/2", "/A/3", guests=("ann", "bo", "cy"))
-    (fact,) = sale.ask(ask.ChangeSpots(order.id, (2, 3), ("/A/3", "/A/2"))).facts
+    (fact,) = sale.ask(ask.ChangeSeats(order.id, (2, 3), ("/A/3", "/A/2"))).facts
     assert fact.registration.spots() == {1: "/A/1", 2: "/A/3", 3: "/A/2"}
     assert fact.registration.hold_deadline_ms == order.hold_deadline_ms
     notified = [to.key_id for to in addressees(fact) if to.kind is NoticeKind.TICKET]
@@ -144,7 +144,7 @@ def test_a_swap_notifies_each_guest_who_moves_and_keeps_the_deadline():
 @pytest.mark.parametrize(("may_choose", "refusal"), [(False, Refusal.ORGANIZER_MUST_CHANGE), (True, None)])
 def test_buyers_can_change_seats_only_if_seat_choice_is_enabled(may_choose, refusal):
     sale = Sale(replace(SPEC, choose_spots=may_choose))
-    change = ask.ChangeSpots(sale.buy("/A/1").id, (1,), ("/A/2",))
+    change = ask.ChangeSeats(sale.buy("/A/1").id, (1,), ("/A/2",))
     assert sale.ask(change, actor=ask.Actor.REGISTRANT, holder=1).decision.refusal is refusal
 
 

@@ -4,8 +4,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from veltrix.domain.spots.hall import HallError, Row, Section, Spot, SpotKind, parse_hall
-from veltrix.domain.spots.writing import write_hall
+from veltrix.domain.seats.hall import HallError, Row, Seat, SeatKind, Section, parse_hall
+from veltrix.domain.seats.writing import write_hall
 
 PLAN = "= Stalls\nbest C\n[front]\nA-E: 1-8 _ 9-16\nF: 1w 2c 3-14 15-16x\n\n= Box 1/2\n1: 5-1/2 [box] 2-4/2\n"
 
@@ -68,7 +68,7 @@ def test_any_plan_round_trips_through_text(data):
             pool, kind = data.draw(
                 st.sampled_from([("seats", ""), ("b", ""), ("b", "x"), ("wheelchair", "w")])
             )
-            yield Spot(section, row, number, pool, SpotKind(kind))
+            yield Seat(section, row, number, pool, SeatKind(kind))
             yield from [None] * data.draw(st.integers(0, 1))
 
     sections = tuple(

@@ -4,8 +4,8 @@ from random import Random
 
 import pytest
 
-from veltrix.domain.spots.hall import parse_hall
-from veltrix.domain.spots.occupancy import Occupancy
+from veltrix.domain.seats.hall import parse_hall
+from veltrix.domain.seats.occupancy import Occupancy
 
 
 def exhaustive(hall, taken, size, best_row, middle):

@@ -5,10 +5,10 @@ from __future__ import annotations
 from hypothesis import given
 from hypothesis import strategies as st
 
-from veltrix.domain.spots.hall import parse_hall
-from veltrix.domain.spots.occupancy import Occupancy
-from veltrix.domain.spots.writing import write_hall
-from veltrix.formatting.spot_labels import spots_label
+from veltrix.domain.seats.hall import parse_hall
+from veltrix.domain.seats.occupancy import Occupancy
+from veltrix.domain.seats.writing import write_hall
+from veltrix.formatting.seat_labels import spots_label
 
 GALA = parse_hall("#1-3: 1-8")
 

@@ -19,7 +19,16 @@ from veltrix.lab.invariants.answers import (
     overtaken,
     people_doubled,
 )
-from veltrix.lab.invariants.history import Answer, Attempt, EventRules, History, Kind, Outcome, Row, Seat
+from veltrix.lab.invariants.history import (
+    Answer,
+    Attempt,
+    EventRules,
+    History,
+    Kind,
+    ObservedTicket,
+    Outcome,
+    Row,
+)
 from veltrix.lab.invariants.model import differences_from_model
 
 TERMS = EventRules(
@@ -41,7 +50,7 @@ class Book:
     def ask(self, who: str, category: str, status: str, kind: Kind = Kind.REGISTER, **changes) -> Attempt:
         """Add a request that is answered immediately, at the next log offset."""
         offset = len(self.attempts) + 1
-        seats = (Seat(offset, category),) if kind is Kind.REGISTER else ()
+        seats = (ObservedTicket(offset, category),) if kind is Kind.REGISTER else ()
         attempt = Attempt(
             number=offset,
             person=offset,

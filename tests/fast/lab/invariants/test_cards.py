@@ -9,17 +9,17 @@ from tests.support.domain.partition import category, event_spec, sealed, under_r
 from tests.support.rules_versions import CARDS
 from veltrix.domain import commands as ask
 from veltrix.domain.commands import Actor
-from veltrix.domain.event import CardTerms
+from veltrix.domain.events.event import PassTerms
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.limits import NEWEST_RULES
-from veltrix.domain.registration import CardVisit
-from veltrix.lab.invariants.cards import check_cards
+from veltrix.domain.orders.registration import PassVisit
+from veltrix.lab.invariants.passes import check_cards
 
 
 @pytest.mark.parametrize("rules", [CARDS, NEWEST_RULES])
 def test_visit_without_ticket_and_ticket_without_visit_are_reported(rules):
     partition = under_rules(rules)
-    spec = event_spec(slug="card", categories=(category("card", card=CardTerms(1, 60, "std")),))
+    spec = event_spec(slug="card", categories=(category("card", card=PassTerms(1, 60, "std")),))
     sale, date = partition.create(spec), partition.create(replace(event_spec(), slug="date"))
     judgements = [partition.register(sale, "card")]
     card = of_decision(judgements[0])
@@ -35,13 +35,13 @@ def test_visit_without_ticket_and_ticket_without_visit_are_reported(rules):
     assert violations() == []
     judgements.append(partition.ask(ask.UseCard(card.id, "vis_1", date, 0), sale, actor=Actor.SYSTEM))
     assert violations() == [f"{card.id}: the visit vis_1 is gone, and nobody has a seat for it"]
-    judgements.append(partition.register(date, visit=CardVisit("vis_1", card.id)))
+    judgements.append(partition.register(date, visit=PassVisit("vis_1", card.id)))
     assert violations() == []
     if rules == NEWEST_RULES:  # the used visit goes along with the pass
         judgements.append(
             partition.ask(ask.Transfer(card.id, "bob", sealed("cmd_1"), card.seats[0].number), sale)
         )
         assert (len(judgements[-1].facts), violations()) == (2, [])
-    judgements.append(partition.register(date, visit=CardVisit("vis_2", card.id)))
+    judgements.append(partition.register(date, visit=PassVisit("vis_2", card.id)))
     seat = of_decision(judgements[-1])
     assert violations() == [f"{seat.id}: the seat has no visit of {card.id}"]

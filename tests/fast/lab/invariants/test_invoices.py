@@ -12,7 +12,7 @@ from tests.support.rules_versions import VERSION_7
 from veltrix.domain import commands as ask
 from veltrix.domain.facts import Fact, FactKind, NumberedFact
 from veltrix.domain.limits import NEWEST_RULES
-from veltrix.domain.registration import OTHER_DATES, Invoice, InvoiceWish, Registration
+from veltrix.domain.orders.registration import OTHER_DATES, Invoice, InvoiceWish, Registration
 from veltrix.lab.invariants.invoices import (
     check_invoices,
     check_order_invoices,

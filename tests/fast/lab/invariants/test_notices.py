@@ -11,7 +11,7 @@ from tests.support.invariants.books import Books
 from veltrix.domain import commands as ask
 from veltrix.domain.facts import Fact, FactKind, NumberedFact
 from veltrix.domain.limits import NEWEST_RULES
-from veltrix.domain.registration import EncryptedPayload, Registration, RegistrationStatus, Seat
+from veltrix.domain.orders.registration import EncryptedPayload, Registration, RegistrationStatus, Ticket
 from veltrix.lab.invariants.notices import (
     NoticeState,
     early_claims,
@@ -30,7 +30,7 @@ REGISTRATION = Registration(
     RegistrationStatus.CONFIRMED,
     "hash",
     EncryptedPayload("key_1", "cmd_1", 1, b""),
-    (Seat(1, "std", 0, "EUR"),),
+    (Ticket(1, "std", 0, "EUR"),),
     0,
     0,
 )

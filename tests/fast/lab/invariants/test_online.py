@@ -10,10 +10,10 @@ from tests.support.domain.online_payments import TRY, opened, paid
 from tests.support.domain.partition import under_rules
 from tests.support.rules_versions import VERSION_7
 from veltrix.domain import commands as ask
-from veltrix.domain.account import Pot
-from veltrix.domain.event import OnlinePayment, PaymentTerms
+from veltrix.domain.accounts.account import Pot
+from veltrix.domain.events.event import OnlinePayment, PaymentTerms
 from veltrix.domain.facts import NumberedFact
-from veltrix.domain.registration import Money, MoneySource, RegistrationStatus
+from veltrix.domain.orders.registration import Money, MoneySource, RegistrationStatus
 from veltrix.lab.invariants.online import AtProvider, check_online, late_payments
 
 PRICE_MINOR = 30_000

@@ -8,19 +8,19 @@ from dataclasses import replace
 
 import pytest
 
-from veltrix.domain.event import (
-    Category,
+from veltrix.domain.events.event import (
     Event,
     EventSpec,
     EventStatus,
     PoolSpec,
     Text,
+    TicketType,
     Waitlist,
     WaitlistMode,
 )
 from veltrix.domain.facts import Fact, FactKind, NumberedFact
-from veltrix.domain.registration import EncryptedPayload, Registration, RegistrationStatus, Seat
-from veltrix.lab.invariants.seats import Count, check_seats
+from veltrix.domain.orders.registration import EncryptedPayload, Registration, RegistrationStatus, Ticket
+from veltrix.lab.invariants.capacity import Count, check_seats
 
 KIND = FactKind
 STATUS = RegistrationStatus
@@ -37,7 +37,7 @@ class Story:
             starts_local="2031-10-04T19:00",
             ends_local="2031-10-04T22:00",
             pools=(PoolSpec("main", capacity),),
-            categories=(Category("std", Text("en", {"en": "Standard"}), ("main",)),),
+            categories=(TicketType("std", Text("en", {"en": "Standard"}), ("main",)),),
             waitlist=Waitlist(100, mode),
         )
         self.event = Event("evt_1", "acme", spec, "key_1", 0, 0, EventStatus.OPEN)
@@ -57,7 +57,7 @@ class Story:
             status,
             f"hash of {name}",
             EncryptedPayload("key_1", "cmd_1", 1, b""),
-            tuple(Seat(number, "std", 0, "EUR") for number in numbers),
+            tuple(Ticket(number, "std", 0, "EUR") for number in numbers),
             0,
             0,
         )

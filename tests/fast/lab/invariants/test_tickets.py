@@ -16,10 +16,10 @@ from tests.support.domain.partition import Partition, category, event_spec, seal
 from tests.support.rules_versions import TICKETING
 from veltrix.domain import commands as ask
 from veltrix.domain.decider import Judgement
-from veltrix.domain.event import AccessCode, BankTransfer, EventSpec, PaymentTerms, PoolSpec, Waitlist
+from veltrix.domain.events.event import AccessCode, BankTransfer, EventSpec, PaymentTerms, PoolSpec, Waitlist
 from veltrix.domain.facts import Fact, FactKind, NumberedFact
-from veltrix.domain.registration import Registration, RegistrationStatus
-from veltrix.lab.invariants.seats import check_seats
+from veltrix.domain.orders.registration import Registration, RegistrationStatus
+from veltrix.lab.invariants.capacity import check_seats
 
 Change = Callable[[Fact], Fact]
 

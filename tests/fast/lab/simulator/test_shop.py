@@ -8,7 +8,7 @@ from tests.support.domain.partition import NOW_MS, sealed, under_rules
 from tests.support.domain.refunds import paid_conference, recorded
 from veltrix.adapters.memory import MemoryDocuments
 from veltrix.domain.money.orders import order_of
-from veltrix.domain.registration import InvoiceWish
+from veltrix.domain.orders.registration import InvoiceWish
 from veltrix.lab.simulator.shop import Shop
 from veltrix.ports.documents import Document
 

@@ -13,7 +13,7 @@ from tests.support.house import notices_of, strong_key
 from tests.support.payments.refunds import BO, failed, give_back, gone_back, paid, refund_recorded
 from tests.support.payments.shop import a_shop, begun, bought, eventually, noticed, refund_is
 from tests.support.series.date_changes import a_course
-from veltrix.domain.account import RefundStatus
+from veltrix.domain.accounts.account import RefundStatus
 from veltrix.domain.commands import ClosePayment
 from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.mail.kinds import NoticeKind

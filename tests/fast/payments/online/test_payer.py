@@ -23,7 +23,7 @@ from tests.support.series.date_changes import a_course, take
 from tests.support.site.order_page import read, sums
 from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.mail.kinds import NoticeKind
-from veltrix.notification.mail.seat_lines import balance_of
+from veltrix.notification.mail.ticket_lines import balance_of
 from veltrix.registrations.transfers import follow_transfers
 
 pytestmark = pytest.mark.usefixtures("nothing_is_cached")

@@ -14,7 +14,7 @@ from tests.support import draws
 from tests.support.house import a_house, person, quick, strong_key
 from tests.support.site.entrants import entered, open_draw, pass_time, unverified
 from tests.support.site.outline import Outline
-from veltrix.domain.draw_protocol import entry_id, short_entry
+from veltrix.domain.draws.protocol import entry_id, short_entry
 from veltrix.formatting.formatter import Formatter
 from veltrix.site.common.draw_view import entry_view
 from veltrix.texts import STANDARD_LANGUAGES, texts

@@ -9,8 +9,8 @@ from tests.support.site.outline import Outline
 from tests.support.spots import THEATRE, party
 from veltrix.domain.facts import SPOTS_CHANGED
 from veltrix.domain.mail.kinds import NoticeKind
-from veltrix.domain.spots.hall import parse_hall
-from veltrix.formatting.spot_labels import spots_label
+from veltrix.domain.seats.hall import parse_hall
+from veltrix.formatting.seat_labels import spots_label
 from veltrix.kit.seat_maps import MapTicket, SeatMap
 
 

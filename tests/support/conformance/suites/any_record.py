@@ -29,7 +29,7 @@ from veltrix.domain import commands as ask
 from veltrix.domain import limits
 from veltrix.domain.commands import KINDS, Actor, Command, Envelope
 from veltrix.domain.decider import NEWEST_RULES, RULES
-from veltrix.domain.event import Holds, Waitlist
+from veltrix.domain.events.event import Holds, Waitlist
 from veltrix.domain.identifiers import EVENT, command_id, entity_id
 from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.encoding.wire import encode_command

@@ -21,7 +21,7 @@ from tests.support.manual_clock import ManualClock
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, AdoptRules, CreateEvent, Envelope, OpenEvent
 from veltrix.domain.decider import NEWEST_RULES
-from veltrix.domain.registration import PaymentState, RegistrationStatus
+from veltrix.domain.orders.registration import PaymentState, RegistrationStatus
 from veltrix.domain.state import Needs, PartitionState, collect_needs
 from veltrix.ports.log import LogRecord
 from veltrix.ports.queries import Filter

@@ -9,8 +9,8 @@ from dataclasses import replace
 import pytest
 from msgspec import structs
 
-from veltrix.domain.account import MoneySource, Pot
-from veltrix.domain.journal import Charge, Entry, EntryKind, Totals
+from veltrix.domain.accounts.account import MoneySource, Pot
+from veltrix.domain.accounts.journal import Charge, Entry, EntryKind, Totals
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.journal import Cursor, JournalBatch, JournalRow, MonthFilter, RowFilter
 

@@ -37,7 +37,7 @@ from veltrix.domain.commands import (
     CreateEvent,
     Decline,
     DeleteEvent,
-    EndPractice,
+    EndTestMode,
     ErasePerson,
     ExtendHold,
     OpenEvent,
@@ -48,12 +48,12 @@ from veltrix.domain.commands import (
     VerifyEntry,
 )
 from veltrix.domain.decider import NEWEST_RULES
-from veltrix.domain.event import Holds, OnlinePayment, PaymentTerms, PoolSpec, UnpaidLimit, Waitlist
+from veltrix.domain.events.event import Holds, OnlinePayment, PaymentTerms, PoolSpec, UnpaidLimit, Waitlist
 from veltrix.domain.events.programme import ProgrammeItem, SlotRow
 from veltrix.domain.facts import FactKind
 from veltrix.domain.identifiers import first_offset, split_arrival
+from veltrix.domain.orders.registration import ACTIVE, Origin, RegistrationStatus
 from veltrix.domain.outcomes import Outcome
-from veltrix.domain.registration import ACTIVE, Origin, RegistrationStatus
 from veltrix.domain.rules.changes import Fix, Since
 from veltrix.domain.state import Needs, Person
 from veltrix.encoding.wire import PENDING_DRAW
@@ -337,7 +337,7 @@ async def test_deleted_registration_is_hidden_but_keeps_its_row_for_the_audit(le
     event = await owner.create(event_spec(categories=priced, payment=PaymentTerms(online=OnlinePayment())))
     first, second = await owner.registered(event), await owner.registered(event)
     body = RecordPayment(first.id, first.person, 500, practice=True)
-    await owner.decide(owner.ask(body, event), owner.ask(EndPractice(first.id), event))
+    await owner.decide(owner.ask(body, event), owner.ask(EndTestMode(first.id), event))
     assert await ledger.it.registration(first.id) is None
     stored = await ledger.it.registration(first.id, deleted=True)
     assert stored is not None and stored.status is RegistrationStatus.DELETED
@@ -463,7 +463,7 @@ async def test_approved_application_joins_the_end_of_the_waitlist(ledger: Subjec
 
 async def test_declined_then_approved_application_joins_the_end_of_the_waitlist(ledger: Subject[WholeLedger]):
     owner = await gateway(ledger.it)
-    await owner.decide(owner.ask(AdoptRules(GUEST_LIST_RULES)))
+    await owner.decide(owner.ask(AdoptRules(Since.ERASURE_WITHDRAWS_APPLICATIONS)))
     event = await owner.create(event_spec(1, waitlist=Waitlist(5), needs_approval=True))
     (ada,) = (await owner.decide(replace(owner.register(event, "ada"), actor=Actor.REGISTRANT))).registrations
     await owner.decide(owner.ask(Decline(ada.id, ada.person), event))
@@ -766,7 +766,7 @@ async def test_unsent_reminder_is_due_until_event_starts_and_follows_reschedulin
     ledger: Subject[WholeLedger],
 ):
     owner = await gateway(ledger.it)
-    await owner.decide(owner.ask(AdoptRules(REMINDING_RULES)))
+    await owner.decide(owner.ask(AdoptRules(Since.REMINDERS)))
     event = await owner.create(event_spec(slug="a", reminders=(48, 1)))
     await owner.create(event_spec(slug="b", reminders=()))
     await owner.decide(owner.ask(CreateEvent(event_spec(slug="c"), "key_hash")))

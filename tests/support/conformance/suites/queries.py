@@ -8,10 +8,10 @@ from tests.support.conformance.adapters import Subject, WholeLedger
 from tests.support.conformance.batches import gateway, rows
 from tests.support.domain.partition import category, event_spec, sealed, with_capacity
 from veltrix.domain.commands import Cancel, ChangeEvent, CreateEvent, ErasePerson, OpenEvent, Transfer
-from veltrix.domain.event import AccessCode, EventStatus, PoolSpec, Waitlist
+from veltrix.domain.events.event import AccessCode, EventStatus, PoolSpec, Waitlist
 from veltrix.domain.facts import FactKind
+from veltrix.domain.orders.registration import RegistrationStatus
 from veltrix.domain.outcomes import Outcome, Refusal
-from veltrix.domain.registration import RegistrationStatus
 from veltrix.ports.errors import Unavailable
 from veltrix.ports.queries import Filter, PoolView
 

@@ -10,7 +10,7 @@ from tests.support.conformance.adapters import Subject, WholeLedger
 from tests.support.conformance.batches import CommandGateway, gateway, rows
 from tests.support.conformance.ticketing_examples import registered, with_guest
 from tests.support.domain.partition import event_spec
-from veltrix.domain.commands import AdoptRules, Cancel, ChangeSpots
+from veltrix.domain.commands import AdoptRules, Cancel, ChangeSeats
 from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.state import Needs
 from veltrix.ports.errors import Fenced, Rejected
@@ -25,7 +25,7 @@ async def _theatre(ledger: WholeLedger) -> tuple[CommandGateway, str]:
 async def test_seats_can_be_swapped_or_resold_within_a_batch(ledger: Subject[WholeLedger]):
     owner, event = await _theatre(ledger.it)
     first = await registered(owner, event, tickets=2)
-    await owner.decide(owner.ask(ChangeSpots(first.id, (1, 2), ("/A/2", "/A/1")), event))
+    await owner.decide(owner.ask(ChangeSeats(first.id, (1, 2), ("/A/2", "/A/1")), event))
     assert await ledger.it.taken_spots(event) == {"/A/1": 2, "/A/2": 1}
     await owner.decide(owner.ask(Cancel(first.id), event), with_guest(owner, event, "anna", "gina"))
     stored = [row async for table, row in ledger.it.rows() if table == "spots"]

@@ -20,9 +20,9 @@ from veltrix.domain.commands import (
     RecordPayment,
     Transfer,
 )
-from veltrix.domain.event import BankTransfer, PaymentTerms, PoolSpec, Waitlist
+from veltrix.domain.events.event import BankTransfer, PaymentTerms, PoolSpec, Waitlist
 from veltrix.domain.facts import FactKind
-from veltrix.domain.registration import PaymentState, RegistrationStatus
+from veltrix.domain.orders.registration import PaymentState, RegistrationStatus
 from veltrix.domain.state import EventState, Needs, Person
 from veltrix.ports.ledger import Due
 from veltrix.ports.queries import Filter

@@ -75,7 +75,7 @@ MUTANTS = (
         "is also used by",
         Patch(
             _ADMISSION,
-            "elif is_invitation_used(context.event.code_uses, body.invitation.number):",
+            "elif is_invitation_used(context.event_state.code_uses, body.invitation.number):",
             "elif False:",
         ),
     ),
@@ -123,15 +123,19 @@ MUTANTS = (
         "never reduced",
         Patch(
             "veltrix.organizers.bulk.day_operations",
-            "Filter(context.event, ACTIVE)",
-            'Filter(context.event, ACTIVE - {"waitlisted"})',
+            "Filter(context.event_state, ACTIVE)",
+            'Filter(context.event_state, ACTIVE - {"waitlisted"})',
         ),
     ),
     _mutant(
         "an event begins with its cancelled day",
         _DAYS,
         "its days span",
-        Patch("veltrix.domain.event", "if scheduled := spec.scheduled_days():", "if scheduled := spec.days:"),
+        Patch(
+            "veltrix.domain.events.event",
+            "if scheduled := spec.scheduled_days():",
+            "if scheduled := spec.days:",
+        ),
     ),
     _mutant(
         "a second mail about a refunded day",
@@ -163,7 +167,11 @@ MUTANTS = (
         "a guest held like a buyer",
         "the organizer's guests keep their seats",
         "a guest of the organizer",
-        Patch("veltrix.domain.seating", "if not extra_minor and _is_arranged(registration):", "if False:"),
+        Patch(
+            "veltrix.domain.waitlist.promotion",
+            "if not extra_minor and _is_arranged(registration):",
+            "if False:",
+        ),
     ),
     _mutant(
         "the link to join without a valid ticket",

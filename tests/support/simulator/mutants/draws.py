@@ -6,7 +6,7 @@ Each has a name, the invariant it breaks, the simulator's expected error, and so
 from tests.support.simulator.mutants.planting import Mutant, Patch
 
 _ENTRIES = "veltrix.domain.draws.entries"
-_PROTOCOL = "veltrix.domain.draw_protocol"
+_PROTOCOL = "veltrix.domain.draws.protocol"
 _ONCE = "each entry of a draw is decided once"
 _WINNERS = "the winners of a draw are those that its published files give"
 _ORDER = "the order of a draw follows from its proof"

@@ -5,7 +5,7 @@ Each has a name, the invariant it breaks, the simulator's expected error, and so
 
 from tests.support.simulator.mutants.planting import Mutant, Patch
 
-_OCCUPANCY = "veltrix.domain.spots.occupancy"
+_OCCUPANCY = "veltrix.domain.seats.occupancy"
 _NO_CONSTRAINT = Patch(
     "veltrix.adapters.memory.tables", 'raise Rejected(f"spot {spot!r} of {event} has two tickets")', "pass"
 )
@@ -34,13 +34,13 @@ MUTANTS = (
         "a sold spot is blocked",
         "seated tickets occupy spots of their pool",
         "has no spot of its pool",
-        Patch("veltrix.domain.spots.validation", "if key in spots and", "if False and"),
+        Patch("veltrix.domain.seats.validation", "if key in spots and", "if False and"),
     ),
     _mutant(
         "every change reseats the party",
         "spots change only on request",
         "unasked",
-        Patch("veltrix.domain.rules.spots.assigning", "elif old and old.spot", "elif False and old.spot"),
+        Patch("veltrix.domain.rules.seats.assigning", "elif old and old.spot", "elif False and old.spot"),
     ),
     _mutant(
         "wishes are ignored",

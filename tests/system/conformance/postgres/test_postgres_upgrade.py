@@ -21,7 +21,7 @@ from veltrix.adapters.postgres import Postgres, PostgresLedger, PostgresSettings
 from veltrix.adapters.postgres.roles import AUDIT, OWNER, REGISTRATION
 from veltrix.adapters.postgres.schema import examine_schema
 from veltrix.adapters.postgres.sql_files import SqlFile, sql_files
-from veltrix.domain.registration import RegistrationStatus
+from veltrix.domain.orders.registration import RegistrationStatus
 from veltrix.ports.errors import Mismatch, Unavailable
 from veltrix.ports.queries import Filter
 

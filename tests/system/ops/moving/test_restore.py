@@ -36,7 +36,7 @@ from veltrix.app.prepare import prepare
 from veltrix.app.saved_settings import SavedSettings
 from veltrix.domain.commands import Actor, Command, CreateEvent, Envelope, ErasePerson, OpenEvent, Register
 from veltrix.domain.identifiers import command_id, first_offset
-from veltrix.domain.registration import EncryptedPayload
+from veltrix.domain.orders.registration import EncryptedPayload
 from veltrix.encoding.encryption import Person, encrypt_person
 from veltrix.encoding.wire import encode_command
 from veltrix.lab.cluster import etcd as etcd_engine

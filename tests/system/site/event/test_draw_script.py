@@ -21,7 +21,7 @@ from tests.support.draw_vectors import (
     file_of,
 )
 from tests.support.paths import SOURCE
-from veltrix.domain import draw_protocol as protocol
+from veltrix.domain.draws import protocol
 
 SCRIPT = """
 import * as draw from %s;

@@ -14,7 +14,7 @@ from typing import Final
 from msgspec import UNSET
 from msgspec.structs import replace as replace_fields
 
-from veltrix.domain.account import (
+from veltrix.domain.accounts.account import (
     Account,
     Funds,
     MoneySource,
@@ -23,15 +23,22 @@ from veltrix.domain.account import (
     ReceivedPayment,
     Refund,
     RefundStatus,
-    SeatCharge,
+    TicketCharge,
 )
-from veltrix.domain.amounts import in_turn
-from veltrix.domain.event import EventSpec
+from veltrix.domain.accounts.amounts import in_turn
+from veltrix.domain.events.event import EventSpec
 from veltrix.domain.identifiers import PAYMENT, REGISTRATION, is_id
 from veltrix.domain.money.allocation import is_charged, is_undecided, rates_of, retainable_minor
 from veltrix.domain.money.bookkeeper import Bookkeeper, Claim, Position
 from veltrix.domain.money.orders import order_of, order_of_holder, order_of_purchase, payment_id, refund_id
-from veltrix.domain.registration import AddOnStatus, Invoice, Money, Registration, RegistrationStatus, Seat
+from veltrix.domain.orders.registration import (
+    AddOnStatus,
+    Invoice,
+    Money,
+    Registration,
+    RegistrationStatus,
+    Ticket,
+)
 from veltrix.domain.rules.legacy import methods, payers, refunds
 
 _SHARED_BY_TRANSFERS: Final = len(REGISTRATION) + 16
@@ -44,26 +51,28 @@ def account_of(spec: EventSpec, registration: Registration) -> Account:
     """The account of any registration; an empty one if it costs nothing and has no money."""
     if registration.account is not UNSET:
         return registration.account
-    return derive_account(registration, lambda seat: rates_of(spec.category(seat.category)))
+    return derive_account(registration, lambda ticket: rates_of(spec.category(ticket.category)))
 
 
-def derive_account(registration: Registration, rates: Callable[[Seat], Rates]) -> Account:
+def derive_account(registration: Registration, rates: Callable[[Ticket], Rates]) -> Account:
     """The account of a registration that has none, with these VAT rates."""
     return _plain_account(registration, rates) or _full_account(registration, rates)
 
 
-def _plain_account(registration: Registration, rates: Callable[[Seat], Rates]) -> Account | None:
+def _plain_account(registration: Registration, rates: Callable[[Ticket], Rates]) -> Account | None:
     """A shortcut for lists and totals: most registrations are unpaid, or exactly paid by one payment."""
     order, charged = order_of(registration), charged_order(registration)
     charges, total_minor = [], 0
-    for seat in registration.seats:
-        if seat.kept_minor or seat.held_until_ms is not None:
+    for ticket in registration.seats:
+        if ticket.kept_minor or ticket.held_until_ms is not None:
             return None
-        if seat.price_minor and is_charged(registration, seat):
+        if ticket.price_minor and is_charged(registration, ticket):
             charges.append(
-                SeatCharge(seat.number, charged, Pot.PRICE, seat.price_minor, seat.category, rates(seat))
+                TicketCharge(
+                    ticket.number, charged, Pot.PRICE, ticket.price_minor, ticket.category, rates(ticket)
+                )
             )
-            total_minor += seat.price_minor
+            total_minor += ticket.price_minor
     payment = registration.payment
     if payment is UNSET or not (payment.paid_minor or payment.returned):
         return Account(order, tuple(charges))
@@ -80,13 +89,13 @@ def _plain_account(registration: Registration, rates: Callable[[Seat], Rates]) -
     return Account(order, tuple(charges), tuple(funds), (received,))
 
 
-def _full_account(registration: Registration, rates: Callable[[Seat], Rates]) -> Account:
+def _full_account(registration: Registration, rates: Callable[[Ticket], Rates]) -> Account:
     books, order = Bookkeeper(Account(order_of(registration))), charged_order(registration)
-    for seat in registration.seats:
-        books.rates[seat.number] = seat.category, rates(seat)
-        if is_charged(registration, seat):
-            books.charge(Claim(seat.number, order, Pot.PRICE), seat.price_minor)
-        books.charge(Claim(seat.number, order, Pot.FEE), seat.fee_minor)
+    for ticket in registration.seats:
+        books.rates[ticket.number] = ticket.category, rates(ticket)
+        if is_charged(registration, ticket):
+            books.charge(Claim(ticket.number, order, Pot.PRICE), ticket.price_minor)
+        books.charge(Claim(ticket.number, order, Pot.FEE), ticket.fee_minor)
     if registration.payment is not UNSET:
         held = _add_payments(books, registration)
         undecided, owed = _refundable(registration, held)
@@ -112,8 +121,8 @@ def open_account(spec: EventSpec, before: Registration, after: Registration) -> 
         after.payment = replace(after.payment, money=UNSET, returned=UNSET, opened=opened)
     promised = unrecorded_promises(spec, before) if has_money else {}
     after.seats = tuple(
-        replace(seat, paid_by=UNSET, promised_minor=promised.get(seat.number, seat.promised_minor))
-        for seat in after.seats
+        replace(ticket, paid_by=UNSET, promised_minor=promised.get(ticket.number, ticket.promised_minor))
+        for ticket in after.seats
     )
 
 
@@ -157,9 +166,9 @@ def unrecorded_promises(spec: EventSpec, registration: Registration) -> dict[int
     if not percent or registration.checked_in() or spec.sells_cards:
         return {}
     return {
-        seat.number: refunds.refund_minor(seat.price_minor, percent, seat.currency)
-        for seat in registration.seats
-        if is_undecided(registration, seat) and seat.promised_minor is UNSET
+        ticket.number: refunds.refund_minor(ticket.price_minor, percent, ticket.currency)
+        for ticket in registration.seats
+        if is_undecided(registration, ticket) and ticket.promised_minor is UNSET
     }
 
 
@@ -227,7 +236,7 @@ def _refundable(registration: Registration, held: Counter[str]) -> tuple[Counter
     excess += Counter(dict(in_turn(excess_minor - excess.total(), reversed((held - excess).items()))))
     automatic = Counter[str]()
     if registration.status is not RegistrationStatus.EXPIRED:
-        retainable = [_retainable_price_minor(seat) for seat in registration.seats]
+        retainable = [_retainable_price_minor(ticket) for ticket in registration.seats]
         automatic = _by_payment(registration, payers.shares(registration, retainable))
     decided = zip(registration.seats, refunds.with_rest_kept(registration, 0), strict=True)
     undecided_minor = sum(after.kept_minor or 0 for before, after in decided if after is not before)
@@ -235,24 +244,24 @@ def _refundable(registration: Registration, held: Counter[str]) -> tuple[Counter
     return undecided, excess - undecided
 
 
-def _retainable_price_minor(seat: Seat) -> int:
-    if seat.passed_on is True:
+def _retainable_price_minor(ticket: Ticket) -> int:
+    if ticket.passed_on is True:
         return 0
-    if seat.kept_minor is not UNSET:
-        return seat.kept_minor
-    was_never_seated = seat.addon is not UNSET and seat.addon.status in (
+    if ticket.kept_minor is not UNSET:
+        return ticket.kept_minor
+    was_never_seated = ticket.addon is not UNSET and ticket.addon.status in (
         AddOnStatus.FULL,
         AddOnStatus.EXPIRED,
     )
-    return 0 if was_never_seated and not seat.active else seat.price_minor - (seat.promised_minor or 0)
+    return 0 if was_never_seated and not ticket.active else ticket.price_minor - (ticket.promised_minor or 0)
 
 
 def _add_paying(
     books: Bookkeeper, registration: Registration, paying: Counter[str], owed: Counter[str]
 ) -> None:
     """Let money pay the charges: of the seats that it is known to have paid, then the others in turn."""
-    seats, unpaid = {seat.number: seat for seat in registration.seats}, Counter(books.charges)
-    claims = sorted(unpaid, key=lambda claim: (seats[claim.seat].held_until_ms is not None, claim.seat))
+    tickets, unpaid = {ticket.number: ticket for ticket in registration.seats}, Counter(books.charges)
+    claims = sorted(unpaid, key=lambda claim: (tickets[claim.seat].held_until_ms is not None, claim.seat))
 
     def pay(claim: Claim, available: list[tuple[str, int]]) -> None:
         for payment, part_minor in in_turn(unpaid[claim], available):
@@ -261,7 +270,7 @@ def _add_paying(
             unpaid[claim] -= part_minor
 
     for claim in claims:
-        for part in payers.paid_for(seats[claim.seat]):
+        for part in payers.paid_for(tickets[claim.seat]):
             named = [
                 (paid.id, min(paying[paid.id], part.amount_minor))
                 for paid in books.payments.values()
@@ -279,12 +288,12 @@ def _add_refundable(
     """Put refundable money on the cancelled seats that it once paid for, as far as it can have."""
     was_sold = registration.status not in (RegistrationStatus.EXPIRED, RegistrationStatus.WAITLISTED)
     gone = [
-        seat
-        for seat in reversed(registration.seats)
-        if was_sold and (seat.kept_minor is not UNSET or is_undecided(registration, seat))
+        ticket
+        for ticket in reversed(registration.seats)
+        if was_sold and (ticket.kept_minor is not UNSET or is_undecided(registration, ticket))
     ]
-    room = Counter({seat.number: seat.price_minor - seat.fee_minor for seat in gone})
-    retainable = Counter({seat.number: retainable_minor(registration, seat) for seat in gone})
+    room = Counter({ticket.number: ticket.price_minor - ticket.fee_minor for ticket in gone})
+    retainable = Counter({ticket.number: retainable_minor(registration, ticket) for ticket in gone})
 
     def add(pot: Pot, amounts: Counter[str], limits: Counter[int]) -> None:
         for payment, amount_minor in amounts.items():

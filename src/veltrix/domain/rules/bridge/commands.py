@@ -11,7 +11,7 @@ from typing import Final
 
 from msgspec import UNSET
 
-from veltrix.domain.account import MoneySource, RefundStatus
+from veltrix.domain.accounts.account import MoneySource, RefundStatus
 from veltrix.domain.commands import (
     BeginRefund,
     ChangeEvent,

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from veltrix.domain.event import Event
-from veltrix.domain.registration import InvoiceLine, Registration
+from veltrix.domain.events.event import Event
+from veltrix.domain.orders.registration import InvoiceLine, Registration
 from veltrix.domain.rules.changes import Since
 from veltrix.domain.rules.legacy import invoicing
 

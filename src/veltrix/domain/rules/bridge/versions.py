@@ -6,7 +6,7 @@ from typing import Final
 
 from msgspec import UNSET
 
-from veltrix.domain.account import MoneySource
+from veltrix.domain.accounts.account import MoneySource
 from veltrix.domain.commands import (
     AdoptRules,
     Cancel,
@@ -24,12 +24,12 @@ from veltrix.domain.commands import (
     Transfer,
     Withdraw,
 )
-from veltrix.domain.event import SETTINGS, Event, EventSpec, EventStatus, QuestionKind
+from veltrix.domain.events.event import SETTINGS, Event, EventSpec, EventStatus, QuestionKind
 from veltrix.domain.limits import BASE_RULES, NEWEST_RULES
 from veltrix.domain.rules.bridge.commands import for_old_rules, needs_translation
 from veltrix.domain.rules.changes import NEW_COMMANDS, NEW_QUESTION_KINDS, Fix, Since, as_read_by
 from veltrix.domain.rules.legacy.table import LEGACY_RULES
-from veltrix.domain.spots.hall import has_tables
+from veltrix.domain.seats.hall import has_tables
 
 _KIND_VERSIONS: Final[dict[type[Command], int]] = {
     AdoptRules: 1,
@@ -134,12 +134,12 @@ def _uses_version_4(spec: EventSpec) -> bool:
             for question in spec.form.questions
         )
         or any(
-            category.addon_to is not None
-            or category.summary
-            or category.hidden
-            or category.after
-            or category.tax_bp
-            for category in spec.categories
+            ticket_type.addon_to is not None
+            or ticket_type.summary
+            or ticket_type.hidden
+            or ticket_type.after
+            or ticket_type.tax_bp
+            for ticket_type in spec.categories
         )
     )
 
@@ -152,12 +152,12 @@ def _uses_version_7(spec: EventSpec) -> bool:
         or spec.full_refund is not None
         or spec.series is not None
         or any(
-            category.minimum_minor is not None
-            or category.needs_code
-            or category.tax_parts
-            or category.worth_minor is not None
-            or category.card is not None
-            for category in spec.categories
+            ticket_type.minimum_minor is not None
+            or ticket_type.needs_code
+            or ticket_type.tax_parts
+            or ticket_type.worth_minor is not None
+            or ticket_type.card is not None
+            for ticket_type in spec.categories
         )
         or (
             payment is not None

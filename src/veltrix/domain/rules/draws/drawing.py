@@ -9,7 +9,7 @@ from typing import Final
 
 from msgspec import UNSET
 
-from veltrix.domain import draw_protocol, limits
+from veltrix.domain import limits
 from veltrix.domain.commands import (
     Actor,
     Cancel,
@@ -20,10 +20,11 @@ from veltrix.domain.commands import (
     GiveUpBeacon,
     RevealDraw,
 )
-from veltrix.domain.draw_protocol import EntryOutcome
+from veltrix.domain.draws import protocol
 from veltrix.domain.draws.files import hash_of_list, hash_of_results
 from veltrix.domain.draws.model import DrawnPool, DrawProgress, Entry
-from veltrix.domain.event import Event, EventStatus
+from veltrix.domain.draws.protocol import EntryOutcome
+from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.facts import DRAWN, FactKind
 from veltrix.domain.outcomes import Decided, Refusal
 from veltrix.domain.rules.cancelling import cancel
@@ -31,24 +32,24 @@ from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.events import finished_refusal, next_event_version
 from veltrix.domain.rules.granting import join_waitlist, seat_winner
 from veltrix.domain.rules.lookup import next_version
-from veltrix.domain.seating import wins_seats
 from veltrix.domain.state import EventState
+from veltrix.domain.waitlist.promotion import wins_seats
 
 _SECRET: Final = re.compile(r"[0-9a-f]{64}")
 _SIGNATURE: Final = re.compile(r"(?:[0-9a-f]{2})+")
 
 
 def close_draw(context: Context, body: CloseDraw) -> Decided:
-    event, entries = context.event.event, context.event.entries
+    event, entries = context.event, context.event_state.entries
     if event.draw is not None:
         return accepted()
     if refusal := _not_running(event):
         return refusal
     if event.spec.draw is None or context.now_ms < event.spec.draw.closes_ms:
         return refused(Refusal.DRAW_NOT_DUE, "the time to enter is not over")
-    round_number = draw_protocol.round_after(context.now_ms) if event.spec.draw.beacon else None
-    pools = _drawn_pools(context.event) if event.spec.draw.proves_winners else ()
-    removals = context.event.counters.removals if event.spec.draw.publishes_removals else UNSET
+    round_number = protocol.round_after(context.now_ms) if event.spec.draw.beacon else None
+    pools = _drawn_pools(context.event_state) if event.spec.draw.proves_winners else ()
+    removals = context.event_state.counters.removals if event.spec.draw.publishes_removals else UNSET
     list_hash = hash_of_list(entries.listed, pools, removals)
     draw = DrawProgress(
         context.now_ms, len(entries.listed), list_hash, round_number, pools=pools or UNSET, removals=removals
@@ -59,7 +60,9 @@ def close_draw(context: Context, body: CloseDraw) -> Decided:
 def _drawn_pools(event: EventState) -> tuple[DrawnPool, ...]:
     """The pools of tickets. Those that only add-ons use are not part of the proof."""
     spec = event.event.spec
-    keys = {key for category in spec.categories if category.addon_to is None for key in category.pools}
+    keys = {
+        key for ticket_type in spec.categories if ticket_type.addon_to is None for key in ticket_type.pools
+    }
     return tuple(
         DrawnPool(pool.key, event.pools[pool.key].free, event.pools[pool.key].taken)
         for pool in spec.pools
@@ -68,29 +71,29 @@ def _drawn_pools(event: EventState) -> tuple[DrawnPool, ...]:
 
 
 def fix_round(context: Context, body: FixRound) -> Decided:
-    draw = context.event.event.draw
+    draw = context.event.draw
     if draw is None or not draw.awaits_relay:
         return accepted()
-    round_number = draw_protocol.deciding_round(context.now_ms, body.latest_round)
+    round_number = protocol.deciding_round(context.now_ms, body.latest_round)
     fixed = replace(draw, round=round_number, latest_round=body.latest_round, round_fixed_ms=context.now_ms)
-    return _not_running(context.event.event) or _progress(context, FactKind.DRAW_ROUND_FIXED, fixed)
+    return _not_running(context.event) or _progress(context, FactKind.DRAW_ROUND_FIXED, fixed)
 
 
 def confirm_publication(context: Context, body: ConfirmPublication) -> Decided:
     """The time of an earlier step proves nothing: in an outage, a command is decided long after its time."""
-    draw = context.event.event.draw
+    draw = context.event.draw
     if draw is None or not draw.awaits_publication:
         return accepted()
     published = replace(draw, published_ms=context.now_ms)
-    return _not_running(context.event.event) or _progress(context, FactKind.DRAW_PUBLISHED, published)
+    return _not_running(context.event) or _progress(context, FactKind.DRAW_PUBLISHED, published)
 
 
 def give_up_beacon(context: Context, body: GiveUpBeacon) -> Decided:
     """Only the organizer may, because whoever gives up chooses between two results."""
-    draw = context.event.event.draw
+    draw = context.event.draw
     if draw is not None and draw.given_up_ms is not None:
         return accepted()
-    if refusal := _not_running(context.event.event):
+    if refusal := _not_running(context.event):
         return refusal
     if draw is None or draw.give_up_from_ms is None or context.now_ms < draw.give_up_from_ms:
         return refused(Refusal.DRAW_NOT_DUE, "no round of the beacon is overdue")
@@ -100,17 +103,17 @@ def give_up_beacon(context: Context, body: GiveUpBeacon) -> Decided:
 
 
 def reveal_draw(context: Context, body: RevealDraw) -> Decided:
-    terms, draw = context.event.event.spec.draw, context.event.event.draw
+    terms, draw = context.event.spec.draw, context.event.draw
     if draw is not None and draw.revealed_ms is not None:
         return accepted()
-    if refusal := _not_running(context.event.event):
+    if refusal := _not_running(context.event):
         return refusal
     if terms is None or draw is None:
         return refused(Refusal.DRAW_NOT_DUE, "the list is not fixed")
     if draw.awaits_relay:
         return refused(Refusal.DRAW_NOT_DUE, "the round is not fixed")
     is_secret = _SECRET.fullmatch(body.secret) is not None
-    if not is_secret or draw_protocol.commitment(body.secret, terms.chain_hash) != terms.commitment:
+    if not is_secret or protocol.commitment(body.secret, terms.chain_hash) != terms.commitment:
         return refused(Refusal.INVALID_CHANGE, "the secret is not the one of the commitment")
     if draw.awaited_round is None and body.signature is not None:
         return refused(Refusal.INVALID_CHANGE, "the draw does not use the beacon")
@@ -124,7 +127,7 @@ def reveal_draw(context: Context, body: RevealDraw) -> Decided:
 
 def continue_draw(context: Context, body: ContinuePromotions) -> Decided:
     """Decide the next entries. Promotions need no step: the decider makes them around every command."""
-    if not is_drawing(context.event.event, context.now_ms):
+    if not is_drawing(context.event, context.now_ms):
         return accepted()
     return _decide_next(context, limits.DRAWN_PER_DECISION)
 
@@ -137,7 +140,7 @@ def is_drawing(event: Event, now_ms: int) -> bool:
 
 def _decide_next(context: Context, most: int) -> Decided:
     """The next entry wins seats, or joins the waitlist at its place whatever the limit."""
-    event, draw = context.event, context.event.event.draw
+    event, draw = context.event_state, context.event.draw
     assert draw is not None, "it is revealed"
     turn = event.entries.next_turn(draw)
     if turn is None:

@@ -11,11 +11,11 @@ from msgspec import UNSET
 
 from veltrix.domain import limits
 from veltrix.domain.commands import ErasePerson
-from veltrix.domain.draw_protocol import EntryOutcome, Removal
 from veltrix.domain.draws.model import DrawPhase, Entry
+from veltrix.domain.draws.protocol import EntryOutcome, Removal
 from veltrix.domain.facts import ADDRESS_CORRECTED, ERASURE, WITHDRAWAL_DEFERRED, Fact, FactKind
+from veltrix.domain.orders.registration import Registration, RegistrationStatus
 from veltrix.domain.outcomes import Decided, Refusal
-from veltrix.domain.registration import Registration, RegistrationStatus
 from veltrix.domain.rules.admission import is_on_sale
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.lookup import next_version
@@ -23,7 +23,7 @@ from veltrix.domain.rules.lookup import next_version
 
 def guard_entries(context: Context, decided: Decided) -> Decided:
     """Refuse the decision, or complete the entries in its facts."""
-    event = context.event.event
+    event = context.event
     if event.spec.draw is None or not event.has_pending_draw:
         return decided
     publishes_removals, is_fixed = event.spec.draw.publishes_removals, event.draw is not None
@@ -31,7 +31,7 @@ def guard_entries(context: Context, decided: Decided) -> Decided:
         after = fact.registration
         if after is None or not after.entry or after.entry.outcome:
             continue
-        before = context.event.registrations.get(after.id)
+        before = context.event_state.registrations.get(after.id)
         if before is None or not before.entry or not (before.entry.listed or after.entry.listed):
             continue
         if after.status is not RegistrationStatus.ENTERED:
@@ -50,7 +50,7 @@ def guard_entries(context: Context, decided: Decided) -> Decided:
             after.status = RegistrationStatus.UNVERIFIED
             after.entry = Entry(before.entry.mailbox, before.entry.arrival)
         else:
-            after.entry = replace(after.entry, need=context.event.need_of(_tickets(after)))
+            after.entry = replace(after.entry, need=context.event_state.need_of(_tickets(after)))
         if publishes_removals and not is_fixed and (removal := _removal(context, before, after)):
             after.entry = replace(after.entry, removal=removal)
     return decided
@@ -80,24 +80,24 @@ def _why_skipped(context: Context) -> EntryOutcome:
 
 
 def _why_locked(context: Context, fact: Fact, before: Registration, after: Registration) -> str | None:
-    event = context.event
+    event = context.event_state
     if event.event.draw_phase(context.now_ms) is not DrawPhase.OPEN:
         is_changed = fact.reason != ERASURE and _content(after) != _content(before)
         return "entries have closed" if is_changed else None
     if fact.reason == ADDRESS_CORRECTED and event.counters.held_mailboxes >= limits.DRAW_CORRECTIONS_MAX:
         return f"{limits.DRAW_CORRECTIONS_MAX} corrected addresses are not confirmed yet"
     for key in () if context.by_registrant else _tickets(after):
-        category = event.event.spec.category(key)
-        if category is None or key in _tickets(before):
+        ticket_type = event.event.spec.category(key)
+        if ticket_type is None or key in _tickets(before):
             continue
-        if category.hidden or key in event.locked or not is_on_sale(context, category):
+        if ticket_type.hidden or key in event.locked or not is_on_sale(context, ticket_type):
             return f"other entrants cannot choose category {key!r}"
     return None
 
 
 def _content(registration: Registration) -> tuple[object, ...]:
     """Who enters, and for what. Money may still be recorded."""
-    seats = [(seat.category, seat.box) for seat in registration.active_seats()]
+    seats = [(ticket.category, ticket.box) for ticket in registration.active_seats()]
     return registration.person, registration.holder, registration.box, seats
 
 

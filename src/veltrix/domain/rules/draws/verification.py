@@ -10,9 +10,9 @@ from veltrix.domain.commands import VerifyEntry
 from veltrix.domain.draws.model import DrawPhase, Entry
 from veltrix.domain.facts import ENTRY_REFUSED, MAILBOX_VERIFIED, FactKind
 from veltrix.domain.money.unpaid import priced_tickets
+from veltrix.domain.orders.registration import ACTIVE, Registration, RegistrationStatus
 from veltrix.domain.outcomes import Decided, Refusal
 from veltrix.domain.policies import SalesChannel
-from veltrix.domain.registration import ACTIVE, Registration, RegistrationStatus
 from veltrix.domain.rules.admission import (
     category_refusal,
     closed_refusal,
@@ -52,7 +52,7 @@ def verify_entry(context: Context, body: VerifyEntry) -> Decided:
 
 
 def _enter(context: Context, body: VerifyEntry, registration: Registration) -> Decided:
-    phase = context.event.event.draw_phase(context.now_ms)
+    phase = context.event.draw_phase(context.now_ms)
     after = next_version(context, registration, status=RegistrationStatus.ENTERED)
     after.entry = Entry(body.mailbox, context.arrival, listed=phase is DrawPhase.OPEN)
     if phase is DrawPhase.OPEN:
@@ -71,7 +71,7 @@ def _enter(context: Context, body: VerifyEntry, registration: Registration) -> D
 
 def _outdated_refusal(context: Context, registration: Registration) -> Decided | None:
     """Why a newcomer could no longer order these tickets. Unverified entries never expire."""
-    spec, event_code = context.event.event.spec, registration.access_code
+    spec, event_code = context.event.spec, registration.access_code
     if event_code is not None and spec.access_codes and spec.access_code(event_code) is None:
         return refused(Refusal.ACCESS_CODE_INVALID, "the access code is unknown")
     for ticket in registration.tickets():
@@ -98,4 +98,6 @@ def _verification_refusal(
 def _has_other_entry(context: Context, mailbox: str, registration: Registration) -> bool:
     if registration.entry and registration.entry.mailbox == mailbox:
         return False
-    return mailbox in context.event.entries.mailboxes or context.event.counters.holds_mailbox(mailbox)
+    return mailbox in context.event_state.entries.mailboxes or context.event_state.counters.holds_mailbox(
+        mailbox
+    )

@@ -11,7 +11,7 @@ from dataclasses import replace
 from typing import Final
 
 from veltrix.domain.commands import Register
-from veltrix.domain.event import AccessCode, Category, EventSpec
+from veltrix.domain.events.event import AccessCode, EventSpec, TicketType
 from veltrix.domain.rules.legacy import methods
 
 _BITS: Final = 48
@@ -31,7 +31,7 @@ def find_code(spec: EventSpec, name: str) -> AccessCode | None:
     return None
 
 
-def price_with(code: AccessCode | None, category: Category) -> int:
+def price_with(code: AccessCode | None, category: TicketType) -> int:
     """The price of a category in minor units, reduced if the code is for it."""
     if code is None or code.discount is None or not code.opens((category.key,)):
         return category.price_minor

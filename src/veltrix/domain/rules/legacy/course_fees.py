@@ -10,11 +10,11 @@ from dataclasses import replace
 
 from msgspec import UNSET
 
-from veltrix.domain.registration import Registration, RegistrationStatus, Seat
+from veltrix.domain.orders.registration import Registration, RegistrationStatus, Ticket
 from veltrix.domain.rules.legacy import methods
 
 
-def with_fee(found: Registration, fee_minor: int, *, decides: bool) -> tuple[Seat, ...]:
+def with_fee(found: Registration, fee_minor: int, *, decides: bool) -> tuple[Ticket, ...]:
     """The seats after a date is cancelled that bears this part of the fee. If it `decides`, the fee is kept
     as far as it is paid. Otherwise the organizer can keep it. The rest of the price is promised."""
     paid_minor = 0 if found.payment is UNSET else found.payment.paid_minor
@@ -31,7 +31,7 @@ def with_fee(found: Registration, fee_minor: int, *, decides: bool) -> tuple[Sea
     return tuple(seats)
 
 
-def with_fee_open(found: Registration) -> tuple[Seat, ...]:
+def with_fee_open(found: Registration) -> tuple[Ticket, ...]:
     """The seats after more money came for a cancelled date: the organizer decides anew about those whose fee
     was not paid."""
     return tuple(
@@ -40,12 +40,12 @@ def with_fee_open(found: Registration) -> tuple[Seat, ...]:
     )
 
 
-def _fee_of(seat: Seat) -> int:
+def _fee_of(seat: Ticket) -> int:
     """The most that can be kept of a cancelled seat, as far as the seat knows."""
     return (seat.kept_minor or 0) if seat.promised_minor is UNSET else seat.price_minor - seat.promised_minor
 
 
-def _places(found: Registration) -> list[Seat]:
+def _places(found: Registration) -> list[Ticket]:
     """The seats that cost something and are somebody's for sure."""
     if found.status is not RegistrationStatus.CONFIRMED:
         return []

@@ -12,10 +12,9 @@ from collections.abc import Iterator, Mapping
 from typing import NamedTuple
 from zoneinfo import ZoneInfo
 
-from veltrix.domain.event import (
+from veltrix.domain.events.event import (
     AccessCode,
     BankTransfer,
-    Category,
     Discount,
     DiscountKind,
     EventSpec,
@@ -24,6 +23,7 @@ from veltrix.domain.event import (
     QuestionKind,
     QuestionScope,
     Text,
+    TicketType,
     Window,
 )
 from veltrix.domain.events.local_times import instant_ms
@@ -191,7 +191,7 @@ def _check_capacity(spec: EventSpec) -> Iterator[Fault]:
         yield from _check_category(category, keys)
 
 
-def _check_category(category: Category, pools: set[str]) -> Iterator[Fault]:
+def _check_category(category: TicketType, pools: set[str]) -> Iterator[Fault]:
     name = f"categories.{category.key}"
     if not _KEY.fullmatch(category.key):
         yield Fault("categories", "invalid_key", {"given": category.key})
@@ -217,7 +217,7 @@ def _check_category(category: Category, pools: set[str]) -> Iterator[Fault]:
         yield from _check_card(f"{name}.card", category)
 
 
-def _check_card(name: str, category: Category) -> Iterator[Fault]:
+def _check_card(name: str, category: TicketType) -> Iterator[Fault]:
     card = category.card
     assert card is not None, "only cards are checked"
     if category.addon_to is not None:
@@ -351,7 +351,7 @@ def _check_addons(spec: EventSpec) -> Iterator[Fault]:
                 yield Fault(name, "not_a_category", {"given": key})
 
 
-def _check_minimum(name: str, category: Category) -> Iterator[Fault]:
+def _check_minimum(name: str, category: TicketType) -> Iterator[Fault]:
     if category.minimum_minor is None:
         return
     if category.addon_to is not None:
@@ -360,7 +360,7 @@ def _check_minimum(name: str, category: Category) -> Iterator[Fault]:
         yield Fault(f"{name}.minimum_minor", "minimum_above_price", {"given": category.minimum_minor})
 
 
-def _check_parts(name: str, category: Category) -> Iterator[Fault]:
+def _check_parts(name: str, category: TicketType) -> Iterator[Fault]:
     """Parts with a tax rate of their own cost no more than the ticket."""
     parts, most, left_minor = category.tax_parts, limits.TAX_PARTS_MAX, category.price_minor
     if len(parts) > most:

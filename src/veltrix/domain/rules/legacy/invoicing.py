@@ -12,8 +12,8 @@ from typing import Final
 
 from msgspec import UNSET
 
-from veltrix.domain.event import Category, Event, EventSpec, EventStatus
-from veltrix.domain.registration import (
+from veltrix.domain.events.event import Event, EventSpec, EventStatus, TicketType
+from veltrix.domain.orders.registration import (
     SEATED,
     AddOnStatus,
     EncryptedPayload,
@@ -21,7 +21,7 @@ from veltrix.domain.registration import (
     InvoiceLine,
     Registration,
     RegistrationStatus,
-    Seat,
+    Ticket,
 )
 
 KEPT_IN_PART: Final = 8
@@ -113,7 +113,7 @@ def invoice_lines(
     return tuple(replace(line, seats=tuple(sorted(seats))) for line, seats in lines.items())
 
 
-def _charged(found: Registration, *, takes_place: bool, in_part: bool) -> list[tuple[Seat, int]]:
+def _charged(found: Registration, *, takes_place: bool, in_part: bool) -> list[tuple[Ticket, int]]:
     """The seats that cost something or are free, each with what is charged for it.
 
     Of places that were given back, that is what is kept. While nobody has decided that, see `_undecided`.
@@ -137,7 +137,7 @@ def _charged(found: Registration, *, takes_place: bool, in_part: bool) -> list[t
 
 
 def _undecided(
-    found: Registration, lost: Sequence[Seat], others_minor: int, *, in_part: bool
+    found: Registration, lost: Sequence[Ticket], others_minor: int, *, in_part: bool
 ) -> dict[int, int]:
     """What is still charged for places that were sold and lost, while nobody has decided what goes back: what
     is on the invoice that holds, as long as its money is there. The last ones come first.
@@ -163,7 +163,7 @@ def _undecided(
     return {number: sold_minor for number, sold_minor in sold.items() if sold_minor}
 
 
-def _parts(spec: EventSpec, seat: Seat, price_minor: int, language: str) -> list[InvoiceLine]:
+def _parts(spec: EventSpec, seat: Ticket, price_minor: int, language: str) -> list[InvoiceLine]:
     """A seat's lines: one, or one for each part with a tax rate of its own. They add up to its price."""
     category = spec.category(seat.category)
     if category is None:
@@ -186,7 +186,7 @@ def _parts(spec: EventSpec, seat: Seat, price_minor: int, language: str) -> list
     return lines
 
 
-def part_prices(category: Category, price_minor: int) -> list[int]:
+def part_prices(category: TicketType, price_minor: int) -> list[int]:
     """What the parts of a ticket cost at this price: a discount lowers all of them alike."""
     usual_minor, prices, sum_minor, before_minor = category.price_minor, list[int](), 0, 0
     for part in category.tax_parts:

@@ -6,8 +6,16 @@ from typing import Final
 
 from msgspec import UNSET
 
-from veltrix.domain.event import BankTransfer, Category, Discount, DiscountKind, Event, EventSpec, EventStatus
-from veltrix.domain.registration import (
+from veltrix.domain.events.event import (
+    BankTransfer,
+    Discount,
+    DiscountKind,
+    Event,
+    EventSpec,
+    EventStatus,
+    TicketType,
+)
+from veltrix.domain.orders.registration import (
     SEATED,
     Invoice,
     Money,
@@ -68,7 +76,7 @@ def invoice_total_minor(invoice: Invoice) -> int:
     return sum(line.price_minor * len(line.seats) for line in invoice.lines)
 
 
-def may_cost(category: Category) -> bool:
+def may_cost(category: TicketType) -> bool:
     return bool(category.price_minor) or category.minimum_minor is not None
 
 

@@ -1,6 +1,6 @@
 """Cards: tickets for several visits, which people choose later from the dates of a series.
 
-The event that sells a card counts its visits. Each date is a registration of its own event, see `CardVisit`.
+The event that sells a card counts its visits. Each date is a registration of its own event, see `PassVisit`.
 """
 
 from __future__ import annotations
@@ -13,9 +13,16 @@ from zoneinfo import ZoneInfo
 
 from msgspec import UNSET
 
-from veltrix.domain.event import CardTerms, EventSpec
+from veltrix.domain.events.event import EventSpec, PassTerms
 from veltrix.domain.events.local_times import instant_ms
-from veltrix.domain.registration import ACTIVE, Card, CardVisit, Registration, RegistrationStatus, Seat
+from veltrix.domain.orders.registration import (
+    ACTIVE,
+    Pass,
+    PassVisit,
+    Registration,
+    RegistrationStatus,
+    Ticket,
+)
 from veltrix.domain.rules.legacy import limits
 from veltrix.domain.rules.legacy.refunds import part_minor, percent_back
 
@@ -24,21 +31,21 @@ _DAYS_OF_WEEK: Final = 7
 _MONTHS: Final = 12
 
 
-def terms_of(spec: EventSpec, seat: Seat) -> CardTerms | None:
+def terms_of(spec: EventSpec, seat: Ticket) -> PassTerms | None:
     """What a ticket offers as a card; None if it is none."""
     category = spec.category(seat.category)
     return None if category is None or seat.addon is not UNSET else category.card
 
 
-def cards_of(spec: EventSpec, found: Registration) -> list[CardTerms]:
+def cards_of(spec: EventSpec, found: Registration) -> list[PassTerms]:
     """The cards that a registration bought, also if it does not have them any more."""
     everything = found.seats if found.status is RegistrationStatus.CANCELLED else found.active_seats()
     return [terms for seat in everything if (terms := terms_of(spec, seat)) is not None]
 
 
-def state_of(found: Registration) -> Card:
+def state_of(found: Registration) -> Pass:
     """What became of the cards of a registration."""
-    return Card() if found.card is UNSET else found.card
+    return Pass() if found.card is UNSET else found.card
 
 
 def visits_of(spec: EventSpec, found: Registration) -> int:
@@ -88,7 +95,7 @@ def may_withdraw(spec: EventSpec, found: Registration, now_ms: int) -> bool:
     return bought and now_ms < withdrawal_ends_ms(spec, found)
 
 
-def with_visits_kept(spec: EventSpec, found: Registration) -> tuple[Seat, ...]:
+def with_visits_kept(spec: EventSpec, found: Registration) -> tuple[Ticket, ...]:
     """The seats after a withdrawal: the organizer keeps the part of the price for visits that were used, as
     far as it was paid."""
     used, all_visits = len(state_of(found).uses), visits_of(spec, found)
@@ -116,7 +123,7 @@ def set_withdrawn(spec: EventSpec, after: Registration, now_ms: int, admitted: t
     after.seats = with_visits_kept(spec, after)
 
 
-def set_visit(visit: CardVisit, made: Registration) -> None:
+def set_visit(visit: PassVisit, made: Registration) -> None:
     """Let a new registration be paid by a card."""
     made.visit = visit
     for seat in made.seats:

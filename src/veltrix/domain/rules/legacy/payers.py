@@ -12,7 +12,7 @@ from typing import Final
 
 from msgspec import UNSET
 
-from veltrix.domain.registration import SEATED, Money, MoneySource, Payment, Registration, Seat
+from veltrix.domain.orders.registration import SEATED, Money, MoneySource, Payment, Registration, Ticket
 from veltrix.domain.rules.legacy import methods
 from veltrix.domain.rules.legacy.refunds import part_minor
 
@@ -61,7 +61,7 @@ def first_of(money: Iterable[Money], amount_minor: int) -> tuple[Money, ...]:
     return tuple(kept)
 
 
-def paid_for(seat: Seat) -> tuple[Money, ...]:
+def paid_for(seat: Ticket) -> tuple[Money, ...]:
     """What paid for a seat's present price. If it became cheaper, the last payment is not needed."""
     return first_of(seat.paid_by or (), seat.price_minor)
 
@@ -77,7 +77,7 @@ def without_parts(payment: Payment, parts: Iterable[Money]) -> tuple[Payment, li
     ), taken
 
 
-def with_payer(found: Registration, arrived: Money) -> tuple[Seat, ...]:
+def with_payer(found: Registration, arrived: Money) -> tuple[Ticket, ...]:
     """The seats once this money has arrived for them. It pays for what was not paid, held add-ons last."""
     before = found.payment if found.payment is not UNSET else None
     seats = list(found.seats)
@@ -107,7 +107,7 @@ def with_payer(found: Registration, arrived: Money) -> tuple[Seat, ...]:
     return tuple(seats)
 
 
-def _kept_of(seat: Seat, cost_minor: int) -> Iterator[Money]:
+def _kept_of(seat: Ticket, cost_minor: int) -> Iterator[Money]:
     """What each payment for a seat bears of what it still costs: all lose the same percentage."""
     paid_minor = kept_minor = 0
     lost_minor = max(0, seat.price_minor - cost_minor)

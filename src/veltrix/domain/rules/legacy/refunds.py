@@ -11,14 +11,14 @@ from typing import Final
 
 from msgspec import UNSET
 
-from veltrix.domain.event import EventSpec
-from veltrix.domain.registration import (
+from veltrix.domain.events.event import EventSpec
+from veltrix.domain.orders.registration import (
     AddOnStatus,
     MoneySource,
     PromisedRefund,
     Registration,
     RegistrationStatus,
-    Seat,
+    Ticket,
 )
 from veltrix.domain.rules.legacy import limits, methods
 from veltrix.domain.rules.legacy.limits import MINOR_DIGITS
@@ -129,7 +129,7 @@ def set_promised(
     after.seats = tuple(seats)
 
 
-def with_money_returned(found: Registration, *, cancelled: bool, late: bool = True) -> tuple[Seat, ...]:
+def with_money_returned(found: Registration, *, cancelled: bool, late: bool = True) -> tuple[Ticket, ...]:
     """The seats after the organizer has decided that everything goes back for places that it does not have;
     for all of them if the event is `cancelled`. What was decided before stays. Before rules version 8, nobody
     decided about `late` money, which came after the time to pay."""
@@ -150,7 +150,7 @@ def _is_gone(found: Registration, *, late: bool) -> bool:
 
 def with_rest_kept(
     found: Registration, promised: int | None = None, *, late: bool = True
-) -> tuple[Seat, ...]:
+) -> tuple[Ticket, ...]:
     """The seats after the organizer has decided to keep what is left of places that were lost or given back,
     the last ones first. What was decided before stays. So much of the price was `promised`, and goes back,
     unless a seat has its own promise; with None, no promise counts. `late`: as before."""
@@ -182,7 +182,7 @@ def promised_for_gone(spec: EventSpec, found: Registration) -> int:
     return percent_back(spec, found, found.changed_ms) or 0
 
 
-def with_less_to_pay(found: Registration, percent: int) -> tuple[Seat, ...]:
+def with_less_to_pay(found: Registration, percent: int) -> tuple[Ticket, ...]:
     """The seats after such a part of the price of confirmed places was taken off. They stay valid."""
     if found.status is not RegistrationStatus.CONFIRMED:
         return found.seats
@@ -194,7 +194,7 @@ def with_less_to_pay(found: Registration, percent: int) -> tuple[Seat, ...]:
     )
 
 
-def _is_undecided(seat: Seat) -> bool:
+def _is_undecided(seat: Ticket) -> bool:
     """Whether it costs something, and nobody has decided what of it is kept. An add-on that was not paid in
     time may have its place again, and a ticket that was passed on took its money along."""
     expired = seat.addon is not UNSET and seat.addon.status is AddOnStatus.EXPIRED

@@ -8,19 +8,19 @@ from typing import Final
 
 from msgspec import UNSET
 
-from veltrix.domain.event import EventStatus, WaitlistMode
+from veltrix.domain.events.event import EventStatus, WaitlistMode
 from veltrix.domain.facts import Fact, FactKind, Skipped
-from veltrix.domain.registration import (
+from veltrix.domain.orders.registration import (
     AddOn,
     AddOnStatus,
     PaymentMethod,
     Registration,
     RegistrationStatus,
-    Seat,
+    Ticket,
 )
 from veltrix.domain.rules.legacy import limits, methods
 from veltrix.domain.state import EventState
-from veltrix.domain.waitlist import Need, split_key
+from veltrix.domain.waitlist.queue import Need, split_key
 
 HOLDS_END_WITH_EVENT: Final = 3
 """From this rules version on, holds end with their event at the latest, and nobody is promoted after its
@@ -158,13 +158,13 @@ def hold_s(
 def addon_with_place(
     event: EventState,
     registration: Registration,
-    seat: Seat,
+    seat: Ticket,
     more_minor: int,
     now_ms: int,
     rules_version: int,
     *,
     promoted: bool = False,
-) -> Seat:
+) -> Ticket:
     """An add-on with its place, for which the registration owes `more_minor` more than now. It is held until
     that is paid, where the event says so."""
     assert seat.addon is not UNSET, "tickets get their seats together"

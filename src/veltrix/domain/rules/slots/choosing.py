@@ -9,7 +9,7 @@ from msgspec import UNSET, UnsetType
 
 from veltrix.domain import limits
 from veltrix.domain.commands import Register
-from veltrix.domain.event import EventSpec
+from veltrix.domain.events.event import EventSpec
 from veltrix.domain.events.programme import seat_kind
 from veltrix.domain.outcomes import Decided, Refusal
 from veltrix.domain.policies import slot_offered_until_ms
@@ -24,7 +24,7 @@ def chosen_slot(
 
     A party of `assigns_to` tickets that names no slot gets the earliest one that has room and is not over.
     """
-    event, spec = context.event, context.event.event.spec
+    event, spec = context.event_state, context.event.spec
     if wanted:
         slot = find_slot(spec, wanted)
     elif not (slots := event_slots(spec, category)):

@@ -14,11 +14,11 @@ from typing import Any, Final
 
 from veltrix.lab.invariants.restores import BankRefund
 from veltrix.lab.invariants.work import BankTransfer
-from veltrix.lab.simulator.cards import CardHolders, card_holders
 from veltrix.lab.simulator.chance import Dice
 from veltrix.lab.simulator.cluster import Cluster
 from veltrix.lab.simulator.conference import ONLINE, TICKET_MINOR, TRANSFER
 from veltrix.lab.simulator.exchanges import BUYER
+from veltrix.lab.simulator.passes import PassHolders, card_holders
 from veltrix.lab.simulator.series import occurrence, publish_series
 from veltrix.lab.simulator.shop import ACCOUNT, SELLER
 from veltrix.lab.simulator.workload import PATIENCE_S, Workload
@@ -66,7 +66,7 @@ class Offers:
     workshops: list[str]
     gala: str
     concert: str
-    passes: CardHolders
+    passes: PassHolders
 
 
 async def publish_offers(cluster: Cluster, headers: dict[str, str]) -> Offers:

@@ -10,7 +10,7 @@ from importlib.resources import files
 from typing import Final, NamedTuple
 
 from veltrix.domain import limits
-from veltrix.domain.currencies import MINOR_DIGITS
+from veltrix.domain.money.currencies import MINOR_DIGITS
 from veltrix.formatting.name_matching import fold_name
 from veltrix.formatting.number_parsing import ParsedNumber, currency_of, parse_number
 

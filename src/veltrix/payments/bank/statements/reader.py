@@ -19,7 +19,7 @@ from typing import BinaryIO, Final
 import msgspec
 
 from veltrix.domain import limits
-from veltrix.domain.currencies import MINOR_DIGITS
+from veltrix.domain.money.currencies import MINOR_DIGITS
 from veltrix.domain.money.payment_reference import event_key, find_payment_references, named_event
 from veltrix.formatting.name_matching import fold_name, fold_with_umlauts, name_key
 from veltrix.payments.bank.statements import columns as bank_columns

@@ -11,7 +11,7 @@ from hashlib import blake2b
 from typing import Final
 
 from veltrix.domain import limits
-from veltrix.domain.currencies import MINOR_DIGITS
+from veltrix.domain.money.currencies import MINOR_DIGITS
 from veltrix.formatting.date_parsing import DateColumn, DayMonth
 from veltrix.formatting.number_parsing import detect_decimal_separator, parse_number
 from veltrix.payments.bank.statements import columns as bank_columns

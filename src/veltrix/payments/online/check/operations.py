@@ -11,7 +11,7 @@ from msgspec.structs import replace
 from veltrix.payments.online.accounts import AccountStore, StoredProviderAccount
 from veltrix.payments.online.check.steps import CHECK_PAYMENT, Check, CheckRun, CheckState, Step
 from veltrix.payments.online.check.transcript import ProviderExchange
-from veltrix.payments.online.practice_provider import PRACTICE
+from veltrix.payments.online.test_mode_provider import PRACTICE
 from veltrix.ports.access import Scope
 from veltrix.ports.paging import all_events
 from veltrix.ports.registration import Ports
@@ -174,10 +174,10 @@ class AccountChecks:
 
     async def _currency(self, organizer: str) -> str:
         prices = [
-            (view.event.created_ms, category.currency)
+            (view.event.created_ms, ticket_type.currency)
             async for view in all_events(self._ports.queries, organizer)
-            for category in view.event.spec.categories
-            if category.may_cost
+            for ticket_type in view.event.spec.categories
+            if ticket_type.may_cost
         ]
         return max(prices)[1] if prices else "EUR"
 

@@ -7,13 +7,13 @@ from collections.abc import Iterator, Sequence
 from msgspec import UNSET
 
 from veltrix.domain.commands import ChosenAddOn, Register
+from veltrix.domain.orders.registration import AddOn, AddOnStatus, Registration, Ticket
 from veltrix.domain.outcomes import Decided, Refusal
-from veltrix.domain.registration import AddOn, AddOnStatus, Registration, Seat
 from veltrix.domain.rules.context import Context, refused
 from veltrix.domain.rules.legacy import limits
 from veltrix.domain.rules.legacy.seating import could_ever_fit, has_room, must_queue_where_short
 from veltrix.domain.rules.legacy.steps.admission import on_sale
-from veltrix.domain.waitlist import Need
+from veltrix.domain.waitlist.queue import Need
 
 
 def addons_of(body: Register) -> tuple[ChosenAddOn, ...]:
@@ -23,9 +23,9 @@ def addons_of(body: Register) -> tuple[ChosenAddOn, ...]:
 
 def choice_refused(context: Context, body: Register) -> Decided | None:
     """Why these tickets and add-ons cannot be registered together, even if all places are free."""
-    if body.addons is UNSET and context.event.always_offers(body.categories):
+    if body.addons is UNSET and context.event_state.always_offers(body.categories):
         return None
-    spec = context.event.event.spec
+    spec = context.event.spec
     off_sale: str | None = None
     wanted, plain = body.categories, body.addons is UNSET
     if body.addons is not UNSET:
@@ -66,7 +66,7 @@ def _conflicts(context: Context, body: Register) -> Iterator[str]:
 
 def addon_conflict(context: Context, ticket: str, others: Sequence[str], key: str) -> str | None:
     """Why a ticket of category `ticket` that has these other add-ons cannot have this one, if so."""
-    spec = context.event.event.spec
+    spec = context.event.spec
     category = spec.category(key)
     if category is None or not category.adds_to(ticket):
         return f"{key!r} is not an add-on to {ticket!r}"
@@ -81,7 +81,7 @@ def addon_conflict(context: Context, ticket: str, others: Sequence[str], key: st
     return None
 
 
-def move_conflict(context: Context, found: Registration, seat: Seat, key: str) -> str | None:
+def move_conflict(context: Context, found: Registration, seat: Ticket, key: str) -> str | None:
     """Why a seat cannot move to this category, if so: a ticket keeps its add-ons, and an add-on its
     ticket."""
     if seat.addon is not UNSET:
@@ -91,7 +91,7 @@ def move_conflict(context: Context, found: Registration, seat: Seat, key: str) -
         return addon_conflict(context, ticket, others, key)
     if not _is_ticket(context, key):
         return f"{key!r} is an add-on, and the seat is a ticket"
-    spec = context.event.event.spec
+    spec = context.event.spec
     for each in addon_seats(found, seat.number):
         category = spec.category(each.category)
         if category is not None and not category.adds_to(key):
@@ -99,35 +99,35 @@ def move_conflict(context: Context, found: Registration, seat: Seat, key: str) -
     return None
 
 
-def addon_seats(registration: Registration, ticket: int) -> list[Seat]:
+def addon_seats(registration: Registration, ticket: int) -> list[Ticket]:
     """The active add-ons to a ticket."""
     return [seat for seat in registration.seats if seat.active and is_addon_to(seat, ticket)]
 
 
-def is_addon_to(seat: Seat, ticket: int) -> bool:
+def is_addon_to(seat: Ticket, ticket: int) -> bool:
     """Whether a seat is an add-on to this ticket."""
     return seat.addon is not UNSET and seat.addon.ticket == ticket
 
 
 def _is_ticket(context: Context, key: str) -> bool:
-    category = context.event.event.spec.category(key)
+    category = context.event.spec.category(key)
     return category is not None and category.addon_to is None
 
 
 def chosen_addons(
-    context: Context, tickets: tuple[Seat, ...], body: Register, free: dict[str, int] | None
-) -> Iterator[Seat]:
+    context: Context, tickets: tuple[Ticket, ...], body: Register, free: dict[str, int] | None
+) -> Iterator[Ticket]:
     """The seats of new add-ons. They take places from `free`; None while the tickets wait themselves."""
-    spec = context.event.event.spec
-    for number, chosen in enumerate(addons_of(body), context.event.next_seat + len(tickets)):
+    spec = context.event.spec
+    for number, chosen in enumerate(addons_of(body), context.event_state.next_seat + len(tickets)):
         category = spec.category(chosen.category)
         assert category is not None, "an unknown category is refused"
-        need = context.event.need_of((category.key,))
+        need = context.event_state.need_of((category.key,))
         status = addon_status(context, need, free)
         if status is AddOnStatus.GIVEN and free is not None:
             for pool, count in need:
                 free[pool] -= count
-        seat = Seat(number, category.key, category.price_minor, category.currency)
+        seat = Ticket(number, category.key, category.price_minor, category.currency)
         seat.active = status is not AddOnStatus.FULL
         seat.addon = AddOn(tickets[chosen.seat].number, context.arrival, status)
         yield seat
@@ -138,7 +138,7 @@ def addon_status(context: Context, need: Need, free: dict[str, int] | None) -> A
 
     Each kind of add-on has a waitlist of its own, as long as that of the event.
     """
-    event = context.event
+    event = context.event_state
     if free is not None and has_room(free, need) and not must_queue_where_short(event, need, free):
         return AddOnStatus.GIVEN
     waitlist = event.event.spec.waitlist

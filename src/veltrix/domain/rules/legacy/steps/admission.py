@@ -5,16 +5,16 @@ from __future__ import annotations
 from msgspec import UNSET
 
 from veltrix.domain.commands import Register
-from veltrix.domain.event import AccessCode, Category, EventStatus
+from veltrix.domain.events.event import AccessCode, EventStatus, TicketType
+from veltrix.domain.orders.registration import Ticket
 from veltrix.domain.outcomes import Decided, Refusal
-from veltrix.domain.registration import Seat
 from veltrix.domain.rules.context import Context, refused
 from veltrix.domain.rules.legacy.codes import find_code, times_used
 
 
 def closed_to(context: Context) -> Decided | None:
     """Why the event accepts no registrations now. Windows do not apply to organizers."""
-    event = context.event.event
+    event = context.event
     status = event.status
     if status is not EventStatus.OPEN:
         if status is EventStatus.CANCELLED:
@@ -34,7 +34,7 @@ def closed_to(context: Context) -> Decided | None:
 
 def access_refused(context: Context, body: Register) -> Decided | None:
     """Why the access code is refused. Organizers need none."""
-    spec = context.event.event.spec
+    spec = context.event.spec
     if not spec.access_codes or not context.by_registrant:
         return None
     if body.access_code is None:
@@ -44,7 +44,7 @@ def access_refused(context: Context, body: Register) -> Decided | None:
         return refused(Refusal.ACCESS_CODE_INVALID, "the access code is unknown")
     if not code.opens(body.categories):
         return refused(Refusal.ACCESS_CODE_INVALID, "the access code is not for these categories")
-    if code.uses is not None and context.event.code_uses.get(code.hash, 0) >= code.uses:
+    if code.uses is not None and context.event_state.code_uses.get(code.hash, 0) >= code.uses:
         return refused(Refusal.ACCESS_CODE_USED_UP, f"the access code was used {code.uses} times")
     return None
 
@@ -54,7 +54,7 @@ def code_refused(context: Context, body: Register) -> Decided | None:
 
     A ticket with its add-ons is one use.
     """
-    event, spec = context.event, context.event.event.spec
+    event, spec = context.event_state, context.event.spec
     if not (spec.access_codes or spec.code_batches or event.locked):
         return None
     if not spec.codes_by_category:
@@ -84,9 +84,9 @@ def code_refused(context: Context, body: Register) -> Decided | None:
     return None
 
 
-def ticket_code(context: Context, ticket: Seat) -> AccessCode | None:
+def ticket_code(context: Context, ticket: Ticket) -> AccessCode | None:
     """The access code that a ticket used, if it is still valid."""
-    code = None if ticket.code is UNSET else find_code(context.event.event.spec, ticket.code)
+    code = None if ticket.code is UNSET else find_code(context.event.spec, ticket.code)
     if code is None or (code.valid is not None and not code.valid.contains(context.now_ms)):
         return None
     return code
@@ -94,14 +94,14 @@ def ticket_code(context: Context, ticket: Seat) -> AccessCode | None:
 
 def offer_refused(context: Context, key: str, code: AccessCode | None) -> Decided | None:
     """Why a seat of this category cannot be had by somebody who is registered already, with this code."""
-    category = context.event.event.spec.category(key)
+    category = context.event.spec.category(key)
     if category is None:
         return refused(Refusal.UNKNOWN_CATEGORY, f"there is no category {key!r}")
     if not context.by_registrant:
         return None
     if not on_sale(context, category):
         return refused(Refusal.CATEGORY_NOT_ON_SALE, f"category {key!r} is not on sale now")
-    if key in context.event.locked and (code is None or not code.unlocks((key,))):
+    if key in context.event_state.locked and (code is None or not code.unlocks((key,))):
         return refused(
             Refusal.CATEGORY_NOT_ON_SALE, f"category {key!r} is only for people with a code for it"
         )
@@ -110,7 +110,7 @@ def offer_refused(context: Context, key: str, code: AccessCode | None) -> Decide
 
 def form_refused(context: Context, version: int) -> Decided | None:
     """Why answers to this form version are not accepted."""
-    form = context.event.event.spec.form
+    form = context.event.spec.form
     if not form.min_version <= version <= form.version:
         return refused(
             Refusal.FORM_VERSION_OUTDATED,
@@ -121,7 +121,7 @@ def form_refused(context: Context, version: int) -> Decided | None:
 
 def party_refused(context: Context, body: Register) -> Decided | None:
     """Why these seats cannot be registered together, even if all are free."""
-    spec = context.event.event.spec
+    spec = context.event.spec
     off_sale: str | None = None
     for key in body.categories:
         category = spec.category(key)
@@ -141,10 +141,10 @@ def party_refused(context: Context, body: Register) -> Decided | None:
 
 def person_refused(context: Context, person: str, seats: int) -> Decided | None:
     """Why this person cannot get so many more seats."""
-    spec = context.event.event.spec
+    spec = context.event.spec
     if not spec.limits_people:
         return None
-    has = context.event.person(person)
+    has = context.event_state.person(person)
     if spec.one_per_email and has.registrations:
         return refused(Refusal.ALREADY_REGISTERED, "this e-mail address has a registration")
     if spec.seats_per_person is not None and has.seats + seats > spec.seats_per_person:
@@ -154,6 +154,6 @@ def person_refused(context: Context, person: str, seats: int) -> Decided | None:
     return None
 
 
-def on_sale(context: Context, category: Category) -> bool:
+def on_sale(context: Context, category: TicketType) -> bool:
     """Whether the category's own window is open."""
     return category.window is None or category.window.contains(context.now_ms)

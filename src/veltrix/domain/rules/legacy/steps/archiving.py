@@ -6,7 +6,7 @@ from dataclasses import replace
 from typing import Final
 
 from veltrix.domain.commands import ChangeEvent, DeleteEvent
-from veltrix.domain.event import EventStatus
+from veltrix.domain.events.event import EventStatus
 from veltrix.domain.facts import FactKind
 from veltrix.domain.outcomes import Decided, Refusal
 from veltrix.domain.rules.context import Context, accepted, refused
@@ -27,7 +27,7 @@ def change_event(context: Context, body: ChangeEvent) -> Decided:
     if offer is not None and not offer.before_ms:
         offer = replace(offer, before_ms=context.now_ms)
         body = replace(body, spec=replace(body.spec, full_refund=offer))
-    event = context.event.event
+    event = context.event
     changed = events.changed_fields(event.spec, body.spec)
     if event.status not in _OVER or event.version != body.if_version or changed != _ARCHIVED:
         return events.change_event(context, body)
@@ -42,10 +42,10 @@ def delete_event(context: Context, body: DeleteEvent) -> Decided:
 
     Its slug is replaced by one that nobody can choose, so that another event can have it.
     """
-    event = context.event.event
+    event = context.event
     if event.status not in _DELETABLE:
         return refused(Refusal.NOT_DELETABLE, f"the event is {event.status}")
-    if context.event.next_seat > 1:
+    if context.event_state.next_seat > 1:
         return refused(Refusal.NOT_DELETABLE, "somebody registered for the event")
     after = replace(
         event,

@@ -12,8 +12,8 @@ from msgspec import UNSET
 
 from veltrix.domain.commands import Cancel, ConfirmHold, Register
 from veltrix.domain.facts import DATE_CHANGED, FactKind
+from veltrix.domain.orders.registration import PaymentMethod, Registration, RegistrationStatus
 from veltrix.domain.outcomes import Decided, Refusal
-from veltrix.domain.registration import PaymentMethod, Registration, RegistrationStatus
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.legacy import limits, methods
 from veltrix.domain.rules.legacy.seating import hold_end_ms
@@ -52,7 +52,7 @@ def register(context: Context, body: Register) -> Decided:
     if made.status is not RegistrationStatus.HELD:
         made.status, made.hold_number = RegistrationStatus.HELD, 1
         until_ms = context.now_ms + limits.BOOKING_HOLD_S * 1000
-        made.hold_deadline_ms = hold_end_ms(context.event, until_ms, context.state.rules_version)
+        made.hold_deadline_ms = hold_end_ms(context.event_state, until_ms, context.state.rules_version)
     return accepted(context.fact(FactKind.REGISTRATION_HELD, made))
 
 
@@ -65,7 +65,7 @@ def _by_transfer(made: Registration | None) -> bool:
 
 def confirm_hold(context: Context, body: ConfirmHold) -> Decided:
     """Confirm as before. Nobody confirms one date of several by its link."""
-    found = context.event.registrations.get(body.registration)
+    found = context.event_state.registrations.get(body.registration)
     if context.by_registrant and found is not None and is_incomplete(found):
         why = "it is confirmed with the dates that it was booked with"
         return refused(Refusal.ORGANIZER_MUST_CONFIRM, why)

@@ -9,8 +9,8 @@ from msgspec import UNSET
 
 from veltrix.domain.commands import AddTicket, RemoveAttendee, Transfer
 from veltrix.domain.facts import ADDRESS_CORRECTED, ERASURE, TICKET_ADDED, FactKind
+from veltrix.domain.orders.registration import ACTIVE, SEATED, Registration, Ticket
 from veltrix.domain.outcomes import Decided, Refusal
-from veltrix.domain.registration import ACTIVE, SEATED, Registration, Seat
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.legacy import limits
 from veltrix.domain.rules.legacy.codes import price_with
@@ -101,17 +101,17 @@ def add_ticket(context: Context, body: AddTicket) -> Decided:
         return refused(Refusal.NOT_ACTIVE, f"the registration is {found.status}")
     if context.by_registrant:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the organizer adds tickets")
-    category = context.event.event.spec.category(body.category)
+    category = context.event.spec.category(body.category)
     if category is None or category.addon_to is not None:
         return refused(Refusal.UNKNOWN_CATEGORY, f"there is no ticket {body.category!r}")
     if len(found.tickets()) >= limits.SEATS_PER_REGISTRATION_MAX:
         return refused(Refusal.SEATS_PER_PERSON, f"it has {limits.SEATS_PER_REGISTRATION_MAX} tickets")
-    need = context.event.need_of((body.category,))
+    need = context.event_state.need_of((body.category,))
     if found.status in SEATED and (
-        not fits(context.event, need) or must_queue_where_short(context.event, need)
+        not fits(context.event_state, need) or must_queue_where_short(context.event_state, need)
     ):
         return refused(Refusal.FULL, f"there is no room in category {body.category!r}")
-    seat = Seat(context.event.next_seat, body.category, price_with(None, category), category.currency)
+    seat = Ticket(context.event_state.next_seat, body.category, price_with(None, category), category.currency)
     after = after_change(context, found)
     after.set_seats((*found.seats, seat))
     fact = context.fact(FactKind.REGISTRATION_CHANGED, after)

@@ -11,10 +11,17 @@ from typing import Final
 
 from msgspec import UNSET
 
-from veltrix.domain.commands import Cancel, CorrectCard, Move, ReturnVisit, UseCard, Withdraw
+from veltrix.domain.commands import Cancel, CorrectPass, Move, ReturnVisit, UsePass, Withdraw
 from veltrix.domain.facts import CARD_CORRECTED, CARD_USED, WITHDRAWN, Fact, FactKind
+from veltrix.domain.orders.registration import (
+    ACTIVE,
+    Pass,
+    PassUse,
+    PaymentState,
+    Registration,
+    RegistrationStatus,
+)
 from veltrix.domain.outcomes import Decided, Refusal
-from veltrix.domain.registration import ACTIVE, Card, CardUse, PaymentState, Registration, RegistrationStatus
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.legacy import limits, methods
 from veltrix.domain.rules.legacy.passes import (
@@ -35,14 +42,14 @@ CARDS: Final = 7
 """The rules version from which on there are cards."""
 
 
-def use_card(context: Context, body: UseCard) -> Decided:
+def use_card(context: Context, body: UsePass) -> Decided:
     """Take a visit from a card, if one is left and it is still valid at that date."""
     if context.by_registrant:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "a visit is used by booking a date")
     found = find_registration(context, body.registration)
     if isinstance(found, Decided):
         return found
-    spec, state = context.event.event.spec, state_of(found)
+    spec, state = context.event.spec, state_of(found)
     if any(each.id == body.visit for each in state.uses):
         return accepted()
     if found.status not in ACTIVE:
@@ -58,7 +65,7 @@ def use_card(context: Context, body: UseCard) -> Decided:
     until_ms = valid_until_ms(spec, found)
     if max(context.now_ms, body.starts_ms) >= until_ms:
         return refused(Refusal.CARD_USED_UP, f"the card is valid until {until_ms}")
-    use = CardUse(body.visit, body.date, body.starts_ms)
+    use = PassUse(body.visit, body.date, body.starts_ms)
     return _with_card(context, found, replace(state, uses=(*state.uses, use)))
 
 
@@ -76,7 +83,7 @@ def return_visit(context: Context, body: ReturnVisit) -> Decided:
     return _with_card(context, found, replace(state, uses=left))
 
 
-def correct_card(context: Context, body: CorrectCard) -> Decided:
+def correct_card(context: Context, body: CorrectPass) -> Decided:
     """Add visits to a card or take some away, or let it be valid for another time."""
     found = find_registration(context, body.registration)
     if isinstance(found, Decided):
@@ -85,11 +92,11 @@ def correct_card(context: Context, body: CorrectCard) -> Decided:
         return refused(Refusal.NOT_ACTIVE, f"the registration is {found.status}")
     if context.by_registrant:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the organizer corrects cards")
-    if not cards_of(context.event.event.spec, found) or abs(body.more) > limits.CARD_VISITS_MAX:
+    if not cards_of(context.event.spec, found) or abs(body.more) > limits.CARD_VISITS_MAX:
         return refused(Refusal.UNKNOWN_CATEGORY, "it has no card, or not so many visits")
     until_ms = UNSET if body.until_ms is None else body.until_ms
     state = state_of(found)
-    after = Card(state.uses, body.more, until_ms)
+    after = Pass(state.uses, body.more, until_ms)
     return accepted() if after == state else _with_card(context, found, after, CARD_CORRECTED)
 
 
@@ -103,7 +110,7 @@ def withdraw(context: Context, body: Withdraw) -> Decided:
         return accepted()
     if found.status not in ACTIVE:
         return refused(Refusal.NOT_ACTIVE, f"the registration is {found.status}")
-    spec = context.event.event.spec
+    spec = context.event.spec
     if context.envelope.seat is not None or not may_withdraw(spec, found, context.now_ms):
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "the time to withdraw from the contract is over")
     after = after_change(context, found, status=RegistrationStatus.CANCELLED, hold_deadline_ms=None)
@@ -116,11 +123,11 @@ def withdraw(context: Context, body: Withdraw) -> Decided:
 def cancel(context: Context, body: Cancel) -> Decided:
     """Cancel as before. Nobody gives a card back but by withdrawing, because its visits count. Whoever gives
     back a date too late has used a visit for it."""
-    found = context.event.registrations.get(body.registration)
+    found = context.event_state.registrations.get(body.registration)
     decided = bookings.cancel(context, body)
     if found is None or not decided.facts or not context.by_registrant:
         return decided
-    spec = context.event.event.spec
+    spec = context.event.spec
     if found.status is RegistrationStatus.CONFIRMED and cards_of(spec, found):
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the organizer takes back cards")
     if found.visit is not UNSET and found.status is RegistrationStatus.CONFIRMED:
@@ -133,7 +140,7 @@ def cancel(context: Context, body: Cancel) -> Decided:
 
 def cancel_8(context: Context, body: Cancel) -> Decided:
     """Cancel as before. If the organizer does, what was promised goes back. Nothing was for a card."""
-    found, spec = context.event.registrations.get(body.registration), context.event.event.spec
+    found, spec = context.event_state.registrations.get(body.registration), context.event.spec
     decided = cancel(context, body)
     if found is None or context.by_registrant or cards_of(spec, found):
         return decided
@@ -147,20 +154,20 @@ def cancel_8(context: Context, body: Cancel) -> Decided:
 
 def move(context: Context, body: Move) -> Decided:
     """Move as before. A card pays for the ticket that it is for."""
-    found = context.event.registrations.get(body.registration)
+    found = context.event_state.registrations.get(body.registration)
     decided = since_4.move(context, body)
     if decided.facts and context.by_registrant and found is not None:
-        moved = found.visit is not UNSET or bool(cards_of(context.event.event.spec, found))
+        moved = found.visit is not UNSET or bool(cards_of(context.event.spec, found))
         if moved:
             return refused(Refusal.ORGANIZER_MUST_CHANGE, "a card is for one kind of ticket")
     return decided
 
 
-def _with_card(context: Context, found: Registration, card: Card, reason: str = CARD_USED) -> Decided:
+def _with_card(context: Context, found: Registration, card: Pass, reason: str = CARD_USED) -> Decided:
     """Change what became of a registration's cards."""
     after = after_change(context, found, card=card)
     if found.status is RegistrationStatus.CANCELLED and any(seat.kept_minor for seat in found.seats):
-        after.seats = with_visits_kept(context.event.event.spec, after)
+        after.seats = with_visits_kept(context.event.spec, after)
     fact: Fact = context.fact(FactKind.REGISTRATION_CHANGED, after)
     fact.reason = reason
     return accepted(fact)

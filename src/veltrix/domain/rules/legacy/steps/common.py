@@ -3,25 +3,25 @@
 from __future__ import annotations
 
 from veltrix.domain.commands import Actor, CheckIn
-from veltrix.domain.event import EventStatus
+from veltrix.domain.events.event import EventStatus
+from veltrix.domain.orders.registration import Registration, RegistrationStatus, Ticket
 from veltrix.domain.outcomes import Decided, Refusal
-from veltrix.domain.registration import Registration, RegistrationStatus, Seat
 from veltrix.domain.rules.context import Context, refused
 from veltrix.domain.rules.legacy import methods
 
 
 def find_registration(context: Context, registration: str) -> Registration | Decided:
     """The registration, or the reason why it cannot be changed at all. Registrants need a valid link."""
-    if context.envelope.actor is not Actor.SYSTEM and context.event.event.status is EventStatus.CANCELLED:
+    if context.envelope.actor is not Actor.SYSTEM and context.event.status is EventStatus.CANCELLED:
         return refused(Refusal.EVENT_CANCELLED, "the event is cancelled")
     return find_any_registration(context, registration)
 
 
 def find_any_registration(context: Context, registration: str) -> Registration | Decided:
     """The same, also of an event that is cancelled."""
-    found = context.event.registrations.get(registration)
+    found = context.event_state.registrations.get(registration)
     deleted = found is not None and found.status is RegistrationStatus.DELETED
-    if found is None or found.event != context.event.event.id or deleted:
+    if found is None or found.event != context.event.id or deleted:
         return refused(Refusal.UNKNOWN_REGISTRATION, f"there is no registration {registration}")
     proved, holder = context.envelope.holder, found.holder
     if context.envelope.seat is not None:  # the link of a single ticket
@@ -35,14 +35,14 @@ def find_any_registration(context: Context, registration: str) -> Registration |
     return found
 
 
-def active_seat(registration: Registration, number: int) -> Seat | None:
+def active_seat(registration: Registration, number: int) -> Ticket | None:
     """The seat with this number, unless it was cancelled."""
     return next((seat for seat in registration.seats if seat.active and seat.number == number), None)
 
 
-def scanned_seat(context: Context, body: CheckIn) -> tuple[Registration, Seat] | Decided:
+def scanned_seat(context: Context, body: CheckIn) -> tuple[Registration, Ticket] | Decided:
     """The confirmed seat that a scan is about, with its registration; or why it cannot be checked in."""
-    event = context.event
+    event = context.event_state
     if event.event.status is EventStatus.CANCELLED:
         return refused(Refusal.EVENT_CANCELLED, "the event is cancelled")
     owner = event.seat_owners.get(body.seat)

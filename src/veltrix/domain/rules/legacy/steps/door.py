@@ -13,8 +13,8 @@ from msgspec import UNSET
 
 from veltrix.domain.commands import CheckIn, Command
 from veltrix.domain.facts import FactKind
+from veltrix.domain.orders.registration import Registration, Ticket, Visits
 from veltrix.domain.outcomes import Decided, Refusal
-from veltrix.domain.registration import Registration, Seat, Visits
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.legacy.steps.common import after_change, scanned_seat
 from veltrix.domain.rules.legacy.steps.since_4 import STEPS_4, ticket_refused
@@ -33,7 +33,7 @@ def check_in(context: Context, body: CheckIn) -> Decided:
     at_ms = context.now_ms if body.scanned_at_ms is None else min(body.scanned_at_ms, context.now_ms)
     if body.list_key is not UNSET:
         key = body.list_key
-        wanted = context.event.event.spec.check_in_list(key)
+        wanted = context.event.spec.check_in_list(key)
         if wanted is None:
             return refused(Refusal.NOT_ON_LIST, f"there is no check-in list {key!r}")
         if not wanted.admits(found.admitted_to(seat.number)):
@@ -60,7 +60,7 @@ def check_in(context: Context, body: CheckIn) -> Decided:
     return _changed(context, found, entered, body)
 
 
-def _taken_back(seat: Seat, before: Visits, *, whole: bool) -> Seat:
+def _taken_back(seat: Ticket, before: Visits, *, whole: bool) -> Ticket:
     """The ticket after taking back its last check-in on a list, or with `whole` all its check-ins."""
     visits = () if whole else _others(seat, before.list_key)
     if before.times > 1 and not whole:
@@ -68,11 +68,11 @@ def _taken_back(seat: Seat, before: Visits, *, whole: bool) -> Seat:
     return replace(seat, visits=visits or UNSET, checked_in_ms=seat.checked_in_ms if visits else None)
 
 
-def _others(seat: Seat, key: str) -> tuple[Visits, ...]:
+def _others(seat: Ticket, key: str) -> tuple[Visits, ...]:
     return tuple(each for each in seat.visits or () if each.list_key != key)
 
 
-def _changed(context: Context, found: Registration, seat: Seat, body: CheckIn) -> Decided:
+def _changed(context: Context, found: Registration, seat: Ticket, body: CheckIn) -> Decided:
     seats = tuple(seat if each.number == seat.number else each for each in found.seats)
     kind = FactKind.SEAT_CHECK_IN_UNDONE if body.undo else FactKind.SEAT_CHECKED_IN
     fact = context.fact(kind, after_change(context, found, seats=seats), seat=seat.number)

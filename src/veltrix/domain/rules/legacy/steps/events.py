@@ -17,7 +17,7 @@ from veltrix.domain.commands import (
     OpenEvent,
     Remind,
 )
-from veltrix.domain.event import Event, EventSpec, EventStatus
+from veltrix.domain.events.event import Event, EventSpec, EventStatus
 from veltrix.domain.facts import Fact, FactKind
 from veltrix.domain.identifiers import EVENT, entity_id
 from veltrix.domain.outcomes import Decided, Refusal
@@ -48,7 +48,7 @@ def create_event(context: Context, body: CreateEvent) -> Decided:
 
 def change_event(context: Context, body: ChangeEvent) -> Decided:
     """Replace the specification, if it did not change meanwhile and nobody loses a seat or category."""
-    event = context.event.event
+    event = context.event
     if event.version != body.if_version:
         return refused(
             Refusal.VERSION_CONFLICT, f"the event has version {event.version}, not {body.if_version}"
@@ -74,14 +74,14 @@ def open_event(context: Context, body: OpenEvent) -> Decided:
 
 def close_event(context: Context, body: CloseEvent) -> Decided:
     """Close an open event."""
-    if context.event.event.status is EventStatus.DRAFT:
+    if context.event.status is EventStatus.DRAFT:
         return refused(Refusal.NOT_OPEN, "a draft cannot be closed; open it first")
     return _to(context, EventStatus.CLOSED, FactKind.EVENT_CLOSED)
 
 
 def cancel_event(context: Context, body: CancelEvent) -> Decided:
     """Cancel the event with a single fact. The notices to all its people follow from it."""
-    event = context.event.event
+    event = context.event
     if event.status is EventStatus.CANCELLED:
         return accepted()
     return _to(context, EventStatus.CANCELLED, FactKind.EVENT_CANCELLED)
@@ -89,7 +89,7 @@ def cancel_event(context: Context, body: CancelEvent) -> Decided:
 
 def end_event(context: Context, body: EndEvent) -> Decided:
     """Mark the event as ended, once log time has passed its end."""
-    event = context.event.event
+    event = context.event
     if event.status is EventStatus.ENDED:
         return accepted()
     over = _over(event)
@@ -106,7 +106,7 @@ def end_event(context: Context, body: EndEvent) -> Decided:
 
 def remind(context: Context, body: Remind) -> Decided:
     """Send all reminders that are due as one; none once the event has begun."""
-    event = context.event.event
+    event = context.event
     due_ms = methods.remind_ms(event)
     if due_ms is None or not due_ms <= context.now_ms < event.spec.starts_ms():
         return accepted()
@@ -115,7 +115,7 @@ def remind(context: Context, body: Remind) -> Decided:
 
 def erase_person(context: Context, body: ErasePerson) -> Decided:
     """Record the erasure. The relay then destroys the keys in the vault."""
-    event = context.event.event
+    event = context.event
     return accepted(Fact(FactKind.PERSON_ERASED, event.id, event.organizer, person=body.person))
 
 
@@ -145,7 +145,7 @@ def _over(event: Event) -> Decided | None:
 
 
 def _to(context: Context, status: EventStatus, kind: FactKind) -> Decided:
-    event = context.event.event
+    event = context.event
     over = _over(event)
     if over is not None:
         return over
@@ -155,7 +155,7 @@ def _to(context: Context, status: EventStatus, kind: FactKind) -> Decided:
 
 
 def _after(context: Context, **changes: object) -> Event:
-    event = context.event.event
+    event = context.event
     return replace(event, version=event.version + 1, changed_ms=context.now_ms, **changes)  # type: ignore[arg-type] # the fields' names are checked by the dataclass
 
 

@@ -10,8 +10,8 @@ from msgspec import UNSET
 
 from veltrix.domain.commands import RecordPayment, Transfer
 from veltrix.domain.facts import DATE_CHANGED, REFUND, FactKind
+from veltrix.domain.orders.registration import Payment, Registration
 from veltrix.domain.outcomes import Decided
-from veltrix.domain.registration import Payment, Registration
 from veltrix.domain.rules.context import Context
 from veltrix.domain.rules.legacy.refunds import bought_ms
 from veltrix.domain.rules.legacy.steps import by_organizer, guests, online
@@ -59,7 +59,7 @@ def _is_givers(payment: Payment, body: RecordPayment) -> bool:
 def record_payment(context: Context, body: RecordPayment) -> Decided:
     """Record money as before, whose it is, and on which day it moved. Nobody gets a second mail about a
     refund."""
-    found = context.event.registrations.get(body.registration)
+    found = context.event_state.registrations.get(body.registration)
     of_giver = found is not None and found.payment is not UNSET and _is_givers(found.payment, body)
     decided = online.record_payment(context, body)
     if body.day is not UNSET:

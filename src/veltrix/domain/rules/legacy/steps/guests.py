@@ -8,8 +8,8 @@ from msgspec import UNSET
 
 from veltrix.domain.commands import ChangeAnswers
 from veltrix.domain.facts import TICKET_CLAIMED
+from veltrix.domain.orders.registration import Registration, Ticket
 from veltrix.domain.outcomes import Decided
-from veltrix.domain.registration import Registration, Seat
 from veltrix.domain.rules.context import Context
 from veltrix.domain.rules.legacy.steps import since_4
 
@@ -20,7 +20,7 @@ def change_answers(context: Context, body: ChangeAnswers) -> Decided:
     decided = since_4.change_answers(context, body)
     number = context.envelope.seat
     for fact in decided.facts if number is not None else ():
-        after, before = fact.registration, context.event.registrations.get(body.registration)
+        after, before = fact.registration, context.event_state.registrations.get(body.registration)
         assert before is not None, "otherwise it is refused"
         if after is not None and any(seat.number == number and seat.box is None for seat in before.seats):
             after.seats = tuple(
@@ -34,7 +34,7 @@ def change_answers_8(context: Context, body: ChangeAnswers) -> Decided:
     """As before. If the person has another address, they get a new link and code there: a stranger may
     have the first mail. Whoever claims a ticket was not given it by somebody else, whatever its holder
     version is."""
-    found, number = context.event.registrations.get(body.registration), context.envelope.seat
+    found, number = context.event_state.registrations.get(body.registration), context.envelope.seat
     unclaimed = found is not None and any(seat.number == number and seat.box is None for seat in found.seats)
     decided = change_answers(context, body)
     for fact in decided.facts if number is not None else ():
@@ -67,7 +67,7 @@ def renew_codes(before: Registration, after: Registration) -> None:
     )
 
 
-def _with_new_code(seat: Seat) -> Seat:
+def _with_new_code(seat: Ticket) -> Ticket:
     """The ticket with its next holder version, for the same attendee."""
     claimed = seat.box is not None and not seat.is_transferred
     return replace(seat, holder=seat.holder + 1, claimed=claimed or UNSET)

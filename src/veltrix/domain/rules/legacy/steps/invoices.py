@@ -16,10 +16,9 @@ from zoneinfo import ZoneInfo
 from msgspec import UNSET, UnsetType
 
 from veltrix.domain.commands import Actor, IssueInvoice
-from veltrix.domain.event import EventSpec
+from veltrix.domain.events.event import EventSpec
 from veltrix.domain.facts import INVOICE_ISSUED, MISTAKEN, Fact, FactKind
-from veltrix.domain.outcomes import Decided, Refusal
-from veltrix.domain.registration import (
+from veltrix.domain.orders.registration import (
     OTHER_DATES_BEFORE_9,
     EncryptedPayload,
     Invoice,
@@ -29,6 +28,7 @@ from veltrix.domain.registration import (
     Registration,
     RegistrationStatus,
 )
+from veltrix.domain.outcomes import Decided, Refusal
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.legacy import limits, methods
 from veltrix.domain.rules.legacy.invoicing import (
@@ -95,7 +95,7 @@ def issue_invoice(context: Context, body: IssueInvoice) -> Decided:
     if corrects:  # the first one is that of the order
         holder = found.invoices[-1].holder if found.invoices else 1
         head = replace(head, holder=holder, elsewhere=passed_seats(found))
-    _write(context.event, after, context.now_ms, head, context.state.rules_version)
+    _write(context.event_state, after, context.now_ms, head, context.state.rules_version)
     if after.invoices == found.invoices:
         return refused(Refusal.NOT_ACTIVE, f"the registration is {found.status}, and nothing was paid for it")
     fact = context.fact(FactKind.REGISTRATION_CHANGED, after)

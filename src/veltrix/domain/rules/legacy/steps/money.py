@@ -9,7 +9,7 @@ from typing import Final
 
 from msgspec import UNSET
 
-from veltrix.domain.registration import Money, Payment
+from veltrix.domain.orders.registration import Money, Payment
 from veltrix.domain.rules.legacy import limits
 from veltrix.domain.rules.legacy.payers import first_of, sum_minor, without_parts
 

@@ -19,7 +19,7 @@ from veltrix.domain.commands import (
     RecordPayment,
     ReturnMoney,
 )
-from veltrix.domain.event import EventStatus
+from veltrix.domain.events.event import EventStatus
 from veltrix.domain.facts import (
     CALLED_OFF,
     DATE_CHANGED,
@@ -32,8 +32,8 @@ from veltrix.domain.facts import (
     REFUND_OWED,
     FactKind,
 )
+from veltrix.domain.orders.registration import OpenedPayment, Registration, RegistrationStatus
 from veltrix.domain.outcomes import Decided, Refusal
-from veltrix.domain.registration import OpenedPayment, Registration, RegistrationStatus
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.legacy import limits, methods
 from veltrix.domain.rules.legacy.payers import is_owed_by_organizer
@@ -66,7 +66,7 @@ def open_payment(context: Context, body: OpenPayment) -> Decided:
     found = find_registration(context, body.registration)
     if isinstance(found, Decided):
         return found
-    terms = context.event.event.spec.payment
+    terms = context.event.spec.payment
     if is_incomplete(found) and body.booking != found.booking:
         return refused(Refusal.PAYMENT_REFUSED, "it is paid with the dates that it was booked with")
     if terms is None or terms.online is None:
@@ -98,7 +98,7 @@ def open_payment(context: Context, body: OpenPayment) -> Decided:
 def open_payment_8(context: Context, body: OpenPayment) -> Decided:
     """As before. A payment that was closed meanwhile does not begin again for those who need more time:
     nobody would close it any more."""
-    found = context.event.registrations.get(body.registration)
+    found = context.event_state.registrations.get(body.registration)
     if body.longer and found is not None:
         opened = settling.payment_of(found).opened
         if opened is UNSET or opened.id != body.payment:
@@ -109,7 +109,7 @@ def open_payment_8(context: Context, body: OpenPayment) -> Decided:
 def _held_longer(context: Context, found: Registration) -> Decided:
     """Hold the places long enough to pay now."""
     until_ms = context.now_ms + limits.PAYMENT_LEAST_S * 1000
-    until_ms = hold_end_ms(context.event, until_ms, context.state.rules_version)
+    until_ms = hold_end_ms(context.event_state, until_ms, context.state.rules_version)
     if found.hold_deadline_ms is None or found.hold_deadline_ms >= until_ms:
         return accepted()
     payment = settling.payment_of(found)
@@ -124,8 +124,8 @@ def _held_longer(context: Context, found: Registration) -> Decided:
 
 def close_payment(context: Context, body: ClosePayment) -> Decided:
     """Forget a payment that was not made. If its hold is only waiting for that, it ends now."""
-    found = context.event.registrations.get(body.registration)  # also of a cancelled event
-    if found is None or found.event != context.event.event.id:
+    found = context.event_state.registrations.get(body.registration)  # also of a cancelled event
+    if found is None or found.event != context.event.id:
         return refused(Refusal.UNKNOWN_REGISTRATION, f"there is no registration {body.registration}")
     if context.by_registrant:
         return refused(Refusal.ORGANIZER_MUST_CONFIRM, "only the payment provider closes payments")
@@ -142,7 +142,7 @@ def close_payment(context: Context, body: ClosePayment) -> Decided:
 
 def record_payment(context: Context, body: RecordPayment) -> Decided:
     """Record money as before, and say what goes back. The online payment that it answers is over."""
-    found = context.event.registrations.get(body.registration)
+    found = context.event_state.registrations.get(body.registration)
     if found is not None and found.status is RegistrationStatus.DELETED:
         return refused(Refusal.UNKNOWN_REGISTRATION, f"there is no registration {body.registration}")
     practice = body.practice is True
@@ -166,10 +166,7 @@ def record_payment(context: Context, body: RecordPayment) -> Decided:
                 fact.reason = DATE_CHANGED if body.moved else MISTAKEN
         if fact.kind is FactKind.REGISTRATION_PAYMENT_RECORDED and fact.reason is None:
             fact.reason = REFUND if body.amount_minor < 0 else REFUND_FAILED if body.refund_failed else None
-        if (
-            fact.kind is FactKind.REGISTRATION_CONFIRMED
-            and context.event.event.status is EventStatus.CANCELLED
-        ):
+        if fact.kind is FactKind.REGISTRATION_CONFIRMED and context.event.status is EventStatus.CANCELLED:
             fact.reason = CALLED_OFF
         if after.payment.opened is not UNSET and after.payment.opened.id == body.question:
             after.payment = replace(after.payment, opened=UNSET)
@@ -180,19 +177,19 @@ def return_money(context: Context, body: ReturnMoney) -> Decided:
     """Keep nothing of places that were lost or given back, unless it was decided before how much is kept. Of
     a cancelled event, nothing is kept. Or take a part off the price of places that stay valid. What was paid
     online then goes back by itself."""
-    found = context.event.registrations.get(body.registration)  # also of a cancelled event
-    if found is None or found.event != context.event.event.id:
+    found = context.event_state.registrations.get(body.registration)  # also of a cancelled event
+    if found is None or found.event != context.event.id:
         return refused(Refusal.UNKNOWN_REGISTRATION, f"there is no registration {body.registration}")
     if context.by_registrant:
         return refused(Refusal.ORGANIZER_MUST_CONFIRM, "only the organizer decides what goes back")
     if found.payment is UNSET:
         return accepted()
-    cancelled = context.event.event.status is EventStatus.CANCELLED
+    cancelled = context.event.status is EventStatus.CANCELLED
     late = context.state.rules_version >= LATE_MONEY
     if body.keep:
         binds = context.state.rules_version >= PROMISES_KEPT
         seats = with_rest_kept(
-            found, promised_for_gone(context.event.event.spec, found) if binds else None, late=late
+            found, promised_for_gone(context.event.spec, found) if binds else None, late=late
         )
     elif body.percent is not UNSET and not cancelled:
         seats = with_less_to_pay(found, body.percent)
@@ -211,11 +208,11 @@ def expire_hold(context: Context, body: ExpireHold) -> Decided:
     """End a hold once its time is over and no online payment for it can be completed any more. If nobody says
     so, such as after its record was lost, the hold ends a day later."""
     decided = settling.expire_hold(context, body)
-    found = context.event.registrations.get(body.registration)
+    found = context.event_state.registrations.get(body.registration)
     if found is None or found.payment is UNSET or found.payment.opened is UNSET:
         return decided
     until_ms = context.now_ms + limits.PAYMENT_CLOSING_S * 1000
-    until_ms = hold_end_ms(context.event, until_ms, context.state.rules_version)
+    until_ms = hold_end_ms(context.event_state, until_ms, context.state.rules_version)
     if until_ms <= context.now_ms or not any(fact.kind in _ENDED for fact in decided.facts):
         return decided
     opened = found.payment.opened

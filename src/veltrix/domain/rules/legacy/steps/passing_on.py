@@ -13,8 +13,8 @@ from msgspec import UNSET
 
 from veltrix.domain.commands import Cancel, Transfer
 from veltrix.domain.facts import FactKind
+from veltrix.domain.orders.registration import SEATED, Registration
 from veltrix.domain.outcomes import Decided, Refusal
-from veltrix.domain.registration import SEATED, Registration
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.legacy.refunds import set_kept
 from veltrix.domain.rules.legacy.steps import since_4
@@ -30,7 +30,7 @@ def transfer(context: Context, body: Transfer) -> Decided:
 def cancel(context: Context, body: Cancel) -> Decided:
     """Cancel as before, but a contact cannot return tickets that were passed on and stayed in the party."""
     decided = since_4.cancel(context, body)
-    found = context.event.registrations.get(body.registration)
+    found = context.event_state.registrations.get(body.registration)
     if not decided.facts or found is None or not context.by_registrant or context.envelope.seat is not None:
         return decided
     others = _of_others(found)
@@ -46,7 +46,7 @@ def cancel(context: Context, body: Cancel) -> Decided:
     after = after_change(context, found)
     after.seats = tuple(replace(seat, active=False) if seat in own else seat for seat in found.seats)
     numbers = {seat.number for seat in own}
-    set_kept(context.event.event.spec, found, after, numbers, context.now_ms)
+    set_kept(context.event.spec, found, after, numbers, context.now_ms)
     fact = context.fact(FactKind.REGISTRATION_SEAT_CANCELLED, after, seat=own[0].number)
     return after_repricing(context, fact)
 

@@ -22,17 +22,17 @@ from veltrix.domain.commands import (
     Register,
     ReleaseHold,
 )
-from veltrix.domain.event import EventStatus
+from veltrix.domain.events.event import EventStatus
 from veltrix.domain.facts import CLOCK, LATE_PAYMENT, Fact, FactKind
-from veltrix.domain.outcomes import Decided, Refusal
-from veltrix.domain.registration import (
+from veltrix.domain.orders.registration import (
     AddOnStatus,
     Payment,
     PaymentMethod,
     Registration,
     RegistrationStatus,
-    Seat,
+    Ticket,
 )
+from veltrix.domain.outcomes import Decided, Refusal
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.legacy import limits, methods
 from veltrix.domain.rules.legacy.codes import find_code, ordered_minor, times_used
@@ -49,7 +49,7 @@ LATE_MONEY: Final = 8
 
 def payment_refused(context: Context, body: Register) -> Decided | None:
     """Why the registration cannot be paid as asked."""
-    spec = context.event.event.spec
+    spec = context.event.spec
     if body.payment is UNSET and body.visit is UNSET:
         late = context.by_registrant and _transfers_ended(context) and any(ordered_minor(spec, body))
         return refused(Refusal.PAYMENT_REFUSED, "it is too late for a transfer") if late else None
@@ -59,13 +59,13 @@ def payment_refused(context: Context, body: Register) -> Decided | None:
 
 def _transfers_ended(context: Context) -> bool:
     """Whether the event offered only transfers, and the time for them is over."""
-    terms = context.event.event.spec.payment
+    terms = context.event.spec.payment
     return terms is not None and terms.transfer is not None and not _offered(context)
 
 
 def _offered(context: Context) -> list[PaymentMethod]:
     """The ways to pay now. The first one applies to whoever does not choose."""
-    spec = context.event.event.spec
+    spec = context.event.spec
     terms, offered = spec.payment, []
     if terms is None:
         return []
@@ -79,7 +79,7 @@ def _offered(context: Context) -> list[PaymentMethod]:
 def payment_of(context: Context, body: Register) -> Payment | UnsetType:
     """How the registration is paid: as asked, or else the first way that the event offers. After the time for
     transfers only organizers register people who owe one."""
-    spec = context.event.event.spec
+    spec = context.event.spec
     if spec.payment is None:
         return UNSET
     method = body.payment
@@ -119,7 +119,7 @@ def release_hold(context: Context, body: ReleaseHold) -> Decided:
 
 
 def _organizer_confirms(context: Context, found: Registration) -> bool:
-    spec = context.event.event.spec
+    spec = context.event.spec
     return (
         spec.payment is not None
         or found.payment is not UNSET  # the event had payment terms when they registered
@@ -138,7 +138,7 @@ def extend_hold(context: Context, body: ExtendHold) -> Decided:
     until_ms = context.now_ms + min(body.ttl_s, limits.HOLD_TTL_MAX_S) * 1000
 
     def extended(deadline_ms: int) -> int:
-        return hold_end_ms(context.event, max(deadline_ms, until_ms), context.state.rules_version)
+        return hold_end_ms(context.event_state, max(deadline_ms, until_ms), context.state.rules_version)
 
     after = _with_ends(context, found, extended)
     return accepted(context.fact(FactKind.REGISTRATION_HOLD_EXTENDED, after))
@@ -146,7 +146,7 @@ def extend_hold(context: Context, body: ExtendHold) -> Decided:
 
 def correct_hold(context: Context, body: CorrectHold) -> Decided:
     """Move the deadlines of a hold that was made in what is the future again, also those of its add-ons."""
-    found = context.event.registrations.get(body.registration)
+    found = context.event_state.registrations.get(body.registration)
     if (
         found is None
         or found.hold_deadline_ms is None
@@ -178,7 +178,7 @@ def _with_ends(context: Context, found: Registration, new_end_ms: Callable[[int]
 
 def expire_hold(context: Context, body: ExpireHold) -> Decided:
     """End a hold once its time is over: of the registration, or only of its add-ons if it is confirmed."""
-    found = context.event.registrations.get(body.registration)
+    found = context.event_state.registrations.get(body.registration)
     if (
         found is None
         or found.status is not RegistrationStatus.CONFIRMED
@@ -188,7 +188,7 @@ def expire_hold(context: Context, body: ExpireHold) -> Decided:
         return before.expire_hold(context, body)
 
     def left_ms(until_ms: int) -> int:
-        return hold_end_ms(context.event, until_ms, context.state.rules_version) - context.now_ms
+        return hold_end_ms(context.event_state, until_ms, context.state.rules_version) - context.now_ms
 
     first_ms = left_ms(found.hold_deadline_ms)
     if first_ms > 0:
@@ -209,8 +209,8 @@ def record_payment(context: Context, body: RecordPayment) -> Decided:
     If it arrives after the hold has ended, people get the places that are still free and that nobody waits
     for. For the others, a refund is owed.
     """
-    found = context.event.registrations.get(body.registration)  # also of a cancelled event, for refunds
-    if found is None or found.event != context.event.event.id:
+    found = context.event_state.registrations.get(body.registration)  # also of a cancelled event, for refunds
+    if found is None or found.event != context.event.id:
         return refused(Refusal.UNKNOWN_REGISTRATION, f"there is no registration {body.registration}")
     if context.by_registrant:
         return refused(Refusal.ORGANIZER_MUST_CONFIRM, "only the organizer records payments")
@@ -225,7 +225,7 @@ def record_payment(context: Context, body: RecordPayment) -> Decided:
 
 def after_payment(context: Context, after: Registration, amount_minor: int, person: str) -> Fact:
     """The fact that follows from this registration's new balance, after so much was paid."""
-    kind, reason, free = FactKind.REGISTRATION_PAYMENT_RECORDED, None, context.event.free_seats()
+    kind, reason, free = FactKind.REGISTRATION_PAYMENT_RECORDED, None, context.event_state.free_seats()
     if is_paid(after):
         kind, after.status = FactKind.REGISTRATION_CONFIRMED, RegistrationStatus.CONFIRMED
     elif amount_minor > 0 and can_return(context, after, person):
@@ -241,7 +241,7 @@ def after_payment(context: Context, after: Registration, amount_minor: int, pers
             after.seats = tuple(
                 replace(seat, kept_minor=UNSET) if seat.active else seat for seat in after.seats
             )
-        for pool, count in context.event.need_of(_categories(after.tickets())):
+        for pool, count in context.event_state.need_of(_categories(after.tickets())):
             free[pool] -= count
     if after.status is RegistrationStatus.CONFIRMED:
         after.set_seats(_with_paid_addons(context, after, free if amount_minor > 0 else None))
@@ -281,7 +281,7 @@ def owed_first(found: Registration) -> int:
 def can_return(context: Context, found: Registration, person: str) -> bool:
     """Whether an expired registration can have its tickets again: they are paid and free, and nobody waits
     for them."""
-    event, tickets = context.event, found.tickets()
+    event, tickets = context.event_state, found.tickets()
     if found.status is not RegistrationStatus.EXPIRED or found.payment is UNSET or person != found.person:
         return False
     if found.visit is not UNSET:  # its card has the visit again
@@ -306,7 +306,7 @@ def can_return(context: Context, found: Registration, person: str) -> bool:
 
 def _with_paid_addons(
     context: Context, found: Registration, free: dict[str, int] | None = None
-) -> tuple[Seat, ...]:
+) -> tuple[Ticket, ...]:
     """The seats of a registration. If it is confirmed, it has the add-ons that its money is enough for, in
     their order: those that are held, and with `free` seats also those whose hold has ended."""
     if found.payment is UNSET or found.status is not RegistrationStatus.CONFIRMED:
@@ -319,39 +319,39 @@ def _with_paid_addons(
         if seat.held_until_ms is None:
             if free is None or not _can_return_addon(context, seats, seat, free):
                 continue
-            for pool, count in context.event.need_of((seat.category,)):
+            for pool, count in context.event_state.need_of((seat.category,)):
                 free[pool] -= count
         seats[index] = given_addon(seat)
         left_minor -= seat.price_minor
     return tuple(seats)
 
 
-def _can_return_addon(context: Context, seats: list[Seat], seat: Seat, free: dict[str, int]) -> bool:
+def _can_return_addon(context: Context, seats: list[Ticket], seat: Ticket, free: dict[str, int]) -> bool:
     """Whether an add-on that was not paid in time can have its place again."""
     if seat.addon is UNSET or seat.addon.status is not AddOnStatus.EXPIRED:
         return False
-    number, need = seat.addon.ticket, context.event.need_of((seat.category,))
+    number, need = seat.addon.ticket, context.event_state.need_of((seat.category,))
     ticket = next(each for each in seats if each.number == number)
     others = [each.category for each in seats if each.active and is_addon_to(each, number)]
     return (
         ticket.active
         and addon_conflict(context, ticket.category, others, seat.category) is None
         and has_room(free, need)
-        and not must_queue_where_short(context.event, need, free)
+        and not must_queue_where_short(context.event_state, need, free)
     )
 
 
-def _categories(seats: list[Seat]) -> tuple[str, ...]:
+def _categories(seats: list[Ticket]) -> tuple[str, ...]:
     return tuple(seat.category for seat in seats)
 
 
-def given_addon(seat: Seat) -> Seat:
+def given_addon(seat: Ticket) -> Ticket:
     """The add-on with its place, no longer held."""
     assert seat.addon is not UNSET
     return replace(seat, active=True, addon=replace(seat.addon, status=AddOnStatus.GIVEN, until_ms=UNSET))
 
 
-def expired_addon(seat: Seat) -> Seat:
+def expired_addon(seat: Ticket) -> Ticket:
     """The add-on without its place, because it was not paid in time."""
     assert seat.addon is not UNSET
     return replace(seat, active=False, addon=replace(seat.addon, status=AddOnStatus.EXPIRED, until_ms=UNSET))

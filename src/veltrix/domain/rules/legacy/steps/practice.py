@@ -12,10 +12,10 @@ from typing import Final
 
 from msgspec import UNSET
 
-from veltrix.domain.commands import EndPractice, RecordPayment
+from veltrix.domain.commands import EndTestMode, RecordPayment
 from veltrix.domain.facts import FactKind
+from veltrix.domain.orders.registration import MoneySource, Registration, RegistrationStatus
 from veltrix.domain.outcomes import Decided, Refusal
-from veltrix.domain.registration import MoneySource, Registration, RegistrationStatus
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.legacy import methods
 from veltrix.domain.rules.legacy.steps.common import after_change, find_registration
@@ -25,7 +25,7 @@ _REAL_MONEY: Final = 8
 """The rules version from which on real money for a practice ticket is recorded."""
 
 
-def end_practice(context: Context, body: EndPractice) -> Decided:
+def end_practice(context: Context, body: EndTestMode) -> Decided:
     """Delete a practice registration, so that its places are free again. Nobody gets a notice."""
     if context.by_registrant:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the organizer ends practice")

@@ -8,8 +8,8 @@ from typing import Final
 from msgspec import UNSET
 
 from veltrix.domain.commands import Register
+from veltrix.domain.orders.registration import Ticket
 from veltrix.domain.outcomes import Decided, Refusal
-from veltrix.domain.registration import Seat
 from veltrix.domain.rules.context import Context, refused
 from veltrix.domain.rules.legacy import limits
 
@@ -20,7 +20,7 @@ CHOSEN_PRICES: Final = 7
 def price_refused(context: Context, body: Register) -> Decided | None:
     """Why a price that somebody chose is not accepted. Organizers are not bound by the minimum."""
     for key, price_minor in zip(body.categories, _chosen(context, body), strict=False):
-        category = context.event.event.spec.category(key)
+        category = context.event.spec.category(key)
         if price_minor is None or category is None:
             continue
         if category.minimum_minor is None:
@@ -31,7 +31,7 @@ def price_refused(context: Context, body: Register) -> Decided | None:
     return None
 
 
-def set_chosen_prices(context: Context, body: Register, tickets: Sequence[Seat]) -> None:
+def set_chosen_prices(context: Context, body: Register, tickets: Sequence[Ticket]) -> None:
     """Give new tickets the prices that people chose for them."""
     for seat, price_minor in zip(tickets, _chosen(context, body), strict=False):
         if price_minor is not None:

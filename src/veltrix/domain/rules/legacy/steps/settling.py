@@ -14,11 +14,10 @@ from typing import Final
 from msgspec import UNSET
 
 from veltrix.domain.commands import ExpireHold, QuestionPayment, RecordPayment
-from veltrix.domain.event import EventStatus
+from veltrix.domain.events.event import EventStatus
 from veltrix.domain.facts import NEARLY_PAID, PASSED_ON, PAYMENT_QUESTION, Fact, FactKind
 from veltrix.domain.identifiers import received_id
-from veltrix.domain.outcomes import Decided, Refusal
-from veltrix.domain.registration import (
+from veltrix.domain.orders.registration import (
     SEATED,
     Money,
     MoneySource,
@@ -26,8 +25,9 @@ from veltrix.domain.registration import (
     PaymentMethod,
     Registration,
     RegistrationStatus,
-    Seat,
+    Ticket,
 )
+from veltrix.domain.outcomes import Decided, Refusal
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.legacy import limits, methods
 from veltrix.domain.rules.legacy.payers import PAYERS_KNOWN, follows_seats, going_back, sum_minor, with_payer
@@ -52,8 +52,8 @@ def record_payment(context: Context, body: RecordPayment) -> Decided:
     What arrives beyond what the registration owes pays for tickets that were passed on from it. With
     `accept_less`, its places cost no more than what was paid.
     """
-    found = context.event.registrations.get(body.registration)  # also of a cancelled event, for refunds
-    if found is None or found.event != context.event.event.id:
+    found = context.event_state.registrations.get(body.registration)  # also of a cancelled event, for refunds
+    if found is None or found.event != context.event.id:
         return refused(Refusal.UNKNOWN_REGISTRATION, f"there is no registration {body.registration}")
     if context.by_registrant:
         return refused(Refusal.ORGANIZER_MUST_CONFIRM, "only the organizer records payments")
@@ -129,7 +129,7 @@ def _with_amount(context: Context, payment: Payment, body: RecordPayment, amount
 
 def _paid_seats(
     context: Context, found: Registration, body: RecordPayment, amount_minor: int
-) -> tuple[Seat, ...]:
+) -> tuple[Ticket, ...]:
     """The seats after so much of this money has arrived. That of a failed refund pays for nothing new."""
     is_new = amount_minor > 0 and not body.refund_failed and found.status is not RegistrationStatus.CANCELLED
     if not is_new or body.source is UNSET or context.state.rules_version < PAYERS_KNOWN:
@@ -149,13 +149,13 @@ def _owed(found: Registration, body: RecordPayment) -> list[Money]:
 def _undone(context: Context, found: Registration) -> int | None:
     """How much of the price, in percent, was promised to somebody whose event is cancelled; None if it is
     not."""
-    if context.event.event.status is not EventStatus.CANCELLED:
+    if context.event.status is not EventStatus.CANCELLED:
         return None
     binds = context.state.rules_version >= PROMISES_KEPT
-    return (percent_back(context.event.event.spec, found, context.now_ms) or 0) if binds else 0
+    return (percent_back(context.event.spec, found, context.now_ms) or 0) if binds else 0
 
 
-def _less_kept(found: Registration, promised: int | None) -> tuple[Seat, ...]:
+def _less_kept(found: Registration, promised: int | None) -> tuple[Ticket, ...]:
     """The seats after a refund. What went back of places that were given back, or of a cancelled event, is
     not owed again. What was `promised` for a cancelled event is."""
     missing_minor = methods.total_minor(found) - payment_of(found).paid_minor
@@ -172,7 +172,7 @@ def _less_kept(found: Registration, promised: int | None) -> tuple[Seat, ...]:
     return tuple(seats)
 
 
-def _let_off(found: Registration) -> tuple[Seat, ...]:
+def _let_off(found: Registration) -> tuple[Ticket, ...]:
     """The seats at prices that are paid. What is missing is taken off the last ones."""
     seats = list(found.seats)
     if found.status not in SEATED and found.status is not RegistrationStatus.EXPIRED:
@@ -236,7 +236,7 @@ def _for_passed_on(context: Context, giver: Registration, amount_minor: int, not
     """How much of what arrived is for tickets that were passed on."""
     if amount_minor <= 0:
         return 0
-    takers = passed_on_from(context.event, giver, not_for=not_for)
+    takers = passed_on_from(context.event_state, giver, not_for=not_for)
     missing_minor = sum(_owes(context, taker) for _, taker in takers if taker)
     return max(0, min(amount_minor - _owes(context, giver), missing_minor)) if missing_minor else 0
 
@@ -246,9 +246,9 @@ def _pay_for_passed_on(
 ) -> Decided:
     """Use money for the first ticket that was passed on and is not paid. One decision does this until all of
     it is used. What nobody can use any more stays with its sender."""
-    giver = context.event.registrations[body.registration]
+    giver = context.event_state.registrations[body.registration]
     assert giver is not None, "its payment was just recorded"
-    for _, taker in passed_on_from(context.event, giver, not_for=not_for):
+    for _, taker in passed_on_from(context.event_state, giver, not_for=not_for):
         if taker is None:
             continue
         amount_minor = min(left_minor, _owes(context, taker))
@@ -267,8 +267,8 @@ def _pay_for_passed_on(
 def question_payment(context: Context, body: QuestionPayment) -> Decided:
     """Note a payment that may be for this registration, or that it is decided. Does nothing if that is known,
     or if nothing is held."""
-    found = context.event.registrations.get(body.registration)
-    if found is None or found.event != context.event.event.id:
+    found = context.event_state.registrations.get(body.registration)
+    if found is None or found.event != context.event.id:
         return refused(Refusal.UNKNOWN_REGISTRATION, f"there is no registration {body.registration}")
     if context.by_registrant:
         return refused(Refusal.ORGANIZER_MUST_CONFIRM, "only the organizer decides about payments")
@@ -312,7 +312,7 @@ def _reconsider_hold(context: Context, after: Registration) -> bool:
     if after.hold_deadline_ms is None:
         return False
     until_ms = context.now_ms + limits.HOLD_AFTER_QUESTION_DAYS * limits.PAYMENT_DAY_S * 1000
-    until_ms = hold_end_ms(context.event, until_ms, context.state.rules_version)
+    until_ms = hold_end_ms(context.event_state, until_ms, context.state.rules_version)
     if after.status is RegistrationStatus.HELD:
         after.hold_number += 1
         after.hold_deadline_ms = until_ms
@@ -320,7 +320,7 @@ def _reconsider_hold(context: Context, after: Registration) -> bool:
     return True
 
 
-def _held_until(seat: Seat, until_ms: int) -> Seat:
+def _held_until(seat: Ticket, until_ms: int) -> Ticket:
     """The seat, if it is a held add-on only until this time."""
     if seat.addon is UNSET or seat.held_until_ms is None or seat.held_until_ms <= until_ms:
         return seat
@@ -330,7 +330,7 @@ def _held_until(seat: Seat, until_ms: int) -> Seat:
 def expire_hold(context: Context, body: ExpireHold) -> Decided:
     """End a hold once its time is over, unless something speaks for it: then it goes on."""
     decided = before.expire_hold(context, body)
-    found = context.event.registrations.get(body.registration)
+    found = context.event_state.registrations.get(body.registration)
     if not decided.facts or found is None or found.payment is UNSET:
         return decided
     if found.status is RegistrationStatus.CONFIRMED:
@@ -355,7 +355,7 @@ def _stands_until_ms(context: Context, found: Registration) -> int:
 
     That is the event's end while a payment waits for a decision, and its start if almost everything is paid.
     """
-    spec = context.event.event.spec
+    spec = context.event.spec
     if payment_of(found).questions:
         return spec.ends_ms()
     if found.status is RegistrationStatus.HELD:
@@ -381,7 +381,7 @@ def _nearly_paid_addons(found: Registration) -> dict[int, bool]:
 def _expire_addons(context: Context, found: Registration, expired: Fact) -> Decided:
     """The same for single add-ons: each that is almost paid stays, and all while a payment is in question."""
     assert expired.registration is not None, "it is about this one"
-    asked, nearly, spec = payment_of(found).questions, _nearly_paid_addons(found), context.event.event.spec
+    asked, nearly, spec = payment_of(found).questions, _nearly_paid_addons(found), context.event.spec
     until_ms = spec.ends_ms() if asked else spec.starts_ms()
     seats, stays = list(expired.registration.seats), 0
     for index, (seat, gone) in enumerate(zip(found.seats, expired.registration.seats, strict=True)):

@@ -28,19 +28,19 @@ from veltrix.domain.commands import (
     ReleaseHold,
     Transfer,
 )
-from veltrix.domain.event import AccessCode, EventStatus
+from veltrix.domain.events.event import AccessCode, EventStatus
 from veltrix.domain.facts import Fact, FactKind
 from veltrix.domain.identifiers import received_id
-from veltrix.domain.outcomes import Decided, Refusal
-from veltrix.domain.registration import (
+from veltrix.domain.orders.registration import (
     ACTIVE,
     SEATED,
     AddOn,
     AddOnStatus,
     Registration,
     RegistrationStatus,
-    Seat,
+    Ticket,
 )
+from veltrix.domain.outcomes import Decided, Refusal
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.legacy import methods
 from veltrix.domain.rules.legacy.codes import find_code, price_with, times_used
@@ -111,7 +111,7 @@ def register(context: Context, body: Register) -> Decided:
         or person_refused(context, body.person, len(body.categories))
     )
     if refusal is None:
-        event = context.event
+        event = context.event_state
         need = event.need_of(body.categories)
         if fits(event, need) and not must_queue_where_short(event, need):
             return accepted(_seat_newcomer(context, body))
@@ -136,13 +136,13 @@ def newcomer_refused(context: Context, body: Register, refusal: Decided) -> Deci
 
 def _seat_newcomer(context: Context, body: Register) -> Fact:
     newcomer = _newcomer(context, body, RegistrationStatus.CONFIRMED)
-    ttl_s = hold_s(context.event, newcomer)
+    ttl_s = hold_s(context.event_state, newcomer)
     if ttl_s is None:
         return context.fact(FactKind.REGISTRATION_CONFIRMED, newcomer)
     newcomer.status = RegistrationStatus.HELD
     newcomer.hold_number = 1
     until_ms = context.now_ms + ttl_s * 1000
-    newcomer.hold_deadline_ms = hold_end_ms(context.event, until_ms, context.state.rules_version)
+    newcomer.hold_deadline_ms = hold_end_ms(context.event_state, until_ms, context.state.rules_version)
     return context.fact(FactKind.REGISTRATION_HELD, newcomer)
 
 
@@ -154,7 +154,7 @@ def _newcomer(context: Context, body: Register, status: RegistrationStatus) -> R
         set_visit(body.visit, made)
     if context.state.rules_version >= INVOICES:
         made.invoice_wish = body.invoice
-    if context.event.event.spec.payment is not None:
+    if context.event.spec.payment is not None:
         made.payment = payment_of(context, body)
     if body.guests is not UNSET:
         for seat, guest in zip(made.seats, body.guests, strict=False):
@@ -163,13 +163,13 @@ def _newcomer(context: Context, body: Register, status: RegistrationStatus) -> R
     if body.addons is not UNSET:
         free = None
         if status in SEATED:
-            free = context.event.free_seats()
-            for pool, count in context.event.need_of(body.categories):
+            free = context.event_state.free_seats()
+            for pool, count in context.event_state.need_of(body.categories):
                 free[pool] -= count
         made.seats += tuple(chosen_addons(context, made.seats, body, free))
-    if body.access_code is not None and context.event.event.spec.codes_by_category:
+    if body.access_code is not None and context.event.spec.codes_by_category:
         made.access_code = None  # it counts for each ticket instead
-        code = find_code(context.event.event.spec, body.access_code)
+        code = find_code(context.event.spec, body.access_code)
         if code is not None:
             _use_code(context, code, made)
     return made
@@ -180,9 +180,9 @@ def _use_code(context: Context, code: AccessCode, made: Registration) -> None:
     attendees = [[ticket, *addon_seats(made, ticket.number)] for ticket in made.tickets()]
     covered = [seats for seats in attendees if any(code.opens((seat.category,)) for seat in seats)]
     if code.uses is not None:
-        locked = context.event.locked
+        locked = context.event_state.locked
         covered.sort(key=lambda seats: all(seat.category not in locked for seat in seats))
-        covered = covered[: code.uses - times_used(context.event.code_uses, code.hash)]
+        covered = covered[: code.uses - times_used(context.event_state.code_uses, code.hash)]
     for seats in covered:
         seats[0].code = code.hash
         for seat in seats:
@@ -205,7 +205,7 @@ def choose_addon(context: Context, body: ChooseAddOn) -> Decided:
     ticket = _ticket(context, found, body.seat)
     if ticket is None:
         return refused(Refusal.UNKNOWN_SEAT, f"the registration has no ticket {body.seat}")
-    event, code = context.event, ticket_code(context, ticket)
+    event, code = context.event_state, ticket_code(context, ticket)
     refusal = offer_refused(context, body.category, code)
     if refusal is not None:
         return refusal
@@ -229,19 +229,19 @@ def choose_addon(context: Context, body: ChooseAddOn) -> Decided:
 
 
 def _new_addon(
-    context: Context, found: Registration, ticket: Seat, key: str, code: AccessCode | None
-) -> Seat:
+    context: Context, found: Registration, ticket: Ticket, key: str, code: AccessCode | None
+) -> Ticket:
     """The seat of a new add-on. A ticket that had this add-on before gets the same seat again, so that a
     registration cannot grow without end. A seat of which something was kept stays as it is."""
-    category = context.event.event.spec.category(key)
+    category = context.event.spec.category(key)
     assert category is not None, "an unknown category is refused"
     numbers = [
         seat.number
         for seat in found.seats
         if is_addon_to(seat, ticket.number) and seat.category == key and not seat.kept_minor
     ]
-    number = numbers[0] if numbers else context.event.next_seat
-    seat = Seat(number, key, price_with(code, category), category.currency)
+    number = numbers[0] if numbers else context.event_state.next_seat
+    seat = Ticket(number, key, price_with(code, category), category.currency)
     if code is not None and code.opens((key,)):
         seat.code = code.hash
     return seat
@@ -266,7 +266,7 @@ def cancel(context: Context, body: Cancel) -> Decided:
         if seat is None or not _may_change(context, seat):
             return refused(Refusal.UNKNOWN_SEAT, f"the registration has no active seat {body.seat}")
         going = [seat, *addon_seats(found, seat.number)]
-    spec = context.event.event.spec  # its times and steps are set since version 7
+    spec = context.event.spec  # its times and steps are set since version 7
     if context.by_registrant and not may_return(spec, found, context.now_ms) and _are_theirs(found, going):
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the organizer cancels tickets of this event")
     if context.by_registrant and any(seat.checked_in_ms is not None for seat in going):
@@ -286,7 +286,7 @@ def cancel(context: Context, body: Cancel) -> Decided:
     return after_repricing(context, context.fact(FactKind.REGISTRATION_SEAT_CANCELLED, after, seat=body.seat))
 
 
-def _are_theirs(found: Registration, seats: list[Seat]) -> bool:
+def _are_theirs(found: Registration, seats: list[Ticket]) -> bool:
     """Whether one of these places is confirmed. People may always leave a waitlist, and give up a hold."""
     return found.status is RegistrationStatus.CONFIRMED and any(
         seat.has_place and seat.held_until_ms is None for seat in seats
@@ -328,10 +328,10 @@ def move(context: Context, body: Move) -> Decided:
 
 
 def _moved(
-    context: Context, found: Registration, seat: Seat, key: str, code: AccessCode | None
-) -> Seat | Decided:
+    context: Context, found: Registration, seat: Ticket, key: str, code: AccessCode | None
+) -> Ticket | Decided:
     """The seat in its new category, or why it cannot have a place there."""
-    event, spec = context.event, context.event.event.spec
+    event, spec = context.event_state, context.event.spec
     source, target = spec.category(seat.category), spec.category(key)
     assert source is not None
     assert target is not None
@@ -375,7 +375,7 @@ def transfer(
         return found
     if found.status not in ACTIVE:
         return refused(Refusal.NOT_ACTIVE, f"the registration is {found.status}")
-    if context.by_registrant and not context.event.event.spec.passing_on:
+    if context.by_registrant and not context.event.spec.passing_on:
         return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the organizer transfers tickets of this event")
     going = found.tickets()
     if body.seat is not None:
@@ -410,16 +410,16 @@ def transfer(
     return accepted(fact)
 
 
-def _as_received(seat: Seat, number: int, ticket: int) -> Seat:
+def _as_received(seat: Ticket, number: int, ticket: int) -> Ticket:
     """A ticket or its add-on in the registration of its new holder, where they have other numbers."""
     addon = UNSET if seat.addon is UNSET else replace(seat.addon, ticket=ticket)
     return replace(seat, number=number, holder=1, renewed=UNSET, box=None, person=UNSET, addon=addon)
 
 
-def _split(context: Context, body: Transfer, found: Registration, ticket: Seat) -> Decided:
+def _split(context: Context, body: Transfer, found: Registration, ticket: Ticket) -> Decided:
     """Make a registration of its own from a ticket and its add-ons. What was paid for them goes along."""
     going = [ticket, *addon_seats(found, ticket.number)]
-    numbers = {seat.number: number for number, seat in enumerate(going, context.event.next_seat)}
+    numbers = {seat.number: number for number, seat in enumerate(going, context.event_state.next_seat)}
     taken = tuple(_as_received(seat, numbers[seat.number], numbers[ticket.number]) for seat in going)
     old = after_change(context, found)
     old.set_seats(
@@ -488,7 +488,7 @@ def check_in(context: Context, body: CheckIn) -> Decided:
 
 def ticket_refused(context: Context, body: CheckIn) -> Decided | None:
     """Why the scanned seat is no ticket, if so: it was passed on, or is an add-on."""
-    event = context.event
+    event = context.event_state
     owner = event.seat_owners.get(body.seat)
     found = event.registrations.get(owner) if owner else None
     seat = next((each for each in found.seats if each.number == body.seat), None) if found else None
@@ -501,13 +501,13 @@ def ticket_refused(context: Context, body: CheckIn) -> Decided | None:
     return None
 
 
-def _ticket(context: Context, found: Registration, number: int) -> Seat | None:
+def _ticket(context: Context, found: Registration, number: int) -> Ticket | None:
     """The ticket with this number, if the sender may change it."""
     seat = active_seat(found, number)
     return seat if seat is not None and seat.addon is UNSET and _may_change(context, seat) else None
 
 
-def _may_change(context: Context, seat: Seat) -> bool:
+def _may_change(context: Context, seat: Ticket) -> bool:
     """Whether the sender's link gives access to this seat."""
     only = context.envelope.seat
     return only is None or seat.number == only or is_addon_to(seat, only)

@@ -24,11 +24,11 @@ from veltrix.domain.commands import (
     RemoveAttendee,
     Transfer,
 )
-from veltrix.domain.event import Category
+from veltrix.domain.events.event import TicketType
 from veltrix.domain.facts import CLOCK, ERASURE, Fact, FactKind
 from veltrix.domain.identifiers import REGISTRATION, entity_id
+from veltrix.domain.orders.registration import ACTIVE, SEATED, Registration, RegistrationStatus, Ticket
 from veltrix.domain.outcomes import Decided, Refusal
-from veltrix.domain.registration import ACTIVE, SEATED, Registration, RegistrationStatus, Seat
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.legacy import limits
 from veltrix.domain.rules.legacy.seating import could_ever_fit, fits, hold_end_ms, hold_s, must_queue
@@ -58,7 +58,7 @@ def register(context: Context, body: Register) -> Decided:
         or person_refused(context, body.person, len(body.categories))
     )
     if refusal is None:
-        event = context.event
+        event = context.event_state
         need = event.need_of(body.categories)
         if fits(event, need) and not must_queue(event, need):
             return accepted(_seat_newcomer(context, body))
@@ -85,7 +85,7 @@ def confirm_hold(context: Context, body: ConfirmHold) -> Decided:
         return accepted()
     if found.status is not RegistrationStatus.HELD:
         return refused(Refusal.NOT_HELD, f"the registration is {found.status}")
-    holds = context.event.event.spec.holds
+    holds = context.event.spec.holds
     if context.by_registrant and holds is not None and not holds.registrant_may_confirm:
         return refused(Refusal.ORGANIZER_MUST_CONFIRM, "only the organizer confirms holds of this event")
     after = after_change(
@@ -106,7 +106,7 @@ def extend_hold(context: Context, body: ExtendHold) -> Decided:
     if found.status is not RegistrationStatus.HELD or found.hold_deadline_ms is None:
         return refused(Refusal.NOT_HELD, f"the registration is {found.status}")
     until_ms = max(found.hold_deadline_ms, context.now_ms + min(body.ttl_s, limits.HOLD_TTL_MAX_S) * 1000)
-    deadline_ms = hold_end_ms(context.event, until_ms, context.state.rules_version)
+    deadline_ms = hold_end_ms(context.event_state, until_ms, context.state.rules_version)
     after = after_change(context, found, hold_deadline_ms=deadline_ms, hold_number=found.hold_number + 1)
     return accepted(context.fact(FactKind.REGISTRATION_HOLD_EXTENDED, after))
 
@@ -127,7 +127,7 @@ def expire_hold(context: Context, body: ExpireHold) -> Decided:
 
     The event's end, which also ends holds, may have moved since the hold was made.
     """
-    found = context.event.registrations.get(body.registration)
+    found = context.event_state.registrations.get(body.registration)
     if (
         found is None
         or found.status is not RegistrationStatus.HELD
@@ -135,7 +135,7 @@ def expire_hold(context: Context, body: ExpireHold) -> Decided:
         or found.hold_deadline_ms is None
     ):
         return accepted()
-    deadline_ms = hold_end_ms(context.event, found.hold_deadline_ms, context.state.rules_version)
+    deadline_ms = hold_end_ms(context.event_state, found.hold_deadline_ms, context.state.rules_version)
     if context.now_ms < deadline_ms:
         return refused(Refusal.HOLD_NOT_DUE, f"the hold stands for {deadline_ms - context.now_ms} ms more")
     after = after_change(context, found, status=RegistrationStatus.EXPIRED, hold_deadline_ms=None)
@@ -147,7 +147,7 @@ def correct_hold(context: Context, body: CorrectHold) -> Decided:
 
     A hold that the event's end had shortened gets the event's usual length.
     """
-    found = context.event.registrations.get(body.registration)
+    found = context.event_state.registrations.get(body.registration)
     if (
         found is None
         or found.hold_deadline_ms is None
@@ -164,12 +164,12 @@ def correct_hold(context: Context, body: CorrectHold) -> Decided:
 
 def corrected_end_ms(context: Context, found: Registration, until_ms: int, ahead_ms: int) -> int:
     """When a hold until `until_ms` ends, if log time was `ahead_ms` ahead when the registration changed."""
-    usual_s = hold_s(context.event, found)
-    if usual_s is not None and until_ms == context.event.event.spec.ends_ms():
+    usual_s = hold_s(context.event_state, found)
+    if usual_s is not None and until_ms == context.event.spec.ends_ms():
         until_ms = max(until_ms, found.changed_ms + usual_s * 1000)
     from_now_ms = context.now_ms + until_ms - found.changed_ms
     until_ms = max(context.now_ms, min(until_ms - ahead_ms, from_now_ms))
-    return hold_end_ms(context.event, until_ms, context.state.rules_version)
+    return hold_end_ms(context.event_state, until_ms, context.state.rules_version)
 
 
 def cancel(context: Context, body: Cancel) -> Decided:
@@ -206,7 +206,7 @@ def move(context: Context, body: Move) -> Decided:
         return refused(Refusal.UNKNOWN_SEAT, f"the registration has no active seat {body.seat}")
     if context.by_registrant and seat.checked_in_ms is not None:
         return refused(Refusal.SEAT_CHECKED_IN, "a seat that was checked in cannot be moved")
-    target = context.event.event.spec.category(body.category)
+    target = context.event.spec.category(body.category)
     if target is None:
         return refused(Refusal.UNKNOWN_CATEGORY, f"there is no category {body.category!r}")
     if context.by_registrant and not on_sale(context, target):
@@ -283,7 +283,7 @@ def remove_attendee(context: Context, body: RemoveAttendee) -> Decided:
 
 def attribute_key(context: Context, body: AttributeKey) -> Decided:
     """Only records the key's owner. Refused while a registration uses the key, which protects others too."""
-    found = context.event.registrations.get(body.registration)
+    found = context.event_state.registrations.get(body.registration)
     if found is not None and not body.whole:
         boxes = [found.box, *(seat.box for seat in found.seats)]
         if any(box is not None and box.key_id == body.key_id for box in boxes):
@@ -308,7 +308,7 @@ def check_in(context: Context, body: CheckIn) -> Decided:
 
 
 def _checked(
-    context: Context, found: Registration, seat: Seat, at_ms: int | None, body: CheckIn, kind: FactKind
+    context: Context, found: Registration, seat: Ticket, at_ms: int | None, body: CheckIn, kind: FactKind
 ) -> Fact:
     checked = replace(seat, checked_in_ms=at_ms)
     after = after_change(
@@ -319,22 +319,22 @@ def _checked(
     return fact
 
 
-def _room_to_move(context: Context, seat: Seat, target: Category) -> bool:
-    source = context.event.event.spec.category(seat.category)
+def _room_to_move(context: Context, seat: Ticket, target: TicketType) -> bool:
+    source = context.event.spec.category(seat.category)
     assert source is not None
     need = tuple((pool, 1) for pool in target.pools if pool not in source.pools)
-    return fits(context.event, need) and not (need and must_queue(context.event, need))
+    return fits(context.event_state, need) and not (need and must_queue(context.event_state, need))
 
 
 def new_registration(context: Context, body: Register, status: RegistrationStatus) -> Registration:
     """A registration of this status with its tickets; a refused one has none."""
-    event, now_ms = context.event.event, context.now_ms
-    seats: list[Seat] = []
+    event, now_ms = context.event, context.now_ms
+    seats: list[Ticket] = []
     if status is not RegistrationStatus.REFUSED:
-        for number, key in enumerate(body.categories, context.event.next_seat):
+        for number, key in enumerate(body.categories, context.event_state.next_seat):
             category = event.spec.category(key)
             assert category is not None
-            seats.append(Seat(number, key, category.price_minor, category.currency))
+            seats.append(Ticket(number, key, category.price_minor, category.currency))
     newcomer = Registration(
         entity_id(REGISTRATION, now_ms, context.state.partition, context.envelope.id),
         event.id,
@@ -352,14 +352,14 @@ def new_registration(context: Context, body: Register, status: RegistrationStatu
 
 
 def _seat_newcomer(context: Context, body: Register) -> Fact:
-    holds = context.event.event.spec.holds
+    holds = context.event.spec.holds
     if holds is None:
         newcomer = new_registration(context, body, RegistrationStatus.CONFIRMED)
         return context.fact(FactKind.REGISTRATION_CONFIRMED, newcomer)
     newcomer = new_registration(context, body, RegistrationStatus.HELD)
     newcomer.hold_number = 1
     until_ms = context.now_ms + holds.ttl_s * 1000
-    newcomer.hold_deadline_ms = hold_end_ms(context.event, until_ms, context.state.rules_version)
+    newcomer.hold_deadline_ms = hold_end_ms(context.event_state, until_ms, context.state.rules_version)
     return context.fact(FactKind.REGISTRATION_HELD, newcomer)
 
 

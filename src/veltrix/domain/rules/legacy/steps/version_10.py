@@ -14,8 +14,8 @@ from msgspec import UNSET
 
 from veltrix.domain.commands import Cancel, Command, RecordPayment, ReturnMoney
 from veltrix.domain.facts import KEPT_TOGETHER, MONEY_RETURNS
+from veltrix.domain.orders.registration import MoneySource, RegistrationStatus
 from veltrix.domain.outcomes import Decided
-from veltrix.domain.registration import MoneySource, RegistrationStatus
 from veltrix.domain.rules.context import Context
 from veltrix.domain.rules.legacy.course_fees import with_fee, with_fee_open
 from veltrix.domain.rules.legacy.steps import cards, givers, version_9
@@ -25,7 +25,7 @@ VERSION_10: Final = 10
 
 def cancel(context: Context, body: Cancel) -> Decided:
     """Cancel as before. A date of a course bears the part of the fee that the command names."""
-    found, decided = context.event.registrations.get(body.registration), cards.cancel_8(context, body)
+    found, decided = context.event_state.registrations.get(body.registration), cards.cancel_8(context, body)
     if found is None or body.fee_minor is UNSET or body.seat is not None:
         return decided
     seats = with_fee(found, body.fee_minor, decides=context.by_registrant)

@@ -17,9 +17,9 @@ from veltrix.domain.commands import (
     ClosePayment,
     Command,
     ConfirmHold,
-    CorrectCard,
+    CorrectPass,
     DeleteEvent,
-    EndPractice,
+    EndTestMode,
     ExpireHold,
     IssueInvoice,
     Move,
@@ -30,7 +30,7 @@ from veltrix.domain.commands import (
     ReturnMoney,
     ReturnVisit,
     Transfer,
-    UseCard,
+    UsePass,
     Withdraw,
 )
 from veltrix.domain.outcomes import Decided
@@ -65,10 +65,10 @@ STEPS_7: dict[type[Command], Callable[[Context, Command], Decided]] = {
     DeleteEvent: archiving.delete_event,  # type: ignore[dict-item]
     ReturnMoney: online.return_money,  # type: ignore[dict-item]
     IssueInvoice: invoices.issue_invoice,  # type: ignore[dict-item]
-    EndPractice: practice.end_practice,  # type: ignore[dict-item]
-    UseCard: cards.use_card,  # type: ignore[dict-item]
+    EndTestMode: practice.end_practice,  # type: ignore[dict-item]
+    UsePass: cards.use_card,  # type: ignore[dict-item]
     ReturnVisit: cards.return_visit,  # type: ignore[dict-item]
-    CorrectCard: cards.correct_card,  # type: ignore[dict-item]
+    CorrectPass: cards.correct_card,  # type: ignore[dict-item]
     Withdraw: cards.withdraw,  # type: ignore[dict-item]
     Cancel: cards.cancel,  # type: ignore[dict-item]
     Move: cards.move,  # type: ignore[dict-item]

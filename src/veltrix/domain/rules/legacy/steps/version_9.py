@@ -12,7 +12,7 @@ from collections.abc import Callable
 from typing import Final
 
 from veltrix.domain.commands import Command, ReturnMoney, Transfer
-from veltrix.domain.event import Event, EventStatus, Told
+from veltrix.domain.events.event import Event, EventStatus, Told
 from veltrix.domain.facts import MONEY_RETURNS, REFUND_OWED, FactKind
 from veltrix.domain.outcomes import Decided
 from veltrix.domain.rules.context import Context
@@ -29,7 +29,7 @@ def transfer(context: Context, body: Transfer) -> Decided:
     if not body.corrects:
         return _passed_on(context, body)
     decided = _following(context, body) if body.follows else by_organizer.transfer(context, body)
-    is_over = has_passed(context.event.event, context.now_ms)
+    is_over = has_passed(context.event, context.now_ms)
     for fact in decided.facts:
         before, after = fact.previous, fact.registration
         assert before is not None and after is not None, "it had another address"
@@ -42,7 +42,7 @@ def transfer(context: Context, body: Transfer) -> Decided:
 def _passed_on(context: Context, body: Transfer) -> Decided:
     """A ticket knows the booking whose invoice it stays on."""
     decided = givers.transfer(context, body)
-    giver = context.event.registrations.get(body.registration)
+    giver = context.event_state.registrations.get(body.registration)
     for fact in decided.facts:
         if (
             fact.kind is FactKind.REGISTRATION_RECEIVED
@@ -67,7 +67,7 @@ def _following(context: Context, body: Transfer) -> Decided:
 
 def return_money(context: Context, body: ReturnMoney) -> Decided:
     """As before. If a series has told of the money of all cancelled dates, no date tells of its own."""
-    decided, event = online.return_money(context, body), context.event.event
+    decided, event = online.return_money(context, body), context.event
     series = event.spec.series
     if event.status is EventStatus.CANCELLED and series is not None and series.told is Told.REFUNDS:
         for fact in decided.facts:

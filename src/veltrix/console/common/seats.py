@@ -1,0 +1,63 @@
+"""The names of reserved seats, the seats that staff can give to a guest, and the plans of other events."""
+
+from __future__ import annotations
+
+from base64 import b64decode
+from collections.abc import Iterable
+from typing import NamedTuple
+
+from veltrix.console.common.events import text_of
+from veltrix.console.common.pages import Visitor
+from veltrix.domain import limits
+from veltrix.domain.identifiers import SERIES
+from veltrix.domain.seats.hall import Hall, parse_hall
+from veltrix.events.seat_availability import SpotsOut
+from veltrix.formatting.seat_labels import spots_label
+from veltrix.organizers.privacy.export_schemas import KeptSeat
+from veltrix.schemas.events import EventOut, EventPage
+from veltrix.schemas.registration_responses import SeatOut
+
+
+def spot_names(visitor: Visitor, tickets: Iterable[SeatOut | KeptSeat]) -> dict[str, str]:
+    return {ticket.spot: spots_label([ticket.spot], visitor.language) for ticket in tickets if ticket.spot}
+
+
+async def taken_spots(visitor: Visitor, event: EventOut) -> set[str]:
+    """Includes companion seats. Those of a series belong to its dates."""
+    if not event.hall or event.id.startswith(SERIES):
+        return set()
+    plan = await visitor.api.read(SpotsOut, f"/v1/events/{event.id}/spots")
+    bits, hall = b64decode(plan.taken), parse_hall(plan.hall) if plan.hall else Hall(())
+    taken = [seat for index, seat in enumerate(hall.spots.values()) if bits[index // 8] & 0x80 >> index % 8]
+    return {seat.key for seat in (*taken, *map(hall.companion_of, taken)) if seat}
+
+
+async def spot_options(visitor: Visitor, event: EventOut) -> dict[str, list[tuple[str, str]]]:
+    """By price area, the keys and names of the free seats."""
+    options: dict[str, list[tuple[str, str]]] = {}
+    taken = await taken_spots(visitor, event)
+    for key, seat in parse_hall(event.hall).spots.items() if event.hall else ():
+        if seat.is_for_sale and key not in taken:
+            options.setdefault(seat.pool, []).append((key, spots_label([key], visitor.language)))
+    return options
+
+
+class SavedHall(NamedTuple):
+    event: str
+    label: str
+    plan: str
+
+
+async def saved_halls(visitor: Visitor) -> list[SavedHall]:
+    """Each different seating plan of the organizer's events, named after the last event that has it."""
+    halls, cursor = dict[str, SavedHall](), ""
+    while True:
+        page = await visitor.api.read(EventPage, "/v1/events", limit=limits.PAGE_MAX_ROWS, cursor=cursor)
+        for event in page.items:
+            if event.hall:
+                label = (
+                    f"{text_of(event.title, visitor)} · {visitor.fmt.day(event.starts_at, event.time_zone)}"
+                )
+                halls[event.hall] = SavedHall(event.id, label, event.hall)
+        if not (cursor := page.next_cursor or ""):
+            return [*halls.values()]

@@ -1,0 +1,278 @@
+"""The rows of the journal: charges and entries. They never change; a correction is a new row.
+
+A fact has the rows that lead from its registration's previous account to the new one, so all rows of a
+registration add up to its `booked` account. Rows hold ids, amounts and days, but no names or typed text.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterator
+from enum import StrEnum
+from typing import Final, NamedTuple
+
+from msgspec import Struct
+from msgspec.structs import replace
+
+from veltrix.domain.accounts.account import (
+    Account,
+    Dispute,
+    MoneySource,
+    Pot,
+    ReceivedPayment,
+    Refund,
+    RefundStatus,
+)
+from veltrix.domain.accounts.amounts import spread
+
+
+class Charge(Struct, frozen=True, array_like=True, gc=False):
+    """A change of what an order is charged for a seat at one VAT rate; a negative amount lowers it.
+
+    `pot` is the kind: price, fee or undecided. `day` is the event's local date.
+    """
+
+    order: str
+    seat: int
+    category: str
+    pot: Pot
+    tax_bp: int
+    amount_minor: int
+    day: str
+
+
+class EntryKind(StrEnum):
+    """The reason for a journal entry. Only the first six are on a statement of the bank or the provider."""
+
+    PAYMENT = "payment"
+    REVERSAL = "reversal"
+    """A payment was recorded by mistake."""
+    REFUND = "refund"
+    REFUND_FAILED = "refund_failed"
+    """A refund that had been sent came back."""
+    CHARGEBACK = "chargeback"
+    """The payer's bank took money in a dispute."""
+    CHARGEBACK_REVERSED = "chargeback_reversed"
+    CHARGEBACK_OFFSET = "chargeback_offset"
+    """An order's money was offset against a chargeback, or returned from there."""
+    ALLOCATION = "allocation"
+    MOVE = "move"
+    """To or from another registration or order."""
+
+
+CASH_SIGNS: Final = {
+    EntryKind.PAYMENT: 1,
+    EntryKind.REVERSAL: -1,
+    EntryKind.REFUND: -1,
+    EntryKind.REFUND_FAILED: 1,
+    EntryKind.CHARGEBACK: -1,
+    EntryKind.CHARGEBACK_REVERSED: 1,
+}
+"""The kinds of entries that move real money, each with its direction."""
+CHARGEBACK_KINDS: Final = (EntryKind.CHARGEBACK, EntryKind.CHARGEBACK_REVERSED)
+BEYOND_ACCOUNT: Final = (Pot.OUTSIDE, Pot.TRANSIT, Pot.DISPUTED)
+"""The pots whose money is in no registration's account."""
+
+
+class Entry(Struct, frozen=True, array_like=True, gc=False):
+    """A positive part of one payment moves from one pot of an order into another.
+
+    Money with a seat counts as sold, see `Funds`. `source` is that of the refund, if there is one, else that
+    of the payment. `day` is the local date on which the money moved.
+    """
+
+    order: str
+    kind: EntryKind
+    payment: str
+    payer: str
+    source: MoneySource
+    amount_minor: int
+    from_pot: Pot
+    from_seat: int
+    to_pot: Pot
+    to_seat: int
+    day: str
+    refund: str = ""
+
+
+class Totals(NamedTuple):
+    """What rows add up to. Reversals lower `received_minor`, and failed refunds `returned_minor`.
+    `due_minor` and `refund_minor` are the amounts that statements call due and refundable.
+    `withdrawn_minor` is chargebacks less their reversals."""
+
+    received_minor: int = 0
+    returned_minor: int = 0
+    due_minor: int = 0
+    refund_minor: int = 0
+    withdrawn_minor: int = 0
+
+    def plus(self, *others: Totals) -> Totals:
+        return Totals(*map(sum, zip(self, *others, strict=True)))
+
+
+_CHARGED_POTS: Final = (Pot.PRICE, Pot.FEE)
+_REFUNDABLE_POTS: Final = (Pot.UNDECIDED, Pot.OWED, Pot.SENDING)
+
+
+def moves_cash(row: Charge | Entry) -> bool:
+    return isinstance(row, Entry) and row.kind in CASH_SIGNS
+
+
+def totals_of(row: Charge | Entry) -> Totals:
+    if isinstance(row, Charge):
+        return Totals(due_minor=row.amount_minor if row.pot in _CHARGED_POTS else 0)
+    paid_minor, refundable_minor = (
+        row.amount_minor * ((row.to_pot in pots) - (row.from_pot in pots))
+        for pots in (_CHARGED_POTS, _REFUNDABLE_POTS)
+    )
+    cash_minor = CASH_SIGNS.get(row.kind, 0) * row.amount_minor
+    if row.kind in CHARGEBACK_KINDS:
+        return Totals(withdrawn_minor=-cash_minor)
+    if row.kind in (EntryKind.PAYMENT, EntryKind.REVERSAL):
+        return Totals(cash_minor, 0, -paid_minor, refundable_minor)
+    return Totals(0, -cash_minor, -paid_minor, refundable_minor)
+
+
+class _Side(NamedTuple):
+    """One end of an entry. Ends beyond the account have no order, and determine what the entry says."""
+
+    pot: Pot
+    seat: int = 0
+    order: str = ""
+    kind: EntryKind = EntryKind.ALLOCATION
+    refund: Refund | None = None
+
+
+_TRANSIT = _Side(Pot.TRANSIT, kind=EntryKind.MOVE)
+_OFFSET = _Side(Pot.DISPUTED, kind=EntryKind.CHARGEBACK_OFFSET)
+
+
+def charges_between(before: Account, after: Account, today: str) -> tuple[Charge, ...]:
+    before, after = before.booked(), after.booked()
+    if before.charges == after.charges:
+        return ()
+    changes: dict[tuple[str, int, str, Pot, int], int] = {}
+    for sign, account in ((-1, before), (1, after)):
+        for charge in account.charges:
+            for tax_bp, amount_minor in spread(charge.amount_minor, dict(charge.rates)).items():
+                key = charge.order, charge.seat, charge.category, charge.pot, tax_bp
+                changes[key] = changes.get(key, 0) + sign * amount_minor
+    return tuple(Charge(*key, amount_minor, today) for key, amount_minor in changes.items() if amount_minor)
+
+
+def entries_between(before: Account, after: Account, today: str) -> tuple[Entry, ...]:
+    if not after.test_payments:
+        return _real_entries(before.booked(), after, today)
+    corrected = replace(before, test_payments=before.test_payments + after.test_payments)
+    reversals = _reversals(before.booked(), after.test_payments, today)
+    return (*reversals, *_real_entries(corrected.booked(), after.booked(), today))
+
+
+def _reversals(account: Account, tests: tuple[str, ...], today: str) -> Iterator[Entry]:
+    """Take back what is left of booked payments that turn out to be tests. Their refunds cancel the rest."""
+    payments = {payment.id: payment for payment in account.payments}
+    outside = _Side(Pot.OUTSIDE, kind=EntryKind.REVERSAL)
+    for funds in account.funds:
+        if funds.payment in tests:
+            origin = _Side(funds.pot, funds.seat, funds.order)
+            yield from _entries(payments[funds.payment], origin, outside, funds.amount_minor, today)
+    ended = tuple(
+        Dispute(dispute.payment, dispute.offset_minor)
+        for dispute in account.disputes
+        if dispute.payment in tests
+    )
+    for payment, sides in _chargebacks(account, replace(account, disputes=ended)):
+        for origin, target, amount_minor in _matched(sides):
+            yield from _entries(payments[payment], origin, target, amount_minor, today)
+
+
+def _real_entries(before: Account, after: Account, today: str) -> tuple[Entry, ...]:
+    if before.funds == after.funds and before.disputes == after.disputes:
+        return ()
+    changes = _changes(before, after)
+    payments = {payment.id: payment for payment in (*before.payments, *after.payments)}
+    return tuple(
+        entry
+        for payment, sides in (*_chargebacks(before, after), *changes.items())
+        for origin, target, amount_minor in _matched(sides)
+        for entry in _entries(payments[payment], origin, target, amount_minor, today)
+    )
+
+
+def _chargebacks(before: Account, after: Account) -> Iterator[tuple[str, Counter[_Side]]]:
+    """Like `_changes`, for what banks have taken or returned."""
+    earlier = {dispute.payment: dispute.withdrawn_minor for dispute in before.disputes}
+    for dispute in after.disputes:
+        taken_minor = dispute.withdrawn_minor - earlier.get(dispute.payment, 0)
+        kind = EntryKind.CHARGEBACK if taken_minor > 0 else EntryKind.CHARGEBACK_REVERSED
+        sides = {_Side(Pot.DISPUTED, kind=kind): -taken_minor, _Side(Pot.OUTSIDE, kind=kind): taken_minor}
+        yield dispute.payment, Counter(sides)
+
+
+def _changes(before: Account, after: Account) -> dict[str, Counter[_Side]]:
+    """By how much each side of each payment has grown. The changes of a payment add up to zero."""
+    changes: dict[str, Counter[_Side]] = {}
+    arrived, refunded = Counter[str](), Counter[tuple[str, str]]()
+    refunds: dict[str, Refund] = {}
+    for sign, account in ((-1, before), (1, after)):
+        for payment in account.payments:
+            changes.setdefault(payment.id, Counter())
+            arrived[payment.id] += sign * payment.arrived_minor
+        for funds in account.funds:
+            changes[funds.payment][_Side(funds.pot, funds.seat, funds.order)] += sign * funds.amount_minor
+        for dispute in account.disputes:
+            changes[dispute.payment][_OFFSET] += sign * dispute.offset_minor
+        for refund in account.refunds:
+            refunds[refund.id] = refund
+            for part in refund.parts if refund.status is RefundStatus.SENT else ():
+                refunded[part.payment, refund.id] += sign * part.amount_minor
+    for (payment_id, refund_id), amount_minor in refunded.items():
+        kind = EntryKind.REFUND if amount_minor > 0 else EntryKind.REFUND_FAILED
+        changes[payment_id][_Side(Pot.OUTSIDE, kind=kind, refund=refunds[refund_id])] += amount_minor
+    for payment_id, sides in changes.items():
+        kind = EntryKind.PAYMENT if arrived[payment_id] > 0 else EntryKind.REVERSAL
+        sides[_Side(Pot.OUTSIDE, kind=kind)] -= arrived[payment_id]
+        sides[_TRANSIT] -= sides.total()
+    return changes
+
+
+def _matched(sides: Counter[_Side]) -> Iterator[tuple[_Side, _Side, int]]:
+    """Pairs the sides that lost money with those that gained it, those of the same seat first."""
+    origins = [side for side, change_minor in sides.items() if change_minor < 0]
+    targets = [side for side, change_minor in sides.items() if change_minor > 0]
+    pairs = [(origin, target) for origin in origins for target in targets]
+    for origin, target in sorted(pairs, key=lambda pair: not pair[0].seat or pair[0].seat != pair[1].seat):
+        if amount_minor := min(-sides[origin], sides[target]):
+            sides[origin] += amount_minor
+            sides[target] -= amount_minor
+            yield origin, target, amount_minor
+
+
+def _entries(
+    payment: ReceivedPayment, origin: _Side, target: _Side, amount_minor: int, today: str
+) -> Iterator[Entry]:
+    """An entry belongs to one order, so money that changes its order passes through transit."""
+    if origin.order and target.order and origin.order != target.order:
+        yield from _entries(payment, origin, _TRANSIT, amount_minor, today)
+        yield from _entries(payment, _TRANSIT, target, amount_minor, today)
+        return
+    beyond = target if origin.order else origin
+    refund, day = beyond.refund, ""
+    if beyond.kind is EntryKind.PAYMENT:
+        day = payment.day
+    elif beyond.kind is EntryKind.REFUND and refund is not None:
+        day = refund.day
+    yield Entry(
+        origin.order or target.order or payment.payer,
+        beyond.kind,
+        payment.id,
+        payment.payer,
+        payment.source if refund is None else refund.source,
+        amount_minor,
+        origin.pot,
+        origin.seat,
+        target.pot,
+        target.seat,
+        day or today,
+        "" if refund is None else refund.id,
+    )

@@ -1,0 +1,505 @@
+"""The statement: every sum about money that pages, mails, the API and exports show.
+
+Readers take their amounts from here, and compute none. The same code makes the statement of a registration,
+of its present holder, and of an order across registrations.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Iterable, Set
+from copy import copy
+from dataclasses import dataclass, replace
+from typing import Final
+
+from msgspec import UNSET
+from msgspec.structs import replace as replace_fields
+
+from veltrix.domain.accounts.account import (
+    Account,
+    Funds,
+    Handover,
+    MoneySource,
+    Pot,
+    ReceivedPayment,
+    Refund,
+    RefundStatus,
+)
+from veltrix.domain.commands import ReturnMoney
+from veltrix.domain.events.event import Event, EventStatus, TicketType
+from veltrix.domain.money.allocation import is_undecided, settle
+from veltrix.domain.money.currencies import SEPA_CURRENCY
+from veltrix.domain.money.day_refunds import apply_missed_reductions, pending_days
+from veltrix.domain.money.fees import charge_cancellation_fees, waive_called_off
+from veltrix.domain.money.orders import refund_recipient
+from veltrix.domain.money.repricing import repriced, share_quantity_discount
+from veltrix.domain.orders.passes import set_withdrawn
+from veltrix.domain.orders.registration import SEATED, PaymentState, Registration, RegistrationStatus, Ticket
+from veltrix.domain.rules.admission import ticket_code_at
+from veltrix.domain.rules.bridge.accounts import account_of, open_account, unrecorded_promises
+from veltrix.domain.rules.lookup import seats_with
+from veltrix.domain.rules.rebooking import hand_over_seats
+from veltrix.domain.rules.refunds import apply_decision
+
+_NOTHING: Final = dict.fromkeys(Pot, 0)
+_PROMISED: Final = (Pot.OWED, Pot.SENDING)
+
+
+@dataclass(slots=True)
+class PaymentLine:
+    """What became of one payment in one registration. `held_minor` is all of it that is not refunded.
+
+    `failed_minor` is the part of `owed_minor` whose refund failed. `by_previous_holder`: the payer is not
+    the registration's present holder. `refund_source` is how it is refunded: the way it came, but by bank
+    transfer for tickets that were ordered so, however the organizer recorded the payment.
+    """
+
+    registration: str
+    payment: ReceivedPayment
+    by_previous_holder: bool
+    refund_source: MoneySource
+    held_minor: int = 0
+    undecided_minor: int = 0
+    owed_minor: int = 0
+    failed_minor: int = 0
+    sending_minor: int = 0
+    refunded_minor: int = 0
+
+    @property
+    def refundable_minor(self) -> int:
+        """What pays for nothing any more, and has not been refunded yet."""
+        return self.undecided_minor + self.owed_minor + self.sending_minor
+
+    @property
+    def reversible_minor(self) -> int:
+        """What can be taken back as a mistake. A provider makes none, and a refund under way must end."""
+        return 0 if self.payment.source is MoneySource.PROVIDER or self.sending_minor else self.held_minor
+
+    @property
+    def automatic_minor(self) -> int:
+        """What is owed and will be refunded without the organizer."""
+        return self.owed_minor - self.failed_minor if self.payment.source is MoneySource.PROVIDER else 0
+
+
+@dataclass(slots=True)
+class Statement:
+    """Amounts are in minor units, and none is negative but `balance_minor`.
+
+    `total_minor` is prices and fees, and `due_minor` their unpaid part. `promised_minor` is the part of
+    `owed_minor` for seats whose fee is still undecided. Payments and refunds are the oldest first, and a
+    refund has only the parts that belong on this statement.
+    `arrivals` are the payments that were recorded for these registrations, wherever their money is now.
+    `own_minor` is what the statement's reader has paid, for whichever order, and `others_minor` what other
+    people have paid of its charges. Both include what has been refunded.
+    """
+
+    currency: str
+    total_minor: int
+    fee_minor: int
+    due_minor: int
+    promised_minor: int
+    payments: list[PaymentLine]
+    refunds: list[Refund]
+    arrivals: list[ReceivedPayment]
+    own_minor: int = 0
+    others_minor: int = 0
+    charged_back_minor: int = 0
+    """What was paid, and has been offset against chargebacks."""
+    withdrawn_minor: int = 0
+    """All that banks have taken, also in open disputes."""
+
+    @property
+    def paid_minor(self) -> int:
+        """What was paid, less the refunds that have been sent."""
+        return sum(line.held_minor for line in self.payments)
+
+    @property
+    def undecided_minor(self) -> int:
+        return sum(line.undecided_minor for line in self.payments)
+
+    @property
+    def owed_minor(self) -> int:
+        return sum(line.owed_minor for line in self.payments)
+
+    @property
+    def sending_minor(self) -> int:
+        return sum(line.sending_minor for line in self.payments)
+
+    @property
+    def refunded_minor(self) -> int:
+        return sum(line.refunded_minor for line in self.payments)
+
+    @property
+    def refundable_minor(self) -> int:
+        return sum(line.refundable_minor for line in self.payments)
+
+    @property
+    def sent_refunds(self) -> list[Refund]:
+        return [refund for refund in self.refunds if refund.status is RefundStatus.SENT]
+
+    @property
+    def needs_refund_account(self) -> bool:
+        """Whether money may be refunded by bank transfer, to an account that its payer can enter."""
+        return self.currency == SEPA_CURRENCY and any(
+            line.refundable_minor and line.refund_source is MoneySource.TRANSFER for line in self.payments
+        )
+
+    @property
+    def balance_minor(self) -> int:
+        """The amount due; if there is none, what is refundable as a negative amount."""
+        return self.due_minor or -self.refundable_minor
+
+    @property
+    def states(self) -> tuple[PaymentState, ...]:
+        """Empty if there is nothing to pay or refund."""
+        states = (PaymentState.DUE,) * bool(self.due_minor)
+        states += (PaymentState.REFUND_OWED,) * bool(self.refundable_minor)
+        return states or (PaymentState.PAID,) * bool(self.total_minor)
+
+    @property
+    def returnable_minor(self) -> int:
+        """What is owed after a full refund for a cancelled event; 0 if all of that is owed already."""
+        returnable_minor = self.paid_minor - self.sending_minor - self.fee_minor
+        return returnable_minor if returnable_minor > self.owed_minor else 0
+
+    @property
+    def reversible(self) -> PaymentLine | None:
+        """The newest payment, if it can be taken back as a mistake."""
+        line = next((line for line in reversed(self.payments) if line.held_minor), None)
+        return line if line is not None and line.reversible_minor else None
+
+    @property
+    def reversible_minor(self) -> int:
+        return 0 if (line := self.reversible) is None else line.held_minor
+
+    @property
+    def reversible_cash_minor(self) -> int:
+        line = self.reversible
+        return line.held_minor if line is not None and line.payment.source is MoneySource.AT_DOOR else 0
+
+
+_Selection = Callable[[Account, Pot, str, str, str], bool]
+"""Whether a charge or money belongs on a statement, by its account, pot, order, payer and recipient."""
+
+
+def statement_of(event: Event, registration: Registration) -> Statement:
+    """All money of a registration, as the organizer sees it."""
+    return _statement([(event, registration)], None)
+
+
+def without_test_money(event: Event, registration: Registration, statement: Statement) -> Statement:
+    """The registration's `statement` as overviews count it."""
+    if registration.account is UNSET or not registration.account.test_payments:
+        return statement
+    booked = copy(registration)
+    booked.account = registration.account.booked()
+    return statement_of(event, booked)
+
+
+def statement_of_all(registrations: Iterable[tuple[Event, Registration]]) -> Statement:
+    """The same for several registrations in one currency."""
+    return _statement(registrations, None)
+
+
+def holder_statement(registrations: Iterable[tuple[Event, Registration]]) -> Statement:
+    """What concerns the present holder: the prices of their seats, and their own fees and refunds."""
+    return _statement(
+        registrations,
+        lambda account, pot, order, payer, recipient: pot is Pot.PRICE or recipient == account.order,
+    )
+
+
+def has_payments(event: Event, registration: Registration) -> bool:
+    """Whether anybody has ever paid for it. If not, no statement has a payment; this is quicker to ask."""
+    return bool(account_of(event.spec, registration).payments)
+
+
+def order_statement(order_id: str, registrations: Iterable[tuple[Event, Registration]]) -> Statement:
+    """What concerns the buyer of an order: its charges with what pays them, and their refunds."""
+    return orders_statement({order_id}, registrations)
+
+
+def orders_statement(order_ids: Set[str], registrations: Iterable[tuple[Event, Registration]]) -> Statement:
+    """The same for several orders of one buyer."""
+
+    def belongs(account: Account, pot: Pot, order: str, payer: str, recipient: str) -> bool:
+        return (order if pot in (Pot.PRICE, Pot.FEE) else payer) in order_ids
+
+    return _statement(registrations, belongs)
+
+
+def refunds_previous_holder(event: Event, registration: Registration) -> bool:
+    """Whether money for seats that the present holder has or had is, or may be, refunded to somebody else."""
+    account = account_of(event.spec, registration)
+    if not account.payments:
+        return False
+    seats = {ticket.number for ticket in registration.seats if not ticket.is_of_former_holder}
+    parts = [funds for funds in account.funds if funds.pot in (Pot.UNDECIDED, *_PROMISED)]
+    parts += [part for refund in account.refunds for part in refund.parts]
+    refunded = {part.payment for part in parts if part.seat in seats}
+    return any(
+        payment.id in refunded and refund_recipient(registration, account, payment) != account.order
+        for payment in account.payments
+    )
+
+
+def recorded_amounts(registration: Registration) -> tuple[int, int]:
+    """The total and the amount paid as of the registration's last fact, whatever became of its event."""
+    account, payment = registration.account, registration.payment
+    total_minor = registration.total_minor() if account is UNSET else account.total_minor()
+    return total_minor, 0 if payment is UNSET else payment.paid_minor
+
+
+def unpaid_minor(event: Event, registration: Registration, numbers: Set[int]) -> int:
+    """The unpaid part of these seats' prices, which goes along if they are transferred."""
+    account = account_of(event.spec, registration)
+    charged_minor, paid_minor = (
+        sum(row.amount_minor for row in rows if row.seat in numbers and row.pot is Pot.PRICE)
+        for rows in (account.charges, account.funds)
+    )
+    return charged_minor - paid_minor
+
+
+def payable_minor(registration: Registration) -> int:
+    """What its buyer was asked to pay and has not: for seats that it has, waits for, or lost by expiry."""
+    if registration.status in SEATED:
+        price_minor = registration.total_minor()
+    elif registration.status in (RegistrationStatus.WAITLISTED, RegistrationStatus.EXPIRED):
+        price_minor = sum(ticket.price_minor for ticket in registration.active_seats())
+    else:
+        return 0
+    return max(0, price_minor - registration.spendable_minor())
+
+
+def _statement(registrations: Iterable[tuple[Event, Registration]], belongs: _Selection | None) -> Statement:
+    """Without a selection, everything belongs on it."""
+    statement = Statement("", 0, 0, 0, 0, [], [], [])
+    for event, registration in registrations:
+        if registration.seats:
+            statement.currency = statement.currency or registration.seats[0].currency
+            if registration.payment is not UNSET or registration.has_price():
+                _add(statement, event, registration, belongs)
+    return statement
+
+
+def _add(statement: Statement, event: Event, registration: Registration, belongs: _Selection | None) -> None:
+    account = account_of(event.spec, registration)
+    is_undecided_by_old_rules = registration.account is UNSET and account.funds_minor(Pot.UNDECIDED)
+    if is_undecided_by_old_rules and unrecorded_promises(event.spec, registration):
+        registration = _draft(event, registration)
+        account = account_of(event.spec, registration)
+    lines = {
+        payment.id: PaymentLine(
+            registration.id, payment, payment.payer != account.order, _refund_source(registration, payment)
+        )
+        for payment in account.payments
+    }
+
+    def counts(funds: Funds, pot: Pot) -> bool:
+        if belongs is None:
+            return True
+        if pot is Pot.FEE:
+            return belongs(account, pot, funds.order, funds.order, funds.order)
+        payment = lines[funds.payment].payment
+        return belongs(
+            account, pot, funds.order, payment.payer, refund_recipient(registration, account, payment)
+        )
+
+    charged, paid = _NOTHING.copy(), _NOTHING.copy()
+    for charge in account.charges:
+        if belongs is None or belongs(account, charge.pot, charge.order, charge.order, charge.order):
+            charged[charge.pot] += charge.amount_minor
+    for funds in account.funds:
+        if counts(funds, funds.pot):
+            paid[funds.pot] += funds.amount_minor
+            _add_funds(lines[funds.payment], funds)
+            if funds.pot in _PROMISED and _has_undecided_fee(registration, funds.seat):
+                statement.promised_minor += funds.amount_minor
+    for refund in account.refunds:
+        if parts := [part for part in refund.parts if counts(part, Pot.OWED)]:
+            statement.refunds.append(replace_fields(refund, parts=tuple(parts)))
+        for part in parts if refund.status is RefundStatus.SENT else ():
+            lines[part.payment].refunded_minor += part.amount_minor
+    for dispute in account.disputes:
+        payer = lines[dispute.payment].payment.payer
+        if belongs is None or belongs(account, Pot.OWED, "", payer, payer):
+            statement.withdrawn_minor += dispute.withdrawn_minor
+        statement.charged_back_minor += sum(
+            part.amount_minor for part in dispute.parts if counts(part, Pot.OWED)
+        )
+    if event.status is EventStatus.CANCELLED:  # nobody owes for it, even before its accounts are settled
+        charged = {pot: min(minor, paid[pot]) for pot, minor in charged.items()}
+    total_minor = charged[Pot.PRICE] + charged[Pot.FEE]
+    statement.total_minor += total_minor
+    statement.fee_minor += charged[Pot.FEE]
+    statement.due_minor += total_minor - paid[Pot.PRICE] - paid[Pot.FEE]
+    if lines:
+        _add_payments(statement, account, lines.values(), belongs)
+
+
+def _add_payments(
+    statement: Statement, account: Account, lines: Iterable[PaymentLine], belongs: _Selection | None
+) -> None:
+    received = Counter[str]()
+    sent = (part for refund in account.refunds if refund.status is RefundStatus.SENT for part in refund.parts)
+    offset = (part for dispute in account.disputes for part in dispute.parts)
+    for funds in (*account.funds, *sent, *offset):
+        received[funds.payment] += funds.amount_minor
+    for line in lines:
+        payment, payer = line.payment, line.payment.payer
+        if line.held_minor or line.refunded_minor:
+            statement.payments.append(line)
+        if belongs is None or belongs(account, Pot.OWED, "", payer, payer):
+            statement.own_minor += received[payment.id]
+            if payment.arrived_minor:
+                statement.arrivals.append(payment)
+        else:
+            statement.others_minor += line.held_minor + line.refunded_minor
+
+
+def _has_undecided_fee(registration: Registration, number: int) -> bool:
+    return any(
+        ticket.number == number and is_undecided(registration, ticket) for ticket in registration.seats
+    )
+
+
+def _refund_source(registration: Registration, payment: ReceivedPayment) -> MoneySource:
+    by_bank_transfer = registration.payment and registration.payment.returns_by_transfer(payment.source)
+    return MoneySource.TRANSFER if by_bank_transfer else payment.source
+
+
+def _add_funds(line: PaymentLine, funds: Funds) -> None:
+    line.held_minor += funds.amount_minor
+    if funds.pot is Pot.UNDECIDED:
+        line.undecided_minor += funds.amount_minor
+    elif funds.pot is Pot.SENDING:
+        line.sending_minor += funds.amount_minor
+    elif funds.pot is Pot.OWED:
+        line.owed_minor += funds.amount_minor
+        line.failed_minor += funds.amount_minor if funds.refund else 0
+
+
+def if_cancelled(event: Event, registration: Registration, numbers: Set[int], now_ms: int) -> Registration:
+    """The registration as it would be if its holder cancelled these seats now."""
+    registration = _with_day_refunds(event, registration)
+    after = _draft(event, registration)
+    if all(ticket.number in numbers for ticket in registration.tickets()):
+        after.status = RegistrationStatus.CANCELLED
+    else:
+        after.seats = tuple(
+            replace(ticket, active=False) if ticket.number in numbers else ticket for ticket in after.seats
+        )
+    charged = waive_called_off(event, registration, after, numbers)
+    charge_cancellation_fees(event, registration, after, charged, now_ms)
+    settle(event, after)
+    return after
+
+
+def if_decided(
+    event: Event,
+    registration: Registration,
+    *,
+    percent: int = 0,
+    keep: bool = False,
+    from_day: str = "",
+    unused: bool = False,
+) -> Registration:
+    """The registration as it would be after this decision of the organizer; see `ReturnMoney`."""
+    after = _draft(event, registration)
+    apply_decision(
+        event,
+        after,
+        ReturnMoney(
+            registration.id,
+            percent or UNSET,
+            keep or UNSET,
+            from_day=from_day or UNSET,
+            unused=unused or UNSET,
+        ),
+    )
+    return after
+
+
+def granted_refund_minor(event: Event, registration: Registration, percent: int = 0) -> int:
+    """What is owed if the organizer waives all open fees; 0 if that changes nothing. With `percent`, what
+    that discount adds to the refund."""
+    before = statement_of(event, registration)
+    if not before.paid_minor:
+        return 0
+    after = statement_of(event, if_decided(event, registration, percent=percent))
+    if percent:
+        return max(0, after.refundable_minor - before.refundable_minor)
+    return after.owed_minor if after.owed_minor > before.owed_minor else 0
+
+
+def remainder_refund_minor(event: Event, registration: Registration, from_day: str) -> int:
+    """What refunding a cancelled event from this day on adds to the refund; without a day, what refunding
+    its unused tickets adds."""
+    after = statement_of(event, if_decided(event, registration, from_day=from_day, unused=not from_day))
+    return max(0, after.owed_minor - statement_of(event, registration).owed_minor)
+
+
+def if_changed(event: Event, registration: Registration, change: Callable[[Ticket], Ticket]) -> Registration:
+    """The registration as it would be with this change to each seat, and no new fee."""
+    after = _draft(event, registration)
+    after.seats = tuple(map(change, after.seats))
+    settle(event, after)
+    return after
+
+
+def if_moved(
+    event: Event,
+    registration: Registration,
+    seat: Ticket,
+    target: TicketType,
+    now_ms: int,
+    *,
+    as_checkout: bool = True,
+) -> Registration:
+    """The registration as it would be if the organizer moved this seat to another category.
+    `as_checkout` is `Fix.ONE_ADMISSION`."""
+    registration = _with_day_refunds(event, registration)
+    tickets = {other.number: other for other in registration.seats}
+    seat = tickets[seat.part_of or seat.number]
+    ticket = registration.group_of(tickets[seat.addon.ticket])[0] if seat.addon else seat
+    moved = repriced(event, registration, seat, target, ticket_code_at(event.spec, ticket, now_ms))
+    after = _draft(event, registration)
+    after.seats = seats_with(after, moved)
+    if as_checkout:
+        share_quantity_discount(event, after)
+    settle(event, after)
+    return after
+
+
+def if_withdrawn(
+    event: Event, registration: Registration, now_ms: int, admitted: tuple[str, ...]
+) -> Registration:
+    """The registration as it would be after a withdrawal from the purchase of its passes; see `Withdraw`."""
+    after = _draft(event, registration)
+    after.status = RegistrationStatus.CANCELLED
+    set_withdrawn(event.spec, after, now_ms, admitted)
+    settle(event, after)
+    return after
+
+
+def if_rebooked(event: Event, registration: Registration) -> Handover:
+    """The prices and the money that would go along to another occurrence."""
+    numbers = [ticket.number for ticket in registration.active_seats()]
+    return hand_over_seats(event, _draft(event, registration), "", numbers)
+
+
+def _with_day_refunds(event: Event, registration: Registration) -> Registration:
+    """The registration as a command about it would find it."""
+    if not pending_days(event, registration):
+        return registration
+    draft = _draft(event, registration)
+    apply_missed_reductions(event.spec, draft)
+    settle(event, draft)
+    return draft
+
+
+def _draft(event: Event, registration: Registration) -> Registration:
+    draft = copy(registration)
+    open_account(event.spec, registration, draft)
+    settle(event, draft)
+    return draft

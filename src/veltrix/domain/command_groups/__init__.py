@@ -1,1 +1,0 @@
-"""Commands by subject, which `domain/commands.py` re-exports."""

@@ -1,0 +1,704 @@
+"""The commands: requests to change something, as data. `veltrix.domain.decider` decides them.
+
+An `Envelope` carries one command with everything else that the decider needs. Personal data is encrypted in
+an `EncryptedPayload`, which the decider never decrypts.
+"""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from enum import StrEnum
+
+from msgspec import UNSET, UnsetType
+
+from veltrix.domain.accounts.account import Handover, MoneySource
+from veltrix.domain.commands.money import BeginRefund as BeginRefund
+from veltrix.domain.commands.money import ClosePayment as ClosePayment
+from veltrix.domain.commands.money import EndRefund as EndRefund
+from veltrix.domain.commands.money import IssueInvoice as IssueInvoice
+from veltrix.domain.commands.money import OpenPayment as OpenPayment
+from veltrix.domain.commands.money import QuestionPayment as QuestionPayment
+from veltrix.domain.commands.money import RecordDispute as RecordDispute
+from veltrix.domain.commands.money import RecordPayment as RecordPayment
+from veltrix.domain.commands.money import RecordRefund as RecordRefund
+from veltrix.domain.commands.money import ReturnMoney as ReturnMoney
+from veltrix.domain.commands.money import ReversePayment as ReversePayment
+from veltrix.domain.commands.money import SettleAccount as SettleAccount
+from veltrix.domain.events.event import EventSpec
+from veltrix.domain.orders.payment import MovedDiscount, MovedTerms
+from veltrix.domain.orders.registration import (
+    Arranged,
+    Arrangement,
+    EncryptedPayload,
+    InvoiceWish,
+    Origin,
+    PassVisit,
+    PaymentMethod,
+    Source,
+)
+
+
+class Actor(StrEnum):
+    """Who sends a command: a person with their link, an organizer with an API key, or Veltrix itself."""
+
+    REGISTRANT = "registrant"
+    ORGANIZER = "organizer"
+    SYSTEM = "system"
+
+
+@dataclass(frozen=True, slots=True)
+class CreateEvent:
+    """Create an event as a draft."""
+
+    spec: EventSpec
+    hash_key: str
+
+
+@dataclass(frozen=True, slots=True)
+class Rescheduling:
+    """Makes orders follow a new time. `revalidates`: used tickets are valid again. An ended event becomes
+    open if it `reopens`, and otherwise closed."""
+
+    revalidates: bool
+    reopens: bool
+
+
+@dataclass(frozen=True, slots=True)
+class FollowEvent:
+    """Apply the event's last `Rescheduling` to a registration. Does nothing the second time. `event_version`
+    only distinguishes the commands of several reschedulings."""
+
+    registration: str
+    event_version: int
+
+
+@dataclass(frozen=True, slots=True)
+class ChangeEvent:
+    """Replace the specification, if the event still has version `if_version`.
+
+    A new time or place is announced with the `note`, unless the change is `silent`.
+    """
+
+    spec: EventSpec
+    if_version: int
+    note: str | UnsetType = UNSET
+    silent: bool | UnsetType = UNSET
+    rescheduling: Rescheduling | UnsetType = UNSET
+
+
+@dataclass(frozen=True, slots=True)
+class OpenEvent:
+    """Publish a draft, or reopen a closed event."""
+
+
+@dataclass(frozen=True, slots=True)
+class CloseEvent:
+    """Stop accepting registrations."""
+
+
+@dataclass(frozen=True, slots=True)
+class CancelEvent:
+    """Cancel the event. This is a single fact, however many registrations there are."""
+
+
+@dataclass(frozen=True, slots=True)
+class EndEvent:
+    """Mark the event as over; refused while log time is before its end."""
+
+
+@dataclass(frozen=True, slots=True)
+class DeleteEvent:
+    """Delete a draft or a cancelled event that nobody registered for. Its slug is free again."""
+
+
+@dataclass(frozen=True, slots=True)
+class Remind:
+    """Remind all attendees. Does nothing unless a reminder is due and its event or day has not begun."""
+
+
+@dataclass(frozen=True, slots=True)
+class MoveDay:
+    """Give the event's day with this key other local times."""
+
+    day: str
+    starts_local: str
+    ends_local: str
+
+
+@dataclass(frozen=True, slots=True)
+class CancelDay:
+    """Cancel one day of the event. With `refund`, the tickets bought so far are to cost its share less."""
+
+    day: str
+    refund: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class RefundDay:
+    """Take the share of a cancelled day off a registration's prices. Does nothing the second time."""
+
+    registration: str
+    day: str
+
+
+@dataclass(frozen=True, slots=True)
+class ChosenAddOn:
+    """An add-on for the ticket at index `seat` of `Register.categories`."""
+
+    seat: int
+    category: str
+
+
+@dataclass(frozen=True, slots=True)
+class Guest:
+    """An attendee with an own e-mail address: its keyed hash, and their encrypted data."""
+
+    person: str
+    box: EncryptedPayload
+
+
+@dataclass(frozen=True, slots=True)
+class Invited:
+    """An invitation, whose link the sender of the command has verified. `number` is unique in the event.
+    Accepting it ends these `applications` of its address, if they are still open."""
+
+    number: int
+    companions: int = 0
+    applications: tuple[str, ...] = ()
+
+
+@dataclass(slots=True)
+class Register:
+    """Register for one seat in each of `categories`: all of them or none.
+
+    `addons` are decided one by one. `guests` has an entry for each seat; None is a seat whose attendee has no
+    own address. `prices` has what people chose to pay for each ticket; None is its usual price. `invoice`:
+    they want one. `booking` is set if it is one date of several that are booked together, and `visit` if
+    a card pays for it. `lead_ms`: see `Payment`; since rules version 8. `course`: it is a date of a course
+    that is sold only as a whole; since rules version 9. Fields that are `UNSET` by default were added after
+    the first release, and are not written when unset.
+    """
+
+    person: str
+    box: EncryptedPayload
+    categories: tuple[str, ...]
+    form_version: int
+    access_code: str | None = None
+    source: Source = Source.PUBLIC
+    addons: tuple[ChosenAddOn, ...] | UnsetType = UNSET
+    guests: tuple[Guest | None, ...] | UnsetType = UNSET
+    payment: PaymentMethod | UnsetType = UNSET
+    prices: tuple[int | None, ...] | UnsetType = UNSET
+    invoice: InvoiceWish | UnsetType = UNSET
+    booking: str | UnsetType = UNSET
+    visit: PassVisit | UnsetType = UNSET
+    lead_ms: int | UnsetType = UNSET
+    course: bool | UnsetType = UNSET
+    order: str | UnsetType = UNSET
+    """The order that it continues, if it replaces a registration for another occurrence."""
+    max_total_minor: int | UnsetType = UNSET
+    """The total that the buyer was shown. It is refused if it costs more; since rules version 11."""
+    arrangement: Arrangement | UnsetType = UNSET
+    """For all its seats. Only organizers make one; since rules 11."""
+    invitation: Invited | UnsetType = UNSET
+    """The invitation that it accepts; since rules 11."""
+    paid: bool | UnsetType = UNSET
+    """With the arrangement to pay later: the organizer has received the total already. Since rules 11."""
+    origin: Origin | UnsetType = UNSET
+    """Set if the event's limit on unpaid tickets applies to it; since rules 11."""
+    verifiable: bool | UnsetType = UNSET
+    """With an `origin`: mail works, so the contact could confirm the order with its code."""
+    paid_by: MoneySource | UnsetType = UNSET
+    """With `paid`: how the money arrived; by default by hand."""
+    device: str | UnsetType = UNSET
+    """The box office that sells it. It is paid at the door, and never joins the waitlist."""
+    covered_minor: int | UnsetType = UNSET
+    """What was paid elsewhere: a part with the arrangement to pay later, and otherwise the total."""
+    slots: tuple[str | None, ...] | UnsetType = UNSET
+    """The time slot of each ticket, followed by that of each add-on."""
+    spots: tuple[str | None, ...] | UnsetType = UNSET
+    """The spot that each ticket wishes for. Wishes count only if the tickets are seated at once."""
+    while_closed: bool | UnsetType = UNSET
+    """An organizer adds it although the sale is closed, as for a buyer whom a restore has lost."""
+
+
+@dataclass(frozen=True, slots=True)
+class Approve:
+    """Give an application its seats, or a position at the end of the waitlist. To approve a declined one,
+    `declined_person` names its contact, whose limits then apply anew."""
+
+    registration: str
+    declined_person: str | UnsetType = UNSET
+
+
+@dataclass(frozen=True, slots=True)
+class Decline:
+    """End an application. `box` replaces the data of its contact, `person`, to add the organizer's note."""
+
+    registration: str
+    person: str
+    box: EncryptedPayload | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class VerifyEntry:
+    """Let an unverified registration of `person` enter. The sender has checked the code that was mailed to
+    `mailbox`, a hash."""
+
+    registration: str
+    person: str
+    mailbox: str
+
+
+@dataclass(frozen=True, slots=True)
+class CloseDraw:
+    """Fix the list of entries. Refused before the draw's time."""
+
+
+@dataclass(frozen=True, slots=True)
+class FixRound:
+    """Choose the beacon's round for a fixed list. The sender has verified a relay's `latest_round`."""
+
+    latest_round: int
+
+
+@dataclass(frozen=True, slots=True)
+class ConfirmPublication:
+    """Record the time: the sender has read the list's hash and its round where the public reads them."""
+
+
+@dataclass(frozen=True, slots=True)
+class GiveUpBeacon:
+    """Draw with the secret alone, because the beacon's round is overdue."""
+
+
+@dataclass(frozen=True, slots=True)
+class RevealDraw:
+    """Publish what decides the order. The sender has verified that `signature` is the awaited round's."""
+
+    secret: str
+    signature: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class ConfirmHold:
+    """Turn a hold into a confirmed registration. With `mailbox`, the hash of the one whose mail had the code
+    that the sender has checked, a provisional order gets the usual terms of payment instead."""
+
+    registration: str
+    external_ref: str | None = None
+    mailbox: str | UnsetType = UNSET
+
+
+@dataclass(frozen=True, slots=True)
+class ExtendHold:
+    """Make an active hold last `ttl_s` more seconds from now. `after_restore`: nobody is notified, because
+    they may have paid."""
+
+    registration: str
+    ttl_s: int
+    after_restore: bool | UnsetType = UNSET
+
+
+@dataclass(frozen=True, slots=True)
+class ReleaseHold:
+    """Release the seats of a held registration."""
+
+    registration: str
+
+
+@dataclass(frozen=True, slots=True)
+class ExpireHold:
+    """End hold number `hold_number`. Does nothing if that hold is no longer active."""
+
+    registration: str
+    hold_number: int
+
+
+@dataclass(frozen=True, slots=True)
+class Cancel:
+    """Cancel a registration, or only the seat with that number. `moved`: the person takes another date.
+    `fee_minor`: it is a date of a course, and bears so much of the fee for all (since rules version 10).
+    `declines`: it is a no to its invitation (since rules 11).
+    `suspicious`: it is one of many unpaid orders of a network or mailbox.
+    `unless_confirmed`: it only becomes provisional, and ends unless its contact confirms it by mail."""
+
+    registration: str
+    seat: int | None = None
+    moved: bool | UnsetType = UNSET
+    fee_minor: int | UnsetType = UNSET
+    declines: bool | UnsetType = UNSET
+    suspicious: bool | UnsetType = UNSET
+    unless_confirmed: bool | UnsetType = UNSET
+    returned: bool | UnsetType = UNSET
+    """The buyer returns the ticket at the box office, which costs the same as cancelling it online."""
+
+
+@dataclass(frozen=True, slots=True)
+class Move:
+    """Move a seat to another category, at that category's price. `origin` is for a registration that has
+    none because it was free."""
+
+    registration: str
+    seat: int
+    category: str
+    origin: Origin | UnsetType = UNSET
+    slot: str | UnsetType = UNSET
+    """The new time slot. Within one category, the price stays."""
+    together: tuple[int, ...] | UnsetType = UNSET
+    """Further seats that move to the same slot and keep their categories: all of them, or none."""
+
+
+@dataclass(frozen=True, slots=True)
+class ChangeSeats:
+    """Give the tickets with the numbers `seats` these `spots`, each within its pool: all of them, or none."""
+
+    registration: str
+    seats: tuple[int, ...]
+    spots: tuple[str, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class Transfer:
+    """Transfer a registration or one seat to another person. The old link and ticket codes become invalid.
+
+    `corrects`: it is the same person, whose address was wrong; with `order`, that order's former holder.
+    `follows`: the correction applies in any status, and beyond the limit of tickets for a person (since rules
+    version 9). `friends` is only for rules 10 and earlier: unclaimed tickets whose links stay valid.
+    """
+
+    registration: str
+    person: str
+    box: EncryptedPayload
+    seat: int | None = None
+    corrects: bool | UnsetType = UNSET
+    friends: tuple[int, ...] | UnsetType = UNSET
+    follows: bool | UnsetType = UNSET
+    order: str | UnsetType = UNSET
+    invoiced: bool | UnsetType = UNSET
+    """The order has an invoice, which another of its registrations holds."""
+    mailbox: str | UnsetType = UNSET
+    """The hash of the corrected address's mailbox, for an entry in a draw."""
+
+
+@dataclass(frozen=True, slots=True)
+class ChangeAnswers:
+    """Replace the personal data of a registration. It stays with the same person."""
+
+    registration: str
+    person: str
+    box: EncryptedPayload
+    form_version: int
+
+
+@dataclass(frozen=True, slots=True)
+class CheckIn:
+    """Check in a seat, or undo it. `holder` is the holder version in the ticket code.
+
+    `list_key` is the event's check-in list that the ticket was scanned for, and `device` the device of a
+    helper at the door.
+    """
+
+    seat: int
+    holder: int
+    scan_id: str
+    scanned_at_ms: int | None = None
+    undo: bool = False
+    list_key: str | UnsetType = UNSET
+    device: str | UnsetType = UNSET
+
+
+@dataclass(frozen=True, slots=True)
+class ErasePerson:
+    """Destroy all encryption keys of a person in this event. Decisions remain, but the data is unreadable."""
+
+    person: str
+    applications: tuple[str, ...] | UnsetType = UNSET
+    """Their open applications, which are withdrawn."""
+
+
+@dataclass(slots=True)
+class RemoveAttendee:
+    """Replace a registration's personal data by less: one attendee is gone whom the contact had named, or the
+    answers are.
+
+    `person` is the contact. With `seat`, it is the data of that seat's own holder, and with `order` that of
+    a former holder. The old key is destroyed once it is attributed to somebody who is erased.
+    """
+
+    registration: str
+    person: str
+    box: EncryptedPayload
+    seat: int | UnsetType = UNSET
+    order: str | UnsetType = UNSET
+
+
+@dataclass(frozen=True, slots=True)
+class AttributeKey:
+    """Record that a key also protects data of this person, so that erasing them destroys it.
+
+    `registration` is the one whose data it protected, or empty. `whole`: the data is only theirs, so the key
+    may be destroyed even while the registration uses it.
+    """
+
+    person: str
+    key_id: str
+    registration: str = ""
+    whole: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class ChooseAddOn:
+    """Add an add-on to a ticket: `seat` is the ticket's number."""
+
+    registration: str
+    seat: int
+    category: str
+    slot: str | UnsetType = UNSET
+
+
+@dataclass(frozen=True, slots=True)
+class Allowance:
+    """How many companions the invitation of `person` allows. The sender of the command has looked it up."""
+
+    person: str
+    companions: int
+
+
+@dataclass(frozen=True, slots=True)
+class AddTicket:
+    """Add a ticket of this category to a registration. Its contact needs an `allowance` for that."""
+
+    registration: str
+    category: str
+    allowance: Allowance | UnsetType = UNSET
+    slot: str | UnsetType = UNSET
+
+
+@dataclass(frozen=True, slots=True)
+class LeaveOccurrence:
+    """End a registration that `to` replaces. `seats` must be its active seats, in any order."""
+
+    registration: str
+    person: str
+    to: str
+    seats: tuple[int, ...]
+
+
+@dataclass(frozen=True, slots=True)
+class JoinOccurrence:
+    """Take over what `LeaveOccurrence` handed over. `seats` correspond to that command's, one by one.
+
+    `confirm`: the hold is confirmed even if it is not paid, as the old registration was. `arranged` has the
+    arrangements of the old seats, if any had one, and `discounts` an entry for each of them.
+    """
+
+    registration: str
+    person: str
+    seats: tuple[int, ...]
+    handover: Handover
+    confirm: bool
+    arranged: tuple[Arranged | None, ...] | UnsetType = UNSET
+    discounts: tuple[MovedDiscount, ...] | UnsetType = UNSET
+    terms: MovedTerms | UnsetType = UNSET
+    test_payments: tuple[str, ...] | UnsetType = UNSET
+
+
+@dataclass(frozen=True, slots=True)
+class EndTestMode:
+    """Delete a registration whose tickets are for practice. Does nothing to others."""
+
+    registration: str
+
+
+@dataclass(frozen=True, slots=True)
+class UsePass:
+    """Use one visit of a registration's cards for a date, which is the event `date` and begins at
+    `starts_ms`. `visit` names it. Does nothing if that is known."""
+
+    registration: str
+    visit: str
+    date: str
+    starts_ms: int
+
+
+@dataclass(frozen=True, slots=True)
+class ReturnVisit:
+    """Give a visit back to a card, because nobody has a place for it. Does nothing if that is known."""
+
+    registration: str
+    visit: str
+
+
+@dataclass(frozen=True, slots=True)
+class CorrectPass:
+    """Set how many visits the organizer has added to a registration's cards, or taken away, and until when
+    they are valid; without `until_ms`, as long as was promised."""
+
+    registration: str
+    more: int
+    until_ms: int | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class Withdraw:
+    """Withdraw from the contract about a card, as the law allows for some days. What was not used is paid
+    back. `admitted`, since rules version 8, are visits that were checked in before their dates begin."""
+
+    registration: str
+    admitted: tuple[str, ...] | UnsetType = UNSET
+
+
+@dataclass(frozen=True, slots=True)
+class ContinuePromotions:
+    """Continue promotions, or a draw, that did not fit into one decision."""
+
+
+@dataclass(frozen=True, slots=True)
+class AdoptRules:
+    """Decide all later commands by this rules version."""
+
+    version: int
+
+
+@dataclass(frozen=True, slots=True)
+class CorrectTime:
+    """Set log time by three clocks, because it followed a wrong one: `ledger_ms` is the ledger's clock."""
+
+    ledger_ms: int
+
+
+@dataclass(frozen=True, slots=True)
+class CorrectHold:
+    """Let a hold that was made while log time was wrong end earlier, so that it keeps its length.
+
+    `ahead_ms` is how far log time was ahead, or 0 if that is not known.
+    """
+
+    registration: str
+    hold_number: int
+    ahead_ms: int
+
+
+@dataclass(frozen=True, slots=True)
+class MarkRestored:
+    """Give the event's later invoices the range of the restore at `restored_ms`, and skip seat numbers."""
+
+    restored_ms: int
+    skip_seats: int = 0
+
+
+Command = (
+    CreateEvent | ChangeEvent | OpenEvent | CloseEvent | CancelEvent | EndEvent | Remind | Register | Approve
+    | Decline | ConfirmHold | ExtendHold | ReleaseHold | ExpireHold | Cancel | Move | Transfer | ChangeAnswers
+    | CheckIn | ErasePerson | RemoveAttendee | AttributeKey | ContinuePromotions | AdoptRules | ChooseAddOn
+    | RecordPayment | CorrectTime | CorrectHold | QuestionPayment | OpenPayment | ClosePayment | AddTicket
+    | DeleteEvent | ReturnMoney | IssueInvoice | EndTestMode | UsePass | ReturnVisit | CorrectPass | Withdraw
+    | ReversePayment | RecordRefund | BeginRefund | EndRefund | SettleAccount | LeaveOccurrence
+    | JoinOccurrence | MarkRestored | MoveDay | CancelDay | RefundDay | VerifyEntry | CloseDraw | GiveUpBeacon
+    | RevealDraw | RecordDispute | FixRound | ConfirmPublication | ChangeSeats | FollowEvent
+)  # fmt: skip
+
+# Names in records, metrics and logs. Add new ones, but never change existing ones.
+KINDS: dict[str, type[Command]] = {
+    "create_event": CreateEvent,
+    "change_event": ChangeEvent,
+    "open_event": OpenEvent,
+    "close_event": CloseEvent,
+    "cancel_event": CancelEvent,
+    "end_event": EndEvent,
+    "register": Register,
+    "confirm_hold": ConfirmHold,
+    "extend_hold": ExtendHold,
+    "release_hold": ReleaseHold,
+    "expire_hold": ExpireHold,
+    "cancel": Cancel,
+    "move": Move,
+    "transfer": Transfer,
+    "change_answers": ChangeAnswers,
+    "check_in": CheckIn,
+    "erase_person": ErasePerson,
+    "continue_promotions": ContinuePromotions,
+    "adopt_rules": AdoptRules,
+    "remind": Remind,
+    "remove_attendee": RemoveAttendee,
+    "attribute_key": AttributeKey,
+    "choose_addon": ChooseAddOn,
+    "record_payment": RecordPayment,
+    "correct_time": CorrectTime,
+    "correct_hold": CorrectHold,
+    "question_payment": QuestionPayment,
+    "open_payment": OpenPayment,
+    "close_payment": ClosePayment,
+    "add_ticket": AddTicket,
+    "delete_event": DeleteEvent,
+    "return_money": ReturnMoney,
+    "issue_invoice": IssueInvoice,
+    "end_practice": EndTestMode,
+    "use_card": UsePass,
+    "return_visit": ReturnVisit,
+    "correct_card": CorrectPass,
+    "withdraw": Withdraw,
+    "reverse_payment": ReversePayment,
+    "record_refund": RecordRefund,
+    "begin_refund": BeginRefund,
+    "end_refund": EndRefund,
+    "settle_account": SettleAccount,
+    "leave_occurrence": LeaveOccurrence,
+    "join_occurrence": JoinOccurrence,
+    "mark_restored": MarkRestored,
+    "approve": Approve,
+    "decline": Decline,
+    "move_day": MoveDay,
+    "cancel_day": CancelDay,
+    "refund_day": RefundDay,
+    "verify_entry": VerifyEntry,
+    "close_draw": CloseDraw,
+    "give_up_beacon": GiveUpBeacon,
+    "reveal_draw": RevealDraw,
+    "record_dispute": RecordDispute,
+    "fix_round": FixRound,
+    "confirm_publication": ConfirmPublication,
+    "change_spots": ChangeSeats,
+    "follow_event": FollowEvent,
+}
+KIND_OF: dict[type[Command], str] = {command: kind for kind, command in KINDS.items()}
+
+
+@dataclass(slots=True)
+class Envelope:
+    """A command with its context.
+
+    `event` is empty for `create_event`, `adopt_rules` and `correct_time`. `stamp_ms` is the time at the
+    service that accepted the request; log time limits its effect. `fingerprint` is the keyed hash of the
+    request body: the same id with another fingerprint is a different request with a reused idempotency key.
+    `holder` is the holder version in the registrant's link. `version` is the registration's version that the
+    request was based on. `seat` is set if the link is that of a single ticket: it gives access to this seat
+    and its add-ons, and `holder` is then the seat's.
+    """
+
+    id: str
+    organizer: str
+    event: str
+    body: Command
+    actor: Actor
+    stamp_ms: int | None
+    fingerprint: str
+    holder: int | None = None
+    version: int | None = None
+    seat: int | None = None
+
+    @property
+    def kind(self) -> str:
+        """The command's name in records."""
+        return KIND_OF[type(self.body)]
+
+    @property
+    def box(self) -> EncryptedPayload | None:
+        """The encrypted personal data in the command."""
+        return getattr(self.body, "box", None)
+
+    @property
+    def person(self) -> str | None:
+        """The keyed e-mail hash of the person concerned, if the command contains it."""
+        return getattr(self.body, "person", None)

@@ -1,0 +1,87 @@
+"""Access codes: what a code is valid for, and how often it was used.
+
+A code is named by its keyed hash, or as `BATCH/NUMBER` if it belongs to a batch of single-use codes. Uses of
+a batch are bits, 48 to a number, because the counters are written with every registration. Invitations are
+counted like the codes of a batch.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from dataclasses import replace
+from typing import Final
+
+from veltrix.domain.events.event import AccessCode, EventSpec
+from veltrix.domain.orders.registration import Registration
+
+MOVED: Final = "~"
+"""Precedes the name of a code that came along from another date. The use counts there, and not here."""
+_BITS: Final = 48
+_INVITATIONS: Final = "#invited"  # no batch has such a key
+
+
+def find_code(spec: EventSpec, name: str) -> AccessCode | None:
+    """The code with this name, if the event has it."""
+    if name.startswith(MOVED):
+        code = find_code(spec, name.lstrip(MOVED))
+        return code and replace(code, hash=name, uses=None)
+    key, slash, number = name.partition("/")
+    if not slash:
+        return spec.access_code(name)
+    for batch in spec.code_batches:
+        if batch.batch == key:
+            known = number.isascii() and number.isdecimal() and len(number) <= len(str(batch.count))
+            if not known or int(number) >= batch.count or str(int(number)) != number:
+                return None
+            return replace(batch.effect, hash=name, uses=1)
+    return None
+
+
+def locked_categories(spec: EventSpec) -> frozenset[str]:
+    """The categories that can only be had with a code; "" stands for the whole event."""
+    if not spec.codes_by_category:
+        return frozenset([""]) if spec.access_codes else frozenset()
+    locked = {ticket_type.key for ticket_type in spec.categories if ticket_type.needs_code}
+    for code in (*spec.access_codes, *(batch.effect for batch in spec.code_batches)):
+        if code.locks:
+            locked.update(code.categories or ("",))
+    return frozenset(locked)
+
+
+def codes_of_rebooked(registration: Registration) -> list[str]:
+    """The uses that a registration keeps after its tickets have moved to another date."""
+    codes = [ticket.code for ticket in registration.seats if ticket.rebooked]
+    return [code for code in (*codes, registration.access_code) if code] if codes else []
+
+
+def times_used(uses: Mapping[str, int], name: str) -> int:
+    """How often a code was used, for active registrations or tickets."""
+    key, slash, number = name.partition("/")
+    if not slash:
+        return uses.get(name, 0)
+    word, bit = divmod(int(number), _BITS)
+    return uses.get(f"{key}/{word}", 0) >> bit & 1
+
+
+def codes_used(uses: Mapping[str, int], batch: str) -> int:
+    """How many codes of a batch are used."""
+    return sum(word.bit_count() for name, word in uses.items() if name.startswith(f"{batch}/"))
+
+
+def count_use(uses: dict[str, int], name: str, change: int) -> None:
+    """Count one use more (+1) or less (-1)."""
+    key, slash, number = name.partition("/")
+    if not slash:
+        uses[name] = uses.get(name, 0) + change
+        return
+    word, bit = divmod(int(number), _BITS)
+    name = f"{key}/{word}"
+    uses[name] = uses.get(name, 0) | 1 << bit if change > 0 else uses.get(name, 0) & ~(1 << bit)
+
+
+def is_invitation_used(uses: Mapping[str, int], number: int) -> bool:
+    return times_used(uses, f"{_INVITATIONS}/{number}") > 0
+
+
+def count_invitation(uses: dict[str, int], number: int, change: int) -> None:
+    count_use(uses, f"{_INVITATIONS}/{number}", change)

@@ -1,0 +1,728 @@
+"""An event: texts, dates, capacities, ticket categories, registration windows and rules.
+
+`EventSpec` is what the organizer sets. `event_validation.py` checks it.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterable, Sequence
+from dataclasses import dataclass, field, replace
+from datetime import date, timedelta
+from enum import StrEnum
+from functools import lru_cache
+from itertools import pairwise
+from typing import Final
+
+from veltrix.domain import limits
+from veltrix.domain.draws.model import Draw as Draw
+from veltrix.domain.draws.model import DrawPhase as DrawPhase
+from veltrix.domain.draws.model import DrawProgress as DrawProgress
+from veltrix.domain.events.change_aspects import ChangeAspect
+from veltrix.domain.events.local_times import end_ms, instant_ms
+from veltrix.domain.events.programme import ProgrammeItem as ProgrammeItem
+from veltrix.domain.events.programme import SlotRow
+from veltrix.domain.events.questions import Form as Form
+from veltrix.domain.events.questions import Question as Question
+from veltrix.domain.events.questions import QuestionKind as QuestionKind
+from veltrix.domain.events.questions import QuestionScope as QuestionScope
+from veltrix.domain.events.settings import ADDED_LATER, setting, settings_of
+from veltrix.domain.events.terms import BankTransfer as BankTransfer
+from veltrix.domain.events.terms import FullRefund as FullRefund
+from veltrix.domain.events.terms import OnlinePayment as OnlinePayment
+from veltrix.domain.events.terms import PaymentTerms as PaymentTerms
+from veltrix.domain.events.terms import QuantityDiscount
+from veltrix.domain.events.terms import RefundStep as RefundStep
+from veltrix.domain.events.terms import UnpaidLimit as UnpaidLimit
+from veltrix.domain.events.text import Text as Text
+
+_HOUR_MS = 3_600_000
+
+
+class EventStatus(StrEnum):
+    """draft → open → closed → ended; cancelled from any of the first three. Closed may open again.
+
+    Deleted events remain in the ledger and the log, but queries never return them.
+    """
+
+    DRAFT = "draft"
+    """Visible to the organizer only. Nobody can register."""
+    OPEN = "open"
+    """Takes registrations, within its windows."""
+    CLOSED = "closed"
+    """Takes no registrations. It may open again."""
+    ENDED = "ended"
+    """Its end has passed. For two weeks it can be rescheduled or cancelled. Names and answers can change."""
+    CANCELLED = "cancelled"
+    """Was cancelled permanently."""
+    DELETED = "deleted"
+    """Was a draft or cancelled, and nobody had registered. The API never shows it."""
+
+
+class WaitlistMode(StrEnum):
+    """How newcomers and the waitlist share free seats.
+
+    `strict`: newcomers queue behind everybody who is waiting for the same pool, even if a seat is free that
+    nobody on the waitlist can use. That seat is offered in order when more seats become free. `skip`: a
+    newcomer gets a seat if no party on the waitlist fits.
+    """
+
+    STRICT = "strict"
+    SKIP = "skip"
+
+
+@dataclass(frozen=True, slots=True)
+class PoolSpec:
+    """A named capacity: a number of seats."""
+
+    key: str
+    capacity: int
+
+
+@dataclass(frozen=True, slots=True)
+class Window:
+    """A period (ms since the epoch, UTC): from `opens_ms` up to, but not including, `closes_ms`."""
+
+    opens_ms: int | None = None
+    closes_ms: int | None = None
+
+    def contains(self, at_ms: int) -> bool:
+        """Whether the time is in the window."""
+        return (self.opens_ms is None or at_ms >= self.opens_ms) and (
+            self.closes_ms is None or at_ms < self.closes_ms
+        )
+
+
+@dataclass(frozen=True, slots=True)
+class TaxPart:
+    """A part of a ticket's usual price with a tax rate of its own, such as the food at a dinner."""
+
+    title: Text
+    price_minor: int
+    rate_bp: int = 0
+
+
+@dataclass(frozen=True, slots=True)
+class PassTerms:
+    """Makes a ticket a card: so many visits to dates of the event's series, chosen later, and within `months`
+    after it was bought. Each takes a ticket of the category `ticket` at its date."""
+
+    visits: int
+    months: int
+    ticket: str
+
+
+@dataclass(frozen=True, slots=True)
+class TicketType:
+    """A ticket category: its price in minor units of an ISO 4217 currency, and the pools that it uses.
+
+    `addon_to` makes it an add-on, chosen with a ticket of one of these categories, or of any if it is empty.
+    An attendee can have only one add-on of a `group`. A `hidden` category is shown to people with a code for
+    it. `after`: it is offered once that category is sold out or over, such as the next price. `tax_bp` is the
+    tax rate contained in the price, in hundredths of a percent. With `minimum_minor`, people choose what they
+    pay, from that amount on; `price_minor` is then the usual price. `needs_code`: only people with a code for
+    it can have it. `tax_parts` have other tax rates than the rest of the price. With `worth_minor`, what
+    somebody pays beyond it is a donation. `card`: it is not for a visit, but for several at other events.
+    """
+
+    key: str
+    title: Text
+    pools: tuple[str, ...]
+    price_minor: int = 0
+    currency: str = "EUR"
+    window: Window | None = None
+    summary: Text | None = field(default=None, metadata=ADDED_LATER)
+    addon_to: tuple[str, ...] | None = field(default=None, metadata=ADDED_LATER)
+    group: str | None = field(default=None, metadata=ADDED_LATER)
+    hidden: bool = field(default=False, metadata=ADDED_LATER)
+    after: str | None = field(default=None, metadata=ADDED_LATER)
+    tax_bp: int = field(default=0, metadata=ADDED_LATER)
+    minimum_minor: int | None = field(default=None, metadata=ADDED_LATER)
+    needs_code: bool = field(default=False, metadata=ADDED_LATER)
+    tax_parts: tuple[TaxPart, ...] = field(default=(), metadata=ADDED_LATER)
+    worth_minor: int | None = field(default=None, metadata=ADDED_LATER)
+    card: PassTerms | None = field(default=None, metadata=ADDED_LATER)
+    needs_approval: bool = field(default=False, metadata=ADDED_LATER)
+
+    valid_days: tuple[str, ...] | None = field(default=None, metadata=ADDED_LATER)
+    """The keys of a ticket's days. None is the whole event; without any, it is valid only for its slots."""
+    withdrawn: bool = field(default=False, metadata=ADDED_LATER)
+    """The organizer ended its sale at once, instead of scheduling the end. Only the rules set this."""
+    admits: int = field(default=1, metadata=ADDED_LATER)
+    """People per ticket: several for a group (`orders/groups.py`), none for a donation, which has no pools."""
+
+    @property
+    def seat_count(self) -> int:
+        """How many seats one ticket adds to a registration."""
+        return self.admits or 1
+
+    @property
+    def may_cost(self) -> bool:
+        """Whether somebody may have to pay for it."""
+        return bool(self.price_minor) or self.minimum_minor is not None
+
+    @property
+    def tax_rates_bp(self) -> list[int]:
+        """The tax rates in its price, the highest first."""
+        return sorted({self.tax_bp, *(part.rate_bp for part in self.tax_parts)} - {0}, reverse=True)
+
+    def adds_to(self, ticket: str) -> bool:
+        """Whether it is an add-on that can be chosen with tickets of this category."""
+        return self.addon_to is not None and (not self.addon_to or ticket in self.addon_to)
+
+
+@dataclass(frozen=True, slots=True)
+class Waitlist:
+    """A waitlist for at most `size` registrations."""
+
+    size: int
+    mode: WaitlistMode = WaitlistMode.STRICT
+    promote_after_close: bool = False
+
+
+@dataclass(frozen=True, slots=True)
+class Holds:
+    """Seats are first held for `ttl_s` seconds. A hold ends when it is confirmed, released or expires."""
+
+    ttl_s: int
+    registrant_may_confirm: bool = True
+
+
+class DiscountKind(StrEnum):
+    """How a code changes a price: by a percentage, by an amount, or to a fixed price."""
+
+    PERCENT = "percent"
+    AMOUNT = "amount"
+    PRICE = "price"
+
+
+@dataclass(frozen=True, slots=True)
+class Discount:
+    """A lower price. `value` is in hundredths of a percent, or in minor units."""
+
+    kind: DiscountKind
+    value: int
+
+    def applied(self, price_minor: int) -> int:
+        """The price after the discount, which never raises it. Halves round in the buyer's favour."""
+        if self.kind is DiscountKind.PERCENT:
+            return price_minor - (price_minor * self.value + 5_000) // 10_000
+        if self.kind is DiscountKind.AMOUNT:
+            return max(0, price_minor - self.value)
+        return min(price_minor, self.value)
+
+
+@dataclass(frozen=True, slots=True)
+class AccessCode:
+    """A code that people enter. Rules know it by its keyed hash; `uses` None is unlimited.
+
+    It is valid for `categories`, or for all if there are none, within `valid`. If it `locks`, these can only
+    be had with such a code. `encrypted` is its text for the organizer; codes from before rules 11 have none.
+    """
+
+    hash: str
+    label: str = ""
+    uses: int | None = None
+    categories: tuple[str, ...] = ()
+    discount: Discount | None = field(default=None, metadata=ADDED_LATER)
+    locks: bool = field(default=True, metadata=ADDED_LATER)
+    valid: Window | None = field(default=None, metadata=ADDED_LATER)
+    encrypted: bytes | None = field(default=None, metadata=ADDED_LATER)
+
+    def opens(self, categories: Iterable[str]) -> bool:
+        """Whether it is valid for all of these categories. A code without categories is valid for all."""
+        return not self.categories or set(categories) <= set(self.categories)
+
+    def unlocks(self, categories: Iterable[str]) -> bool:
+        """Whether people with it may have all of these categories, which others lock. A code that only lowers
+        all prices unlocks none."""
+        return self.opens(categories) and (self.locks or bool(self.categories))
+
+
+@dataclass(frozen=True, slots=True)
+class CodeBatch:
+    """`count` codes for one seat each. They are computed from the event's key and their numbers, so they are
+    not stored. `effect` is what each of them does; its `hash` is empty and its `uses` 1."""
+
+    batch: str
+    count: int
+    effect: AccessCode
+
+
+@dataclass(frozen=True, slots=True)
+class CheckInList:
+    """A place where tickets are checked in on their own, such as a day, a room or a workshop.
+
+    It admits tickets of these categories, and tickets with an add-on of them; all tickets if there are none.
+    Each is admitted `times` times (0 is any number) within `window`.
+    """
+
+    key: str
+    title: Text
+    categories: tuple[str, ...] = ()
+    times: int = 1
+    window: Window | None = None
+
+    def admits(self, categories: Iterable[str]) -> bool:
+        """Whether it admits a ticket that has a place in these categories."""
+        return not self.categories or not set(self.categories).isdisjoint(categories)
+
+
+@dataclass(frozen=True, slots=True)
+class DayRefund:
+    """Whoever had bought a cancelled day by `before_ms` (log time) pays its share less."""
+
+    before_ms: int
+    follows_slots: bool = field(default=False, metadata=ADDED_LATER)
+    """A ticket with an entry time on another day has not bought this one."""
+
+
+@dataclass(frozen=True, slots=True)
+class Day:
+    """One of an event's days, such as an evening of a course. Its `key` is also that of its check-in list.
+    `moved_from` is its local start before the last `MoveDay`."""
+
+    key: str
+    starts_local: str
+    ends_local: str
+    cancelled: bool = False
+    moved_from: str | None = None
+    refund: DayRefund | None = None
+
+    def starts_ms(self, zone: str) -> int:
+        return instant_ms(self.starts_local, zone)
+
+    def ends_ms(self, zone: str) -> int:
+        return end_ms(self.starts_local, self.ends_local, zone)
+
+
+class Told(StrEnum):
+    """What a series tells people of a date itself, together for all its dates: its last change, or that it is
+    cancelled."""
+
+    CHANGE = "change"
+    CANCELLATION = "cancellation"
+    REFUNDS = "refunds"
+    """The cancellation, and that what was paid goes back. Since rules version 9."""
+
+
+@dataclass(frozen=True, slots=True)
+class OfSeries:
+    """The series that an event is a date of. Of what it has `told`, notification tells nobody again.
+
+    `moved_from` is the local time when it began before somebody last moved this date alone.
+    """
+
+    id: str
+    told: Told | None = None
+    moved_from: str | None = None
+
+
+@dataclass(frozen=True, slots=True)
+class EventSpec:
+    """Everything that the organizer sets. Local times are ISO 8601 without offset, in `time_zone`.
+
+    `reminders` are hours before the start; None is the default, one day before. `codes_by_category`: a code
+    for some categories locks only those. In events whose codes are from the first release, any code locks the
+    whole event. `passing_on` and `returning`: whether attendees may give tickets to others, and give them
+    back. Without `check_in_lists`, each ticket is checked in once for the whole event. Answers are deleted
+    `answers_kept_days` after the end; None is never. `archived` events are apart in the organizer's list.
+    With `returning_until`, attendees can give tickets back up to so many hours before the start. Without
+    `refund_steps`, the organizer decides what comes back. `languages` are those of its pages and mails;
+    without any, all that there are. With `attendee_names`, the form
+    asks who comes with each ticket. `metadata` are the organizer's own data: keys with their texts.
+    With `days`, it begins with the first that is not cancelled, and ends with the last.
+    """
+
+    slug: str
+    title: Text
+    time_zone: str
+    starts_local: str
+    ends_local: str
+    pools: tuple[PoolSpec, ...]
+    categories: tuple[TicketType, ...]
+    description: Text | None = None
+    venue: Text | None = None
+    windows: tuple[Window, ...] = ()
+    seats_per_registration: int = setting(
+        10, since=1, least=1, most=limits.SEATS_PER_REGISTRATION_MAX, added_later=False
+    )
+    seats_per_person: int | None = setting(
+        None, since=1, least=1, most=limits.SEATS_PER_PERSON_MAX, added_later=False
+    )
+    one_per_email: bool = setting(False, since=1, added_later=False)
+    waitlist: Waitlist | None = None
+    holds: Holds | None = None
+    form: Form = field(default_factory=Form)
+    access_codes: tuple[AccessCode, ...] = ()
+    reminders: tuple[int, ...] | None = field(default=None, metadata=ADDED_LATER)
+    codes_by_category: bool = field(default=False, metadata=ADDED_LATER)
+    code_batches: tuple[CodeBatch, ...] = field(default=(), metadata=ADDED_LATER)
+    payment: PaymentTerms | None = field(default=None, metadata=ADDED_LATER)
+    passing_on: bool = setting(True, since=4)
+    returning: bool = setting(True, since=4)
+    check_in_lists: tuple[CheckInList, ...] = field(default=(), metadata=ADDED_LATER)
+    answers_kept_days: int | None = setting(None, since=1, least=1, most=limits.ANSWERS_KEPT_DAYS_MAX)
+    programme: tuple[ProgrammeItem, ...] = field(default=(), metadata=ADDED_LATER)
+    archived: bool = setting(False, since=7)
+    returning_until: int | None = setting(None, since=7, most=limits.RETURNING_UNTIL_MAX_H)
+    refund_steps: tuple[RefundStep, ...] = field(default=(), metadata=ADDED_LATER)
+    full_refund: FullRefund | None = field(default=None, metadata=ADDED_LATER)
+    languages: tuple[str, ...] = field(default=(), metadata=ADDED_LATER)
+    attendee_names: bool = setting(False, since=1)
+    metadata: tuple[tuple[str, str], ...] = field(default=(), metadata=ADDED_LATER)
+    needs_approval: bool = setting(False, since=11)
+    """People apply for every ticket, whatever its category says."""
+    approval_days: int = setting(limits.APPROVAL_DAYS, since=11, least=1, most=limits.APPROVAL_DAYS_MAX)
+    series: OfSeries | None = field(default=None, metadata=ADDED_LATER)
+    days: tuple[Day, ...] = field(default=(), metadata=ADDED_LATER)
+    invited_only: bool = setting(False, since=11)
+    """Only invited people can register, and no public list has the event."""
+    join_url: str | None = field(default=None, metadata=ADDED_LATER)
+    """The link to join online. Only holders of a valid ticket may see it."""
+    unpaid_limit: UnpaidLimit | None = field(default=None, metadata=ADDED_LATER)
+    draw: Draw | None = field(default=None, metadata=ADDED_LATER)
+    one_application: bool = setting(False, since=12)
+    """An address with an active registration cannot apply."""
+    hides_details: bool = setting(False, since=12)
+    """With `invited_only`, strangers see no venue, description or programme."""
+    transfers_in_time: bool = setting(False, since=12)
+    transfer_grace_days: int = setting(0, since=12, most=limits.PAYMENT_DAYS_MAX)
+    prorated: bool = setting(False, since=12)
+    """Late joiners pay for the remaining days only."""
+    quantity_discounts: tuple[QuantityDiscount, ...] = field(default=(), metadata=ADDED_LATER)
+    hall: str | None = field(default=None, metadata=ADDED_LATER)
+    """The text of its seating plan (`seats/hall.py`)."""
+    choose_spots: bool = setting(False, since=12)
+    """Buyers may choose and change their spots."""
+
+    @property
+    def limits_people(self) -> bool:
+        """Whether a person's existing registrations limit what they can get."""
+        return (
+            self.one_per_email
+            or self.seats_per_person is not None
+            or (self.one_application and self.takes_applications)
+        )
+
+    @property
+    def sells_cards(self) -> bool:
+        """Whether it is the event that sells the cards of a series."""
+        return any(each.card is not None for each in self.categories)
+
+    @property
+    def is_date(self) -> bool:
+        """Whether it is a date of a series. The event that sells its cards is none."""
+        return self.series is not None and not self.sells_cards
+
+    @property
+    def slot_rows(self) -> list[SlotRow]:
+        return [item.slots for item in self.programme if item.slots]
+
+    @property
+    def timed_categories(self) -> set[str]:
+        """The categories whose new seats need a slot."""
+        return {key for row in self.slot_rows for key in row.categories}
+
+    def is_addon_row(self, row: SlotRow) -> bool:
+        return any(each and each.addon_to is not None for each in map(self.category, row.categories))
+
+    @property
+    def has_day_tickets(self) -> bool:
+        """Whether some tickets may be valid on only some of its days."""
+        return bool(self.days) and (
+            bool(self.check_in_lists) or any(ticket_type.valid_days for ticket_type in self.categories)
+        )
+
+    @property
+    def has_own_schedules(self) -> bool:
+        """Whether tickets may have other times than the event."""
+        return self.has_day_tickets or bool(self.slot_rows)
+
+    @property
+    def takes_applications(self) -> bool:
+        return self.needs_approval or any(ticket_type.needs_approval for ticket_type in self.categories)
+
+    def needs_approval_for(self, tickets: Collection[str]) -> bool:
+        """Whether people must apply for a party with tickets of these categories."""
+        for ticket_type in self.categories:
+            if ticket_type.needs_approval and ticket_type.key in tickets:
+                return True
+        return self.needs_approval
+
+    def without_code_texts(self) -> EventSpec:
+        return replace(self, access_codes=tuple(replace(code, encrypted=None) for code in self.access_codes))
+
+    def access_code(self, hashed: str | None) -> AccessCode | None:
+        """The access code with that hash, if there is one."""
+        return next((code for code in self.access_codes if code.hash == hashed), None)
+
+    def category(self, key: str) -> TicketType | None:
+        """The category with that key, if there is one."""
+        for ticket_type in self.categories:
+            if ticket_type.key == key:
+                return ticket_type
+        return None
+
+    def is_donation(self, key: str) -> bool:
+        """Whether the category with that key admits nobody."""
+        ticket_type = self.category(key)
+        return ticket_type is not None and not ticket_type.admits
+
+    def check_in_list(self, key: str) -> CheckInList | None:
+        """The check-in list with that key, if there is one."""
+        return next((entry for entry in self.all_check_in_lists() if entry.key == key), None)
+
+    def all_check_in_lists(self) -> tuple[CheckInList, ...]:
+        """The list of each day that takes place, then the organizer's others, then one for each row of
+        add-on slots.
+
+        An organizer's list with a day's key gives that day's list its title, categories and times.
+        """
+        rows = tuple(
+            CheckInList(item.slots.key, item.title, item.slots.categories)
+            for item in self.programme
+            if item.slots and self.is_addon_row(item.slots)
+        )
+        if not self.days:
+            return self.check_in_lists + rows
+        own, days = {entry.key: entry for entry in self.check_in_lists}, self.scheduled_days()
+        lists = [
+            replace(own.get(day.key) or CheckInList(day.key, _date_as_text(day)), window=window)
+            for day, window in zip(days, _admission_windows(days, self.time_zone), strict=True)
+        ]
+        return (*lists, *(entry for entry in self.check_in_lists if self.day(entry.key) is None), *rows)
+
+    def day(self, key: str | None) -> Day | None:
+        return next((day for day in self.days if day.key == key), None)
+
+    def scheduled_days(self) -> tuple[Day, ...]:
+        """The days that are not cancelled."""
+        return tuple(day for day in self.days if not day.cancelled)
+
+    def coming_days(self, now_ms: int) -> tuple[Day, ...]:
+        """The days that are neither cancelled nor over."""
+        return tuple(day for day in self.scheduled_days() if now_ms < day.ends_ms(self.time_zone))
+
+    def day_admits(self, key: str, categories: Collection[str]) -> bool:
+        """Whether one ticket with these categories, its own and its add-ons', is for that day."""
+        for ticket_type in map(self.category, categories):
+            if ticket_type and ticket_type.valid_days is not None and key not in ticket_type.valid_days:
+                return False
+        return all(entry.admits(categories) for entry in self.check_in_lists if entry.key == key)
+
+    def on_day(self, day: Day) -> EventSpec:
+        """The event as if it had only this day, for mails and calendars."""
+        return replace(self, starts_local=day.starts_local, ends_local=day.ends_local, days=())
+
+    def current_day(self, now_ms: int) -> Day | None:
+        """The day that is on, else the next one, else the last; None without days. A day is on for as long
+        as its check-in list is open."""
+        days = self.scheduled_days()
+        for day, window in zip(days, _admission_windows(days, self.time_zone), strict=True):
+            if now_ms < (window.closes_ms or 0):
+                return day
+        return days[-1] if days else None
+
+    def with_days(self, days: Iterable[Day]) -> EventSpec:
+        """A copy with these days, and the start and end that follow from them."""
+        spec = replace(self, days=tuple(days))
+        if scheduled := spec.scheduled_days():
+            return replace(spec, starts_local=scheduled[0].starts_local, ends_local=scheduled[-1].ends_local)
+        return spec
+
+    def read_by(self, wanted: Sequence[str]) -> EventSpec:
+        """A copy in which each text has only the language that suits a reader of these languages best."""
+        questions = tuple(
+            replace(
+                each,
+                label=each.label.only(wanted),
+                help=None if each.help is None else each.help.only(wanted),
+                choices={key: label.only(wanted) for key, label in each.choices.items()},
+                former=each.former and {key: label.only(wanted) for key, label in each.former.items()},
+            )
+            for each in self.form.questions
+        )
+        return replace(
+            self,
+            title=self.title.only(wanted),
+            description=None if self.description is None else self.description.only(wanted),
+            venue=None if self.venue is None else self.venue.only(wanted),
+            categories=tuple(
+                replace(
+                    each,
+                    title=each.title.only(wanted),
+                    summary=None if each.summary is None else each.summary.only(wanted),
+                )
+                for each in self.categories
+            ),
+            form=replace(self.form, questions=questions),
+            programme=tuple(
+                replace(
+                    each,
+                    title=each.title.only(wanted),
+                    details=None if each.details is None else each.details.only(wanted),
+                )
+                for each in self.programme
+            ),
+        )
+
+    def returning_ends_ms(self) -> int | None:
+        """From when on attendees cannot give tickets back, ms since the epoch; None without such a time."""
+        return None if self.returning_until is None else self.starts_ms() - self.returning_until * _HOUR_MS
+
+    def may_return(self, now_ms: int) -> bool:
+        """Whether attendees may give their tickets back now."""
+        ends_ms = self.returning_ends_ms()
+        return self.returning and (ends_ms is None or now_ms < ends_ms)
+
+    def starts_ms(self) -> int:
+        """The start, ms since the epoch."""
+        return instant_ms(self.starts_local, self.time_zone)
+
+    def ends_ms(self) -> int:
+        """The end, ms since the epoch."""
+        last_start = self.scheduled_days()[-1:] if self.days else ()
+        starts_local = last_start[0].starts_local if last_start else self.starts_local
+        return end_ms(starts_local, self.ends_local, self.time_zone)
+
+    def last_start_ms(self) -> int:
+        """The start of the last day, or of an event without days. Nobody is reminded after it."""
+        days = self.scheduled_days()
+        return days[-1].starts_ms(self.time_zone) if days else self.starts_ms()
+
+    def reminders_ms(self) -> list[int]:
+        """When reminders are sent, sorted, ms since the epoch. Each day after the first gets only the last
+        reminder, and not before the previous day is over."""
+        hours = limits.REMINDERS_DEFAULT_H if self.reminders is None else self.reminders
+        starts_ms, zone = self.starts_ms(), self.time_zone
+        times = sorted(starts_ms - lead_h * _HOUR_MS for lead_h in hours)
+        for previous, day in pairwise(self.scheduled_days() if hours else ()):
+            due_ms = max(day.starts_ms(zone) - min(hours) * _HOUR_MS, previous.ends_ms(zone))
+            if due_ms < day.starts_ms(zone):
+                times.append(due_ms)
+        return times
+
+
+SETTINGS: Final = settings_of(EventSpec)
+
+
+def _date_as_text(day: Day) -> Text:
+    return Text("en", {"en": day.starts_local[:10]})
+
+
+@lru_cache(maxsize=64)
+def _admission_windows(days: tuple[Day, ...], zone: str) -> tuple[Window, ...]:
+    """A day admits people on its whole date and until its end, but never while another one does."""
+    opens, closes = [], []
+    for day in days:
+        first = date.fromisoformat(day.starts_local[:10])
+        following = min(first, date.max - timedelta(days=2)) + timedelta(days=1)
+        early_ms = day.starts_ms(zone) - limits.DAY_ADMISSION_LEAD_H * _HOUR_MS
+        opens.append(min(instant_ms(f"{first}T00:00", zone), early_ms))
+        closes.append(max(instant_ms(f"{following}T00:00", zone), day.ends_ms(zone)))
+    for index, day in enumerate(days[:-1]):
+        opens[index + 1] = max(opens[index + 1], day.ends_ms(zone))
+        closes[index] = min(closes[index], opens[index + 1])
+    return tuple(map(Window, opens, closes))
+
+
+@dataclass(frozen=True, slots=True)
+class Change:
+    """An announced change of time or place, which led to this `version` of the event at `at_ms` (log time).
+
+    The times and the venue are the previous ones. If a single `day` moved, the times are that day's.
+    """
+
+    aspect: ChangeAspect
+    version: int
+    at_ms: int
+    had_registrations: bool
+    note: str
+    time_zone: str
+    starts_local: str
+    ends_local: str
+    venue: Text | None
+    day: str | None
+
+
+@dataclass(frozen=True, slots=True)
+class PreviousTime:
+    """When a day, or slot 1 of a row, was before the change that led to this `version` of the event."""
+
+    key: str
+    version: int
+    starts_ms: int
+    ends_ms: int
+
+
+@dataclass(frozen=True, slots=True)
+class Moves:
+    """When an event was last rescheduled, and since when check-ins count (log times). `previous` has the last
+    move of each day and row."""
+
+    rescheduled_ms: int = 0
+    revalidated_ms: int = 0
+    previous: tuple[PreviousTime, ...] = ()
+    extended_from_ms: int = 0
+    """The end that earlier rules had stored although slots were later. Old helpers' links refer to it."""
+
+
+@dataclass(frozen=True, slots=True)
+class Event:
+    """An event as a draft or published; `version` counts its changes, from 1.
+
+    `hash_key` names the key in the vault for keyed hashes (e-mail, access code, fingerprint) of this event.
+    Reminders that were due by `reminded_ms` (log time) are done, whether they were sent or not.
+    """
+
+    id: str
+    organizer: str
+    spec: EventSpec
+    hash_key: str
+    created_ms: int
+    changed_ms: int
+    status: EventStatus = EventStatus.DRAFT
+    version: int = 1
+    reminded_ms: int | None = field(default=None, metadata=ADDED_LATER)
+    draw: DrawProgress | None = field(default=None, metadata=ADDED_LATER)
+    changes: tuple[Change, ...] = field(default=(), metadata=ADDED_LATER)
+    """The last announced change of the time, of the place and of each day, the oldest first."""
+    moves: Moves = field(default=Moves(), metadata=ADDED_LATER)
+
+    def for_strangers(self) -> Event:
+        """Without what only invited people and guests may see. Changes name the previous venue."""
+        if not (self.spec.invited_only and self.spec.hides_details):
+            return self
+        return replace(self, spec=replace(self.spec, venue=None, description=None, programme=()), changes=())
+
+    def draw_phase(self, now_ms: int) -> DrawPhase | None:
+        """None if the event has no draw. That of a cancelled or ended event stays where it was."""
+        if self.spec.draw is None:
+            return None
+        if self.draw is None:
+            return DrawPhase.OPEN if now_ms < self.spec.draw.closes_ms else DrawPhase.CLOSED
+        if self.draw.revealed_ms is None:
+            return DrawPhase.CLOSED
+        return DrawPhase.DRAWING if self.draw.finished_ms is None else DrawPhase.DONE
+
+    def is_beacon_overdue(self, now_ms: int) -> bool:
+        """Whether the organizer may give up on the beacon."""
+        from_ms = self.draw.give_up_from_ms if self.draw and self.has_pending_draw else None
+        return from_ms is not None and from_ms <= now_ms
+
+    @property
+    def has_pending_draw(self) -> bool:
+        """Whether it has a draw that is still to be finished. Closing registration does not stop one."""
+        if self.spec.draw is None or self.status not in (EventStatus.OPEN, EventStatus.CLOSED):
+            return False
+        return self.draw is None or self.draw.finished_ms is None
+
+    def remind_ms(self) -> int | None:
+        """When the next reminder is due, ms since the epoch; None if there is none.
+
+        It may be in the past. Reminders move with the start of the event, so some may become due again.
+        """
+        if self.status not in (EventStatus.OPEN, EventStatus.CLOSED):
+            return None
+        done_ms = -1 if self.reminded_ms is None else self.reminded_ms
+        return next((due_ms for due_ms in self.spec.reminders_ms() if due_ms > done_ms), None)

@@ -1,0 +1,30 @@
+"""Validates the ticket categories that admit several people or nobody."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+
+from veltrix.domain.events.event import EventSpec
+from veltrix.domain.events.faults import Fault
+
+
+def check_admits(spec: EventSpec) -> Iterator[Fault]:
+    most = min(spec.seats_per_registration, spec.seats_per_person or spec.seats_per_registration)
+    for_attendees = spec.timed_categories.union(
+        *(question.asked_with for question in spec.form.questions),
+        *(ticket_type.addon_to or () for ticket_type in spec.categories),
+    )
+    for ticket_type in spec.categories:
+        name, earlier = f"categories.{ticket_type.key}.admits", spec.category(ticket_type.after or "")
+        if earlier and ticket_type.addon_to is None and earlier.admits != ticket_type.admits:
+            yield Fault(name, "admits_of_step")
+        if ticket_type.admits == 1:
+            continue
+        if ticket_type.addon_to is not None or ticket_type.card:
+            yield Fault(name, "admits_of_addon")
+        elif not 0 <= ticket_type.admits <= most:
+            yield Fault(name, "admits_many", {"most": most})
+        elif not ticket_type.admits and (
+            ticket_type.pools or ticket_type.valid_days is not None or ticket_type.key in for_attendees
+        ):
+            yield Fault(name, "admits_nobody")

@@ -1,0 +1,183 @@
+"""What follows when an event gets a new time: its days, programme, deadlines and orders.
+
+Everything moves by wall-clock time, so 10:00 stays 10:00 across a change of daylight saving time.
+"""
+
+from __future__ import annotations
+
+from copy import copy
+from dataclasses import replace
+from datetime import datetime, timedelta
+from zoneinfo import ZoneInfo
+
+from msgspec import UNSET
+
+from veltrix.domain import limits
+from veltrix.domain.events.event import Day, Event, EventSpec, EventStatus, TicketType, Window
+from veltrix.domain.events.local_times import existing_time, existing_times
+from veltrix.domain.events.programme import ProgrammeItem
+from veltrix.domain.money.transfer_calendar import transfer_due_ms
+from veltrix.domain.money.unpaid import is_provisional
+from veltrix.domain.orders.registration import PaymentMethod, Registration, RegistrationStatus
+from veltrix.domain.slots.spanning import outer_slots, spanning
+from veltrix.domain.slots.timetable import is_night, item_date, item_period, item_start
+
+
+def has_just_ended(event: Event, now_ms: int) -> bool:
+    """Whether an event has ended, but can still be rescheduled or cancelled."""
+    return (
+        event.status is EventStatus.ENDED and now_ms < event.spec.ends_ms() + limits.RESCHEDULE_AFTER_END_MS
+    )
+
+
+def time_between(old_local: str, new_local: str) -> timedelta:
+    return datetime.fromisoformat(new_local) - datetime.fromisoformat(old_local)
+
+
+def shifted_times(period: Day | EventSpec, shift: timedelta, zone: str) -> tuple[str, str]:
+    starts, ends = (
+        datetime.fromisoformat(local) + shift for local in (period.starts_local, period.ends_local)
+    )
+    return existing_times(starts, ends, zone)
+
+
+def rescheduled(spec: EventSpec, starts_local: str, ends_local: str, now_ms: int) -> EventSpec:
+    """The event at a new time. Everything follows the start, unless the hours only get longer.
+
+    Raises `ValueError` or `OverflowError` if a resulting time cannot be expressed.
+    """
+    is_longer = starts_local <= spec.starts_local and spec.ends_local <= ends_local
+    shift = timedelta() if is_longer else time_between(spec.starts_local, starts_local)
+    after = replace(spec, starts_local=starts_local, ends_local=ends_local).with_days(
+        Day(day.key, *shifted_times(day, shift, spec.time_zone), day.cancelled, refund=day.refund)
+        for day in spec.days
+    )
+    programme = tuple(_shifted_item(spec, after, item, shift) for item in spec.programme)
+    return spanning(_with_shifted_windows(replace(after, programme=programme), shift, now_ms))
+
+
+def _shifted_item(
+    before: EventSpec, after: EventSpec, item: ProgrammeItem, shift: timedelta
+) -> ProgrammeItem:
+    """The item stays on its day of the programme if it begins on that date or in the night after it."""
+    starts = datetime.fromisoformat(existing_time(item_start(before, item) + shift, after.time_zone))
+    moved = replace(item, time=f"{starts:%H:%M}")
+    period = item_period(after, item)
+    is_usually_next = is_night(moved.time, period.starts_local)
+    later_days = (starts.date() - item_date(after, item)).days
+    if not period.key and later_days != is_usually_next:
+        moved, later_days = replace(moved, day=item.day + later_days), 0
+    if later_days not in (0, 1) or moved.day < 1:
+        raise ValueError("the item would be on a date that its day does not have")
+    if row := item.slots:
+        turn = (item_date(after, moved) - item_date(before, item)).days
+        weekdays = sorted((weekday - 1 + turn) % 7 + 1 for weekday in row.weekdays)
+        moved = replace(moved, slots=replace(row, weekdays=tuple(weekdays)))
+    return replace(moved, next_date=None if later_days == is_usually_next else bool(later_days))
+
+
+def _with_shifted_windows(spec: EventSpec, shift: timedelta, now_ms: int) -> EventSpec:
+    """A move neither interrupts a sale, nor brings back a withdrawn ticket type or an expired early price."""
+
+    def shifted_ms(at_ms: int) -> int:
+        return round(
+            (datetime.fromtimestamp(at_ms / 1000, ZoneInfo(spec.time_zone)) + shift).timestamp() * 1000
+        )
+
+    def deadline_ms(at_ms: int) -> int:
+        return shifted_ms(at_ms) if shifted_ms(at_ms) > now_ms else min(at_ms, spec.starts_ms())
+
+    def sale(window: Window) -> Window:
+        opens_ms, closes_ms = window.opens_ms, window.closes_ms
+        return Window(
+            shifted_ms(opens_ms) if opens_ms and opens_ms > now_ms else opens_ms,
+            closes_ms and deadline_ms(closes_ms),
+        )
+
+    def admission(window: Window) -> Window:
+        return Window(*(at_ms and shifted_ms(at_ms) for at_ms in (window.opens_ms, window.closes_ms)))
+
+    def ticket_type(ticket_type: TicketType) -> TicketType:
+        if ticket_type.window is None or ticket_type.withdrawn:
+            return ticket_type
+        has_closed = (ticket_type.window.closes_ms or limits.CLOCK_MAX_MS) <= now_ms
+        if has_closed and any(later.after == ticket_type.key for later in spec.categories):
+            return ticket_type
+        return replace(ticket_type, window=sale(ticket_type.window))
+
+    if not shift:
+        return spec
+    draw = spec.draw
+    if draw and draw.closes_ms >= spec.starts_ms():  # otherwise it keeps the time that entrants were told
+        draw = replace(draw, closes_ms=shifted_ms(draw.closes_ms))
+    return replace(
+        spec,
+        draw=draw,
+        windows=tuple(map(sale, spec.windows)),
+        categories=tuple(map(ticket_type, spec.categories)),
+        check_in_lists=tuple(
+            replace(door, window=door.window and admission(door.window)) for door in spec.check_in_lists
+        ),
+    )
+
+
+def with_following_slots(before: EventSpec, spec: EventSpec) -> EventSpec:
+    """If a day or the event has moved as a whole, and away from some of its slots, its programme follows."""
+    if spec.programme != before.programme:
+        return spec
+    shifts = {}
+    for key in {row.day for row in spec.slot_rows}:
+        old, new = before.day(key) or before, spec.day(key) or spec
+        shift = time_between(old.starts_local, new.starts_local)
+        is_whole = shift == time_between(old.ends_local, new.ends_local)
+        if is_whole and _slots_outside(spec, key) - _slots_outside(before, key):
+            shifts[key or ""] = shift
+    try:
+        programme = tuple(
+            _shifted_item(before, spec, item, shifts[key])
+            if (key := item_period(spec, item).key) in shifts
+            else item
+            for item in spec.programme
+        )
+    except (ValueError, OverflowError):
+        return spec
+    return replace(spec, programme=programme)
+
+
+def _slots_outside(spec: EventSpec, key: str | None) -> set[str]:
+    period = spec.on_day(day) if (day := spec.day(key)) else spec
+    return {
+        slot.key
+        for slot in outer_slots(spec, key)
+        if slot.starts_ms < period.starts_ms() or slot.ends_ms > period.ends_ms()
+    }
+
+
+def rescheduled_order(event: Event, order: Registration) -> Registration:
+    """The order after the event's last rescheduling: with its used tickets valid again if the organizer chose
+    so, and with the deadline that its bank transfer has at the new time. The version stays."""
+    spec, moves, after = event.spec, event.moves, copy(order)
+    after.seats = tuple(
+        replace(ticket, checked_in_ms=None, visits=UNSET)
+        if ticket.checked_in_ms is not None and ticket.checked_in_ms < moves.revalidated_ms
+        else ticket
+        for ticket in order.seats
+    )
+    terms = spec.payment.transfer if spec.payment else None
+    if terms and order.changed_ms <= moves.rescheduled_ms and _has_usual_transfer_deadline(order):
+        usual_ms = max(
+            order.hold_deadline_ms or 0, order.decided_ms + terms.days * limits.PAYMENT_DAY_S * 1000
+        )
+        after.hold_deadline_ms = min(transfer_due_ms(spec, moves.rescheduled_ms, usual_ms), spec.ends_ms())
+    return after
+
+
+def _has_usual_transfer_deadline(order: Registration) -> bool:
+    payment = order.payment
+    if (
+        order.status is not RegistrationStatus.HELD
+        or not payment
+        or payment.method is not PaymentMethod.TRANSFER
+    ):
+        return False
+    return not (payment.overdue or payment.missed_ms or is_provisional(order))

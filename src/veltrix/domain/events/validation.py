@@ -1,0 +1,755 @@
+"""Validates an event's specification, and changes of it.
+
+Each fault names the field and the problem. Registration validates first, to report
+all faults at once; the decider validates again, because only it knows the current state.
+"""
+
+from __future__ import annotations
+
+import errno
+import re
+from collections.abc import Iterator, Mapping
+from dataclasses import replace
+from itertools import pairwise
+from zoneinfo import ZoneInfo
+
+from veltrix.domain import limits
+from veltrix.domain.events.event import (
+    SETTINGS,
+    AccessCode,
+    BankTransfer,
+    Day,
+    Discount,
+    DiscountKind,
+    Draw,
+    DrawPhase,
+    Event,
+    EventSpec,
+    Form,
+    OnlinePayment,
+    Question,
+    QuestionKind,
+    QuestionScope,
+    Text,
+    TicketType,
+    Window,
+)
+from veltrix.domain.events.faults import Fault as Fault
+from veltrix.domain.events.group_validation import check_admits
+from veltrix.domain.events.local_times import instant_ms
+from veltrix.domain.events.programme import SlotRow
+from veltrix.domain.money.refunds import check_steps
+from veltrix.domain.seats.validation import check_hall
+from veltrix.domain.slots.timetable import event_slots
+
+_KEY = re.compile(r"[a-z0-9](?:[a-z0-9_-]{0,62}[a-z0-9])?")
+_TAG = re.compile(r"[a-zA-Z]{2,8}(?:-[a-zA-Z0-9]{1,8})*")
+_LOCAL = re.compile(r"\d{4}-\d\d-\d\dT\d\d:\d\d(?::\d\d)?")
+_CLOCK = re.compile(r"(?:[01]\d|2[0-3]):[0-5]\d", re.ASCII)
+_HTTPS_URL = re.compile(r'https://[\w-]+(?:\.[\w-]+)*(?::\d{1,5})?(?:[/?#][^\s"<>\\]*)?')
+_CURRENCY = re.compile(r"[A-Z]{3}")
+# Names of the zone database that are no place: the machine's own zone, and clocks that count leap seconds.
+_NO_PLACE = re.compile(r"localtime$|posixrules$|Factory$|posix/|right/")
+_OF_THE_MACHINE = (errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.EIO)
+_INSTANT_MAX_MS = 253_402_300_799_999
+"""The end of the year 9999: what ISO 8601 and RFC 3339 can write."""
+
+
+def check_spec(spec: EventSpec, pools_most: int = limits.POOLS_PER_CATEGORY_MAX) -> list[Fault]:
+    """Everything that is wrong with a specification by itself; empty when it is sound."""
+    return [
+        *_check_identity(spec),
+        *_check_times(spec),
+        *check_hall(spec),
+        *_check_capacity(spec, pools_most),
+        *_check_form(spec.form),
+        *_check_rules(spec),
+        *_check_addons(spec),
+        *_check_approval(spec),
+        *_check_codes(spec),
+        *_check_payment(spec),
+        *_check_check_in_lists(spec),
+        *_check_programme(spec),
+        *_check_valid_days(spec),
+        *_check_invitations(spec),
+        *_check_draw(spec),
+        *check_admits(spec),
+        # Released rules fix which of the earlier settings are checked, and in which order.
+        *_check_ranges(spec, *(name for name in SETTINGS if SETTINGS[name].since > limits.BASE_RULES)),
+    ]
+
+
+def check_change(
+    old: EventSpec, new: EventSpec, *, published: bool, pools_most: int = limits.POOLS_PER_CATEGORY_MAX
+) -> list[Fault]:
+    """Everything that forbids changing `old` into `new`; a published event keeps what people hold."""
+    faults = check_spec(new, pools_most)
+    if new.form.version < old.form.version:
+        faults.append(Fault("form.version", "form_version_low", {"least": old.form.version}))
+    if new.form.questions != old.form.questions and new.form.version == old.form.version:
+        faults.append(Fault("form.version", "form_version_same", {"least": old.form.version + 1}))
+    if new.slug != old.slug:
+        faults.append(Fault("slug", "slug_fixed", {"given": old.slug}))
+    if not published:
+        return faults
+    rows = {row.key: row for row in new.slot_rows}
+    for row in old.slot_rows:
+        kept = rows.get(row.key)
+        if kept is None or kept.count < row.count or new.is_addon_row(kept) != old.is_addon_row(row):
+            faults.append(Fault("programme", "slots_missing", {"given": row.key}))
+    pools = {pool.key for pool in new.pools}
+    faults.extend(
+        Fault("pools", "pool_missing", {"given": pool.key}) for pool in old.pools if pool.key not in pools
+    )
+    for before in old.categories:
+        after = new.category(before.key)
+        if after is None:
+            faults.append(Fault("categories", "category_missing", {"given": before.key}))
+            continue
+        if after.pools != before.pools:
+            faults.append(Fault(f"categories.{before.key}.pools", "pools_fixed"))
+        if (after.addon_to is None) != (before.addon_to is None):
+            faults.append(Fault(f"categories.{before.key}.addon_to", "published_fixed"))
+        faults.extend(
+            Fault(f"categories.{before.key}.{name}", "published_fixed")
+            for name in ("currency", "card", "admits")
+            if getattr(after, name) != getattr(before, name)
+        )
+    return faults
+
+
+def _check_text(name: str, text: Text, most: int) -> Iterator[Fault]:
+    if not text.values:
+        yield Fault(name, "no_text")
+        return
+    if len(text.values) > limits.LANGUAGES_MAX:
+        yield Fault(name, "many_languages", {"count": len(text.values), "most": limits.LANGUAGES_MAX})
+    if text.default not in text.values:
+        yield Fault(f"{name}.default", "default_no_text", {"given": text.default})
+    for tag, value in text.values.items():
+        if not _TAG.fullmatch(tag):
+            yield Fault(f"{name}.values", "language_tag", {"given": tag})
+        if not value.strip():
+            yield Fault(f"{name}.values.{tag}", "blank_text")
+        if len(value) > most:
+            yield Fault(f"{name}.values.{tag}", "many_characters", {"count": len(value), "most": most})
+
+
+def _check_identity(spec: EventSpec) -> Iterator[Fault]:
+    if not _KEY.fullmatch(spec.slug) or len(spec.slug) > limits.SLUG_MAX_CHARS:
+        yield Fault("slug", "no_slug", {"given": spec.slug})
+    yield from _check_text("title", spec.title, limits.TEXT_MAX_CHARS)
+    if spec.description is not None:
+        yield from _check_text("description", spec.description, limits.DESCRIPTION_MAX_CHARS)
+    if spec.venue is not None:
+        yield from _check_text("venue", spec.venue, limits.TEXT_MAX_CHARS)
+    if spec.join_url is not None and not _is_join_url(spec.join_url):
+        yield Fault("join_url", "no_join_url")
+    for tag in spec.languages:
+        if not _TAG.fullmatch(tag):
+            yield Fault("languages", "language_tag", {"given": tag})
+
+
+def _is_join_url(text: str) -> bool:
+    return len(text) <= limits.JOIN_URL_MAX_CHARS and text.isprintable() and bool(_HTTPS_URL.fullmatch(text))
+
+
+def is_time_zone(name: str) -> bool:
+    try:
+        if _NO_PLACE.match(name):
+            return False
+        ZoneInfo(name)
+    except (ValueError, OSError, KeyError) as error:
+        if isinstance(error, OSError) and error.errno in _OF_THE_MACHINE:
+            raise  # the zone may exist
+        return False
+    return True
+
+
+def check_period(prefix: str, period: Day, zone: str) -> Iterator[Fault]:
+    readable = 0
+    for name, local in (("starts_local", period.starts_local), ("ends_local", period.ends_local)):
+        try:
+            if not _LOCAL.fullmatch(local):
+                raise ValueError(local)
+            at_ms = instant_ms(local, zone)
+        except (ValueError, OverflowError):
+            yield Fault(prefix + name, "no_local_time", {"given": local})
+        else:
+            readable += 1
+            if not 0 <= at_ms <= _INSTANT_MAX_MS:
+                yield Fault(prefix + name, "time_out_of_range", {"given": local})
+    if readable == 2 and period.ends_ms(zone) <= period.starts_ms(zone):
+        yield Fault(f"{prefix}ends_local", "ends_before_start")
+
+
+def _check_days(spec: EventSpec) -> Iterator[Fault]:
+    days, zone = spec.days, spec.time_zone
+    if len(days) > limits.EVENT_DAYS_MAX:
+        yield Fault("days", "many_entries", {"count": len(days), "most": limits.EVENT_DAYS_MAX})
+    if len({day.key for day in days}) != len(days):
+        yield Fault("days", "day_twice")
+    if spec.series is not None or spec.sells_cards:
+        yield Fault("days", "days_in_series")
+    faults = []
+    for index, day in enumerate(days):
+        if not _KEY.fullmatch(day.key):
+            yield Fault(f"days.{index}.key", "key_characters", {"given": day.key})
+        faults += list(check_period(f"days.{index}.", day, zone))
+    yield from faults
+    if faults:
+        return
+    scheduled = [(index, day) for index, day in enumerate(days) if not day.cancelled]
+    for (_, previous), (index, day) in pairwise(scheduled):
+        if day.starts_ms(zone) < previous.ends_ms(zone):
+            code = "day_order" if day.ends_ms(zone) <= previous.starts_ms(zone) else "day_overlap"
+            yield Fault(f"days.{index}.starts_local", code, {"local_time": previous.starts_local})
+    if not scheduled:
+        yield Fault("days", "no_day_left")
+    elif spec.with_days(days) != spec:
+        yield Fault("starts_local", "follows_days")
+
+
+def check_sold_days(old: EventSpec, new: EventSpec) -> list[Fault]:
+    """Once somebody has registered, a day stays: it has check-ins, and is in their calendar."""
+    return [Fault("days", "day_missing", {"given": day.key}) for day in old.days if new.day(day.key) is None]
+
+
+def _check_times(spec: EventSpec) -> Iterator[Fault]:
+    if not is_time_zone(spec.time_zone):
+        yield Fault("time_zone", "no_time_zone", {"given": spec.time_zone})
+        return
+    if spec.days:
+        yield from _check_days(spec)
+    else:
+        yield from check_period("", Day("", spec.starts_local, spec.ends_local), spec.time_zone)
+    if len(spec.windows) > limits.WINDOWS_MAX:
+        yield Fault("windows", "many_entries", {"count": len(spec.windows), "most": limits.WINDOWS_MAX})
+    for index, window in enumerate(spec.windows):
+        yield from _check_window(f"windows.{index}", window)
+
+
+def _check_window(name: str, window: Window) -> Iterator[Fault]:
+    if not all(0 <= instant <= _INSTANT_MAX_MS for instant in (window.opens_ms or 0, window.closes_ms or 0)):
+        yield Fault(name, "window_out_of_range")
+    if window.opens_ms is not None and window.closes_ms is not None and window.closes_ms <= window.opens_ms:
+        yield Fault(name, "window_reversed")
+
+
+def _check_capacity(spec: EventSpec, pools_most: int) -> Iterator[Fault]:
+    if not 1 <= len(spec.pools) <= limits.POOLS_MAX:
+        yield Fault("pools", "entries_out_of_range", {"count": len(spec.pools), "most": limits.POOLS_MAX})
+    keys = {pool.key for pool in spec.pools}
+    if len(keys) != len(spec.pools):
+        yield Fault("pools", "pool_twice")
+    for pool in spec.pools:
+        if not _KEY.fullmatch(pool.key):
+            yield Fault("pools", "invalid_key", {"given": pool.key})
+        if not 0 <= pool.capacity <= limits.CAPACITY_MAX:
+            yield Fault(
+                f"pools.{pool.key}.capacity",
+                "outside_zero_to",
+                {"given": pool.capacity, "most": limits.CAPACITY_MAX},
+            )
+    if not 1 <= len(spec.categories) <= limits.CATEGORIES_MAX:
+        yield Fault(
+            "categories",
+            "entries_out_of_range",
+            {"count": len(spec.categories), "most": limits.CATEGORIES_MAX},
+        )
+    if len({ticket_type.key for ticket_type in spec.categories}) != len(spec.categories):
+        yield Fault("categories", "category_twice")
+    for ticket_type in spec.categories:
+        yield from _check_category(ticket_type, keys, pools_most)
+
+
+def _check_category(ticket_type: TicketType, pools: set[str], pools_most: int) -> Iterator[Fault]:
+    name = f"categories.{ticket_type.key}"
+    if not _KEY.fullmatch(ticket_type.key):
+        yield Fault("categories", "invalid_key", {"given": ticket_type.key})
+    yield from _check_text(f"{name}.title", ticket_type.title, limits.TEXT_MAX_CHARS)
+    if ticket_type.admits and not 1 <= len(ticket_type.pools) <= pools_most:
+        yield Fault(
+            f"{name}.pools",
+            "pools_of_category",
+            {"count": len(ticket_type.pools), "most": pools_most},
+        )
+    if len(set(ticket_type.pools)) != len(ticket_type.pools):
+        yield Fault(f"{name}.pools", "pool_named_twice")
+    for pool in ticket_type.pools:
+        if pool not in pools:
+            yield Fault(f"{name}.pools", "no_pool", {"given": pool})
+    if not 0 <= ticket_type.price_minor <= limits.PRICE_MAX_MINOR:
+        yield Fault(f"{name}.price_minor", "price_out_of_range", {"given": ticket_type.price_minor})
+    if not _CURRENCY.fullmatch(ticket_type.currency):
+        yield Fault(f"{name}.currency", "currency_code", {"given": ticket_type.currency})
+    if ticket_type.window is not None:
+        yield from _check_window(f"{name}.window", ticket_type.window)
+    if ticket_type.card is not None:
+        yield from _check_card(f"{name}.card", ticket_type)
+
+
+def _check_card(name: str, ticket_type: TicketType) -> Iterator[Fault]:
+    card = ticket_type.card
+    assert card is not None, "only cards are checked"
+    if ticket_type.addon_to is not None:
+        yield Fault(name, "no_card_addon")
+    if not 1 <= card.visits <= limits.CARD_VISITS_MAX:
+        yield Fault(
+            f"{name}.visits",
+            "outside_one_to",
+            {"given": card.visits, "most": limits.CARD_VISITS_MAX},
+        )
+    if not 1 <= card.months <= limits.CARD_MONTHS_MAX:
+        yield Fault(
+            f"{name}.months",
+            "outside_one_to",
+            {"given": card.months, "most": limits.CARD_MONTHS_MAX},
+        )
+    if not _KEY.fullmatch(card.ticket):
+        yield Fault(f"{name}.ticket", "invalid_key", {"given": card.ticket})
+
+
+def _check_condition(name: str, question: Question, earlier: tuple[Question, ...]) -> Iterator[Fault]:
+    if (condition := question.only_if) is None:
+        return
+    parent = next((other for other in earlier if other.key == condition.question), None)
+    params = {"given": question.label.values.get(question.label.default, "")}
+    if parent is None or not condition.answers or not set(condition.answers) <= set(parent.fixed_answers):
+        yield Fault(name, "condition_answer", params)
+    elif parent.scope is not question.scope:
+        yield Fault(name, "condition_scope", params)
+
+
+def _check_question_options(name: str, question: Question) -> Iterator[Fault]:
+    if question.help is not None:
+        yield from _check_text(f"{name}.help", question.help, limits.QUESTION_HELP_MAX_CHARS)
+    for option in ("allow_later", "blank_form"):
+        if getattr(question, option) and question.kind is not QuestionKind.FILE:
+            yield Fault(f"{name}.{option}", "option_of_kind", {"expected": QuestionKind.FILE.value})
+    for kind, *options in (
+        (QuestionKind.NUMBER, "minimum", "maximum"),
+        (QuestionKind.DATE, "min_age", "max_age"),
+    ):
+        bounds = {option: bound for option in options if (bound := getattr(question, option)) is not None}
+        if question.kind is not kind:
+            yield from (
+                Fault(f"{name}.{option}", "option_of_kind", {"expected": kind.value}) for option in bounds
+            )
+        elif list(bounds.values()) != sorted(bounds.values()):
+            yield Fault(f"{name}.{options[1]}", "limits_reversed")
+
+
+def _check_form(form: Form) -> Iterator[Fault]:
+    if not 1 <= form.min_version <= form.version:
+        yield Fault("form.min_version", "form_min_version", {"given": form.min_version, "most": form.version})
+    if len(form.questions) > limits.QUESTIONS_MAX:
+        yield Fault(
+            "form.questions", "many_counted", {"count": len(form.questions), "most": limits.QUESTIONS_MAX}
+        )
+    if len({question.key for question in form.questions}) != len(form.questions):
+        yield Fault("form.questions", "question_twice")
+    for index, question in enumerate(form.questions):
+        name = f"form.questions.{question.key}"
+        yield from _check_condition(f"{name}.only_if", question, form.questions[:index])
+        yield from _check_question_options(name, question)
+        if not _KEY.fullmatch(question.key):
+            yield Fault("form.questions", "question_key", {"given": question.key})
+        yield from _check_text(f"{name}.label", question.label, limits.TEXT_MAX_CHARS)
+        if question.kind is QuestionKind.PERMISSION and question.required:
+            yield Fault(f"{name}.required", "required_permission")
+        if (question.kind in (QuestionKind.CHOICE, QuestionKind.MULTIPLE)) != bool(question.choices):
+            yield Fault(f"{name}.choices", "choices_and_kind")
+        if len(question.choices) > limits.CHOICES_MAX:
+            yield Fault(
+                f"{name}.choices",
+                "many_counted",
+                {"count": len(question.choices), "most": limits.CHOICES_MAX},
+            )
+        for key, label in question.choices.items():
+            if not 1 <= len(key) <= limits.SLUG_MAX_CHARS:
+                yield Fault(f"{name}.choices", "choice_key", {"given": key})
+            yield from _check_text(f"{name}.choices.{key}", label, limits.TEXT_MAX_CHARS)
+
+
+def _check_reminders(hours: tuple[int, ...]) -> Iterator[Fault]:
+    if len(hours) > limits.REMINDERS_MAX:
+        yield Fault("reminders", "many_entries", {"count": len(hours), "most": limits.REMINDERS_MAX})
+    if len(set(hours)) != len(hours):
+        yield Fault("reminders", "hours_twice")
+    for each in hours:
+        if not 1 <= each <= limits.REMINDER_MAX_H:
+            yield Fault("reminders", "reminder_hours", {"given": each, "most": limits.REMINDER_MAX_H})
+
+
+def _check_ranges(spec: EventSpec, *names: str) -> Iterator[Fault]:
+    for name in names:
+        setting, value = SETTINGS[name], getattr(spec, name)
+        if value is not None and not setting.least <= value <= setting.most:
+            code = "outside_one_to" if setting.least else "outside_zero_to"
+            yield Fault(name, code, {"given": value, "most": setting.most})
+
+
+def _check_quantity_discounts(spec: EventSpec) -> Iterator[Fault]:
+    tickets = {ticket_type.key for ticket_type in spec.categories if ticket_type.addon_to is None}
+    if len(spec.quantity_discounts) > limits.QUANTITY_DISCOUNTS_MAX:
+        yield Fault("quantity_discounts", "too_many", {"most": limits.QUANTITY_DISCOUNTS_MAX})
+    for index, discount in enumerate(spec.quantity_discounts):
+        name, most = f"quantity_discounts.{index}", spec.seats_per_registration
+        if not 1 < discount.min_tickets <= most:
+            yield Fault(
+                f"{name}.min_tickets", "discount_tickets", {"given": discount.min_tickets, "most": most}
+            )
+        if not 1 <= discount.percent <= 100:
+            yield Fault(f"{name}.percent", "outside_one_to", {"given": discount.percent, "most": 100})
+        for key in discount.categories:
+            if key not in tickets:
+                yield Fault(f"{name}.categories", "discount_category", {"given": key})
+
+
+def _check_rules(spec: EventSpec) -> Iterator[Fault]:
+    yield from _check_quantity_discounts(spec)
+    yield from _check_ranges(spec, "seats_per_registration")
+    if spec.seats_per_person is not None and spec.seats_per_person < 1:
+        yield Fault("seats_per_person", "below_one", {"given": spec.seats_per_person})
+    if (limit := spec.unpaid_limit) is not None:
+        if not 1 <= (percent := limit.network_percent) <= 100:
+            yield Fault("unpaid_limit.network_percent", "outside_one_to", {"given": percent, "most": 100})
+        if limit.mailbox_seats < 1:
+            yield Fault("unpaid_limit.mailbox_seats", "below_one", {"given": limit.mailbox_seats})
+    if spec.waitlist is not None and not 1 <= spec.waitlist.size <= limits.WAITLIST_MAX:
+        yield Fault(
+            "waitlist.size", "outside_one_to", {"given": spec.waitlist.size, "most": limits.WAITLIST_MAX}
+        )
+    if spec.holds is not None and not limits.HOLD_TTL_MIN_S <= spec.holds.ttl_s <= limits.HOLD_TTL_MAX_S:
+        yield Fault(
+            "holds.ttl_s",
+            "hold_seconds",
+            {"given": spec.holds.ttl_s, "least": limits.HOLD_TTL_MIN_S, "most": limits.HOLD_TTL_MAX_S},
+        )
+    if len(spec.access_codes) > limits.ACCESS_CODES_MAX:
+        yield Fault(
+            "access_codes", "many_counted", {"count": len(spec.access_codes), "most": limits.ACCESS_CODES_MAX}
+        )
+    if len({code.hash for code in spec.access_codes}) != len(spec.access_codes):
+        yield Fault("access_codes", "code_twice")
+    yield from _check_reminders(spec.reminders or ())
+    keys = {ticket_type.key for ticket_type in spec.categories}
+    for index, code in enumerate(spec.access_codes):
+        if len(code.label) > limits.TEXT_MAX_CHARS:
+            yield Fault(
+                f"access_codes.{index}.label",
+                "many_characters",
+                {"count": len(code.label), "most": limits.TEXT_MAX_CHARS},
+            )
+        if code.uses is not None and code.uses < 1:
+            yield Fault(f"access_codes.{index}.uses", "below_one", {"given": code.uses})
+        for key in code.categories:
+            if key not in keys:
+                yield Fault(f"access_codes.{index}.categories", "code_category", {"given": key})
+
+
+def _check_approval(spec: EventSpec) -> Iterator[Fault]:
+    """A series takes no applications: bookings, passes and rebookings get their seats at once."""
+    yield from _check_ranges(spec, "approval_days")
+    in_series = spec.series is not None
+    if in_series and spec.needs_approval:
+        yield Fault("needs_approval", "approval_in_series")
+    for ticket_type in spec.categories:
+        name = f"categories.{ticket_type.key}.needs_approval"
+        if ticket_type.needs_approval and ticket_type.addon_to is not None:
+            yield Fault(name, "approval_of_addon")
+        elif ticket_type.needs_approval and in_series:
+            yield Fault(name, "approval_in_series")
+
+
+def _check_draw(spec: EventSpec) -> Iterator[Fault]:
+    """With a price step that ends by quantity, the place would decide the price."""
+    draw = spec.draw
+    if draw is None:
+        return
+    if not 1 <= draw.payment_days <= limits.PAYMENT_DAYS_MAX:
+        params = {"given": draw.payment_days, "most": limits.PAYMENT_DAYS_MAX}
+        yield Fault("draw.payment_days", "outside_one_to", params)
+    if not any(_check_times(spec)) and not 0 <= draw.closes_ms < spec.starts_ms():
+        yield Fault("draw.closes_ms", "draw_after_start")
+    if spec.takes_applications:
+        yield Fault("draw", "draw_with_approval")
+    if spec.slot_rows:
+        yield Fault("draw", "draw_with_slots")
+    if spec.invited_only:
+        yield Fault("draw", "draw_invited_only")
+    if spec.series is not None or spec.sells_cards:
+        yield Fault("draw", "draw_in_series")
+    steps = ((spec.category(later.after), later) for later in spec.categories if later.after is not None)
+    if any(earlier and not set(earlier.pools) <= set(later.pools) for earlier, later in steps):
+        yield Fault("draw", "draw_price_steps")
+
+
+def allows_draw(spec: EventSpec) -> bool:
+    """Whether nothing in the event rules out a draw."""
+    return not any(_check_draw(replace(spec, draw=Draw(closes_ms=0))))
+
+
+def check_entered_draw(event: Event, new: EventSpec, now_ms: int) -> list[Fault]:
+    """What forbids a change of a draw that somebody has entered, or whose list is fixed."""
+    before, after = event.spec.draw, new.draw
+    if before is None:
+        return []
+    if after is None:
+        return [Fault("draw", "draw_fixed")]
+    if (after.beacon, after.commitment) != (before.beacon, before.commitment):
+        return [Fault("draw.beacon", "draw_fixed")]
+    if after.closes_ms != before.closes_ms and event.draw_phase(now_ms) is not DrawPhase.OPEN:
+        return [Fault("draw.closes_ms", "draw_closed")]
+    if after.closes_ms < before.closes_ms:  # unverified entries hear of no change
+        return [Fault("draw.closes_ms", "draw_earlier")]
+    is_running = event.draw_phase(now_ms) in (DrawPhase.CLOSED, DrawPhase.DRAWING)
+    if before.proves_winners and is_running and new.pools != event.spec.pools:
+        return [Fault("pools", "draw_seats_fixed")]
+    return []
+
+
+def _check_addons(spec: EventSpec) -> Iterator[Fault]:
+    tickets = {ticket_type.key for ticket_type in spec.categories if ticket_type.addon_to is None}
+    if spec.categories and not tickets:
+        yield Fault("categories", "only_addons")
+    for ticket_type in spec.categories:
+        name = f"categories.{ticket_type.key}"
+        for key in ticket_type.addon_to or ():
+            if key not in tickets:
+                yield Fault(f"{name}.addon_to", "addon_without_ticket", {"given": key})
+        if ticket_type.group is not None:
+            if ticket_type.addon_to is None:
+                yield Fault(f"{name}.group", "group_without_addon")
+            if not _KEY.fullmatch(ticket_type.group):
+                yield Fault(f"{name}.group", "key_characters", {"given": ticket_type.group})
+        if ticket_type.after is not None and (
+            ticket_type.after == ticket_type.key or ticket_type.after not in tickets
+        ):
+            yield Fault(f"{name}.after", "no_ticket_before", {"given": ticket_type.after})
+        if not 0 <= ticket_type.tax_bp <= 10_000:
+            yield Fault(f"{name}.tax_bp", "tax_rate", {"given": ticket_type.tax_bp})
+        yield from _check_minimum(name, ticket_type)
+        yield from _check_parts(name, ticket_type)
+        if ticket_type.summary is not None:
+            yield from _check_text(f"{name}.summary", ticket_type.summary, limits.DESCRIPTION_MAX_CHARS)
+    keys = {ticket_type.key for ticket_type in spec.categories}
+    for question in spec.form.questions:
+        name = f"form.questions.{question.key}.asked_with"
+        if question.asked_with and question.scope is not QuestionScope.SEAT:
+            yield Fault(name, "asked_with_scope")
+        for key in question.asked_with:
+            if key not in keys:
+                yield Fault(name, "not_a_category", {"given": key})
+
+
+def _check_minimum(name: str, ticket_type: TicketType) -> Iterator[Fault]:
+    if ticket_type.minimum_minor is None:
+        return
+    if ticket_type.addon_to is not None:
+        yield Fault(f"{name}.minimum_minor", "minimum_of_addon")
+    if not 0 <= ticket_type.minimum_minor <= ticket_type.price_minor:
+        yield Fault(f"{name}.minimum_minor", "minimum_above_price", {"given": ticket_type.minimum_minor})
+
+
+def _check_parts(name: str, ticket_type: TicketType) -> Iterator[Fault]:
+    """Parts with a tax rate of their own cost no more than the ticket."""
+    parts, most, left_minor = ticket_type.tax_parts, limits.TAX_PARTS_MAX, ticket_type.price_minor
+    if len(parts) > most:
+        yield Fault(f"{name}.tax_parts", "many_entries", {"count": len(parts), "most": most})
+    for index, part in enumerate(parts):
+        at = f"{name}.tax_parts.{index}"
+        yield from _check_text(f"{at}.title", part.title, limits.TEXT_MAX_CHARS)
+        if not 0 <= part.price_minor <= left_minor:
+            yield Fault(
+                f"{at}.amount_minor", "outside_zero_to", {"given": part.price_minor, "most": left_minor}
+            )
+        left_minor -= max(0, part.price_minor)
+        if not 0 <= part.rate_bp <= 10_000:
+            yield Fault(f"{at}.rate_bp", "tax_rate", {"given": part.rate_bp})
+    worth_minor, most = ticket_type.worth_minor, limits.PRICE_MAX_MINOR
+    if worth_minor is not None and not 0 <= worth_minor <= most:
+        yield Fault(f"{name}.worth_minor", "outside_zero_to", {"given": worth_minor, "most": most})
+
+
+def _check_codes(spec: EventSpec) -> Iterator[Fault]:
+    batches = spec.code_batches
+    if len(batches) > limits.CODE_BATCHES_MAX:
+        yield Fault("code_batches", "many_entries", {"count": len(batches), "most": limits.CODE_BATCHES_MAX})
+    if len({batch.batch for batch in batches}) != len(batches):
+        yield Fault("code_batches", "batch_twice")
+    keys = {ticket_type.key for ticket_type in spec.categories}
+    for batch in batches:
+        name = f"code_batches.{batch.batch}"
+        if not _KEY.fullmatch(batch.batch):
+            yield Fault("code_batches", "key_characters", {"given": batch.batch})
+        if not 1 <= batch.count <= limits.CODES_PER_BATCH_MAX:
+            yield Fault(
+                f"{name}.count", "outside_one_to", {"given": batch.count, "most": limits.CODES_PER_BATCH_MAX}
+            )
+        if len(batch.effect.label) > limits.TEXT_MAX_CHARS:
+            yield Fault(f"{name}.label", "too_long", {"most": limits.TEXT_MAX_CHARS})
+        for key in batch.effect.categories:
+            if key not in keys:
+                yield Fault(f"{name}.categories", "not_a_category", {"given": key})
+        yield from _check_effect(name, batch.effect)
+    for index, code in enumerate(spec.access_codes):
+        yield from _check_effect(f"access_codes.{index}", code)
+
+
+def _check_effect(name: str, code: AccessCode) -> Iterator[Fault]:
+    if code.valid is not None:
+        yield from _check_window(f"{name}.valid", code.valid)
+    if code.discount is not None:
+        yield from _check_discount(f"{name}.discount", code.discount)
+
+
+def _check_discount(name: str, discount: Discount) -> Iterator[Fault]:
+    most = 10_000 if discount.kind is DiscountKind.PERCENT else limits.PRICE_MAX_MINOR
+    if not 0 <= discount.value <= most:
+        yield Fault(f"{name}.value", "outside_zero_to", {"given": discount.value, "most": most})
+
+
+def _check_check_in_lists(spec: EventSpec) -> Iterator[Fault]:
+    lists = spec.check_in_lists
+    if len(lists) > limits.CHECK_IN_LISTS_MAX:
+        yield Fault(
+            "check_in_lists", "many_entries", {"count": len(lists), "most": limits.CHECK_IN_LISTS_MAX}
+        )
+    if len({each.key for each in lists}) != len(lists):
+        yield Fault("check_in_lists", "list_twice")
+    for each in lists:
+        name = f"check_in_lists.{each.key}"
+        if not _KEY.fullmatch(each.key):
+            yield Fault("check_in_lists", "key_characters", {"given": each.key})
+        yield from _check_text(f"{name}.title", each.title, limits.TEXT_MAX_CHARS)
+        for key in each.categories:
+            if spec.category(key) is None:
+                yield Fault(f"{name}.categories", "not_a_category", {"given": key})
+        if not 0 <= each.times <= limits.CHECK_INS_PER_TICKET_MAX:
+            yield Fault(
+                f"{name}.times", "list_times", {"given": each.times, "most": limits.CHECK_INS_PER_TICKET_MAX}
+            )
+        if each.window is not None:
+            yield from _check_window(f"{name}.window", each.window)
+
+
+def _check_programme(spec: EventSpec) -> Iterator[Fault]:
+    programme = spec.programme
+    if len(programme) > limits.PROGRAMME_MAX:
+        yield Fault("programme", "many_entries", {"count": len(programme), "most": limits.PROGRAMME_MAX})
+    for index, each in enumerate(programme):
+        name = f"programme.{index}"
+        if not _CLOCK.fullmatch(each.time):
+            yield Fault(f"{name}.time", "no_clock", {"given": each.time})
+        most = limits.PROGRAMME_DAYS_MAX
+        if not 1 <= each.day <= most:
+            yield Fault(f"{name}.day", "outside_one_to", {"given": each.day, "most": most})
+        yield from _check_text(f"{name}.title", each.title, limits.TEXT_MAX_CHARS)
+        if each.details is not None:
+            yield from _check_text(f"{name}.details", each.details, limits.TEXT_MAX_CHARS)
+        if each.slots is not None:
+            yield from _check_slot_row(f"{name}.slots", each.slots, spec)
+    if (count := sum(row.count for row in spec.slot_rows)) > limits.SLOTS_MAX:
+        yield Fault("programme", "many_slots", {"given": count, "most": limits.SLOTS_MAX})
+
+
+def _check_slot_row(name: str, row: SlotRow, spec: EventSpec) -> Iterator[Fault]:
+    if not _KEY.fullmatch(row.key):
+        yield Fault(f"{name}.key", "key_characters", {"given": row.key})
+    list_keys = [other.key for other in spec.slot_rows] + [entry.key for entry in spec.check_in_lists]
+    if list_keys.count(row.key) > 1 or spec.day(row.key):
+        yield Fault(f"{name}.key", "slot_key_taken", {"given": row.key})
+    for field, given, most in (
+        ("minutes", row.minutes, limits.SLOT_ROW_MINUTES_MAX),
+        ("count", row.count, limits.SLOT_ROW_MINUTES_MAX // max(1, row.minutes)),
+        ("capacity", row.capacity, limits.CAPACITY_MAX),
+        *(("closed", number, row.count) for number in row.closed),
+        *(("weekdays", number, 7) for number in row.weekdays),
+    ):
+        if not 1 <= given <= most:
+            yield Fault(f"{name}.{field}", "outside_one_to", {"given": given, "most": most})
+    if sorted(row.numbering) != list(range(1, min(len(row.numbering), row.count) + 1)):
+        yield Fault(f"{name}.numbering", "slot_numbering")
+    for key in row.categories:
+        if spec.category(key) is None:
+            yield Fault(f"{name}.categories", "not_a_category", {"given": key})
+    later_prices = {ticket_type.key for ticket_type in spec.categories if ticket_type.after in row.categories}
+    is_mixed = len(row.categories) > 1 and spec.is_addon_row(row)
+    if not row.categories or is_mixed or not later_prices <= set(row.categories):
+        yield Fault(f"{name}.categories", "slot_categories")
+    if (spec.days or row.day) and spec.day(row.day) is None:
+        yield Fault(f"{name}.day", "not_a_day", {"given": row.day or ""})
+    if row.place is not None:
+        yield from _check_text(f"{name}.place", row.place, limits.TEXT_MAX_CHARS)
+
+
+def check_booked_slots(old: EventSpec, new: EventSpec, taken: Mapping[str, int]) -> list[Fault]:
+    """Only the job that refunds its bookings may close a slot that has any."""
+    booked = {slot.key for slot in event_slots(old) if taken.get(slot.key) and not slot.is_closed}
+    closed = (slot.key for slot in event_slots(new) if slot.is_closed and slot.key in booked)
+    return [Fault("programme", "slot_booked", {"given": key}) for key in closed]
+
+
+def _check_valid_days(spec: EventSpec) -> Iterator[Fault]:
+    for ticket_type in spec.categories:
+        name = f"categories.{ticket_type.key}.days"
+        if ticket_type.valid_days is not None and ticket_type.addon_to is not None:
+            yield Fault(name, "days_of_addon")
+        for key in ticket_type.valid_days or ():
+            if spec.day(key) is None:
+                yield Fault(name, "not_a_day", {"given": key})
+
+
+def _check_payment(spec: EventSpec) -> Iterator[Fault]:
+    wrong = check_steps(spec)
+    if wrong is not None:
+        yield Fault("refund_steps", wrong, {"most": limits.REFUND_STEPS_MAX})
+    if spec.payment is None:
+        return
+    if spec.holds is not None:
+        yield Fault("holds", "holds_and_payment")
+    currencies = {ticket_type.currency for ticket_type in spec.categories if ticket_type.may_cost}
+    if len(currencies) > 1:
+        yield Fault("payment", "one_currency", {"count": len(currencies)})
+    if currencies and not any((spec.payment.at_door, spec.payment.transfer, spec.payment.online)):
+        yield Fault("payment", "no_way_to_pay")
+    if spec.payment.online is not None:
+        yield from _check_online(spec.payment.online)
+    if spec.payment.transfer is not None:
+        yield from _check_transfer(spec.payment.transfer)
+
+
+def _check_online(online: OnlinePayment) -> Iterator[Fault]:
+    least, most = limits.ONLINE_HOLD_MINUTES_MIN, limits.ONLINE_HOLD_MINUTES_MAX
+    for name, minutes in (("minutes", online.minutes), ("waitlist_minutes", online.waitlist_minutes)):
+        if not least <= minutes <= most:
+            params = {"given": minutes, "least": least, "most": most}
+            yield Fault(f"payment.online.{name}", "payment_minutes", params)
+
+
+def _check_transfer(transfer: BankTransfer) -> Iterator[Fault]:
+    for field, text in (("account_holder", transfer.account_holder), ("iban", transfer.iban)):
+        if not text.strip():
+            yield Fault(f"payment.transfer.{field}", "no_account")
+        if len(text) > limits.TEXT_MAX_CHARS:
+            yield Fault(f"payment.transfer.{field}", "too_long", {"most": limits.TEXT_MAX_CHARS})
+    if not 1 <= transfer.days <= limits.PAYMENT_DAYS_MAX:
+        yield Fault(
+            "payment.transfer.days", "payment_days", {"given": transfer.days, "most": limits.PAYMENT_DAYS_MAX}
+        )
+    if not 0 <= transfer.remind_days < max(1, transfer.days):
+        yield Fault("payment.transfer.remind_days", "remind_days", {"given": transfer.remind_days})
+    if not 0 <= transfer.ends_days <= limits.PAYMENT_DAYS_MAX:
+        params = {"given": transfer.ends_days, "most": limits.PAYMENT_DAYS_MAX}
+        yield Fault("payment.transfer.ends_days", "transfer_ends_days", params)
+    if transfer.instructions is not None:
+        yield from _check_text(
+            "payment.transfer.instructions", transfer.instructions, limits.DESCRIPTION_MAX_CHARS
+        )
+
+
+def _check_invitations(spec: EventSpec) -> Iterator[Fault]:
+    if spec.invited_only and spec.series is not None:
+        yield Fault("invited_only", "invited_series")

@@ -1,0 +1,34 @@
+"""A group ticket has one price, and a seat for each person. Its first seat has the price and the access code.
+
+Commands, quotes and forms list every seat, so pools, time slots and limits count people.
+"""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Iterable
+
+from veltrix.domain.events.event import EventSpec
+
+
+def seat_count(spec: EventSpec, key: str) -> int:
+    """`Category.seat_count`, or 1 for an unknown category."""
+    ticket_type = spec.category(key)
+    return ticket_type.seat_count if ticket_type else 1
+
+
+def first_seats(spec: EventSpec, categories: Iterable[str]) -> list[int]:
+    """For each seat, the index of the first seat of its group. A single ticket has its own index."""
+    firsts, indexes = [], dict[str, list[int]]()
+    for index, key in enumerate(categories):
+        alike = indexes.setdefault(key, [])
+        alike.append(index)
+        firsts.append(alike[0])
+        if len(alike) == seat_count(spec, key):
+            alike.clear()
+    return firsts
+
+
+def missing_seats(spec: EventSpec, categories: Iterable[str]) -> list[str]:
+    """The categories of the seats that would complete all groups."""
+    return [key for key, count in Counter(categories).items() for _ in range(-count % seat_count(spec, key))]

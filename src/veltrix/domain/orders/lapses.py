@@ -1,0 +1,81 @@
+"""A seat without a place lapses when its days or its slot are over or cancelled."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping
+from heapq import heappop, heappush
+
+from veltrix.domain.events.event import EventSpec
+from veltrix.domain.orders.registration import SEATED, Registration, Ticket
+from veltrix.domain.policies import UNLIMITED_MS, SalesChannel, offered_until_ms
+
+_QueueEntry = tuple[int, int, str]
+"""When the first waiting seat of an order lapses, the order's arrival number, and its id."""
+
+
+class Lapses:
+    """The times at which seats lapse, for one version of an event.
+
+    The object is only a cache: each result follows from the event and its registrations.
+    """
+
+    def __init__(self, spec: EventSpec) -> None:
+        self._spec = spec
+        self.are_possible = spec.has_own_schedules
+        self._until_ms: dict[tuple[str, SalesChannel, bool], int] = {}
+        self._queue: list[_QueueEntry] | None = None
+        """A heap that is built on demand, and may have outdated entries."""
+
+    def offered_until_ms(self, kind: str, channel: SalesChannel, *, all_day: bool = False) -> int:
+        if (key := (kind, channel, all_day)) not in self._until_ms:
+            self._until_ms[key] = offered_until_ms(self._spec, kind, channel, all_day=all_day)
+        return self._until_ms[key]
+
+    def seat_until_ms(self, order: Registration, seat: Ticket, channel: SalesChannel) -> int:
+        """An add-on without a slot lapses with its ticket's days, and a ticket for appointments with the
+        last appointment."""
+        until_ms = self.offered_until_ms(seat.kind, channel)
+        if seat.addon:
+            ticket = next(other for other in order.seats if other.number == seat.addon.ticket)
+            return until_ms if seat.slot else self.offered_until_ms(ticket.kind, channel, all_day=True)
+        ticket_type = self._spec.category(seat.category)
+        if seat.slot or ticket_type is None or ticket_type.valid_days != ():
+            return until_ms
+        appointments_ms = (
+            self.offered_until_ms(other.kind, channel)
+            for other in order.active_seats()
+            if other.slot and other.addon and other.addon.ticket == seat.number
+        )
+        return max(appointments_ms, default=until_ms)
+
+    def waiting_seats(self, order: Registration) -> dict[int, int]:
+        """When each seat on the waitlist lapses, by seat number."""
+        return {
+            ticket.number: self.seat_until_ms(order, ticket, SalesChannel.WAITLIST)
+            for ticket in order.seats
+            if ticket.active and not (order.status in SEATED and ticket.has_place)
+        }
+
+    def watch(self, order: Registration, waiting_parties: int) -> None:
+        """Note the new version of an order. A queue that is mostly outdated is discarded."""
+        if self._queue is not None and (entry := self._queue_entry(order)):
+            heappush(self._queue, entry)
+            if len(self._queue) > 2 * waiting_parties:
+                self._queue = None
+
+    def first_lapsed(self, orders: Mapping[str, Registration | None], now_ms: int) -> Registration | None:
+        """The order whose waiting seat lapsed first, if any has lapsed."""
+        if self._queue is None:
+            self._queue = sorted(filter(None, map(self._queue_entry, orders.values())))
+        while self._queue and self._queue[0][0] <= now_ms:
+            order = orders.get(self._queue[0][2])
+            if self._queue_entry(order) == self._queue[0]:
+                return order
+            heappop(self._queue)
+        return None
+
+    def _queue_entry(self, order: Registration | None) -> _QueueEntry | None:
+        if order is None or not order.waits():
+            return None
+        until_ms = min(self.waiting_seats(order).values())
+        return (until_ms, order.arrival, order.id) if until_ms < UNLIMITED_MS else None

@@ -1,0 +1,53 @@
+"""Gives tickets their spots just before a fact is applied, so that no other rule needs to know the hall."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+from dataclasses import replace
+
+from msgspec import UNSET
+
+from veltrix.domain.orders.registration import SEATED, Registration, Ticket
+from veltrix.domain.state import EventState
+
+
+def note_wishes(event: EventState, new: Registration, wishes: Sequence[str | None]) -> None:
+    """Until a ticket is seated, its `spot` is a wish. Wishes that the plan lacks are dropped."""
+    for ticket, wish in zip(new.tickets(), wishes, strict=False):
+        if wish and event.occupancy and wish in event.occupancy.hall.spots:
+            ticket.spot = wish
+
+
+def assign_spots(event: EventState, before: Registration | None, after: Registration) -> None:
+    """A seated ticket keeps its spot while it stays in that pool. The other tickets are seated together.
+
+    Kept spots come from `before`, because a rule may build several facts before the first one is applied.
+    """
+    if after.status not in SEATED:
+        return
+    occupancy, spec = event.occupancy, event.event.spec
+    seated = {ticket.number: ticket for ticket in before.seats if before.spot_of(ticket)} if before else {}
+    changed: dict[int, Ticket] = {}
+    tickets, pools, near = [], [], []
+    for ticket in after.tickets():
+        pool = occupancy.hall.pool_of(spec.category(ticket.category)) if occupancy else None
+        old = seated.get(ticket.number)
+        if occupancy is None or pool is None:
+            if ticket.spot:
+                changed[ticket.number] = replace(ticket, spot=UNSET, wished_spot=UNSET)
+        elif old and old.spot and occupancy.hall.offers(old.spot, pool):
+            near.append(old.spot)
+            if ticket.spot != old.spot:
+                changed[ticket.number] = replace(ticket, spot=old.spot, wished_spot=old.wished_spot)
+        else:
+            tickets.append(ticket)
+            pools.append(pool)
+    if occupancy and tickets:
+        wishes = [None if ticket.number in seated else ticket.spot or None for ticket in tickets]
+        seats = occupancy.choose(pools, wishes, near, [ticket.part_of or ticket.number for ticket in tickets])
+        for ticket, wish, seat in zip(tickets, wishes, seats, strict=True):
+            changed[ticket.number] = replace(
+                ticket, spot=seat, wished_spot=wish if wish and wish != seat else UNSET
+            )
+    if changed:
+        after.seats = tuple([changed.get(ticket.number, ticket) for ticket in after.seats])

@@ -1,0 +1,50 @@
+"""The rule for choosing other spots."""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from msgspec import UNSET
+
+from veltrix.domain.commands import ChangeSeats
+from veltrix.domain.facts import SPOTS_CHANGED, FactKind
+from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.rules.context import Context, accepted, refused
+from veltrix.domain.rules.events import has_passed
+from veltrix.domain.rules.lookup import find_active_registration, next_version
+
+
+def change_spots(context: Context, body: ChangeSeats) -> Decided:
+    """The named tickets may take each other's spots. Prices, codes and deadlines stay."""
+    registration = find_active_registration(context, body.registration)
+    if isinstance(registration, Decided):
+        return registration
+    event, occupancy = context.event, context.event_state.occupancy
+    may_choose = (
+        event.spec.choose_spots and context.envelope.seat is None and not has_passed(event, context.now_ms)
+    )
+    if context.by_registrant and not may_choose:
+        return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the organizer changes these spots")
+    wanted, current = dict(zip(body.seats, body.spots, strict=False)), registration.spots()
+    if occupancy is None or len(wanted) != len(body.seats) or not wanted.keys() <= current.keys():
+        return refused(Refusal.UNKNOWN_SEAT, "each ticket must have a spot, and be named once")
+    moves = {number: key for number, key in wanted.items() if key != current[number]}
+    if context.by_registrant and any(
+        ticket.checked_in_ms is not None for ticket in registration.seats if ticket.number in moves
+    ):
+        return refused(Refusal.SEAT_CHECKED_IN, "a ticket that was checked in keeps its spot")
+    hall, seats = occupancy.hall, set((current | moves).values())
+    if not all(hall.offers(key, hall.spots[current[number]].pool) for number, key in moves.items()):
+        return refused(Refusal.SPOT_NOT_OFFERED, "a spot is not for sale in its ticket's pool")
+    if len(seats) < len(current) or seats.difference(current.values()) & occupancy.taken:
+        return refused(Refusal.SPOT_TAKEN, "a spot has another ticket")
+    if not moves:
+        return accepted()
+    tickets = tuple(
+        replace(ticket, spot=wanted[ticket.number], wished_spot=UNSET) if ticket.number in wanted else ticket
+        for ticket in registration.seats
+    )
+    after = next_version(context, registration, seats=tickets)
+    fact = context.fact(FactKind.REGISTRATION_MOVED, after, seat=min(moves), reason=SPOTS_CHANGED)
+    fact.previous = registration
+    return accepted(fact)

@@ -1,0 +1,57 @@
+"""Rules for practice mode, in which organizers try out selling tickets and no money moves.
+
+Practice tickets open no door, and are deleted when real sales begin. So a registration that has a real ticket
+or an invoice cannot be paid in practice mode.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+
+from msgspec import UNSET
+
+from veltrix.domain.accounts.account import Account
+from veltrix.domain.commands import EndTestMode
+from veltrix.domain.facts import FactKind
+from veltrix.domain.money.allocation import settle
+from veltrix.domain.money.bookkeeper import Bookkeeper
+from veltrix.domain.money.orders import order_of
+from veltrix.domain.orders.registration import Registration, RegistrationStatus
+from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.rules.context import Context, accepted, refused
+from veltrix.domain.rules.lookup import find_registration, next_version, payment_of
+
+
+def end_practice(context: Context, body: EndTestMode) -> Decided:
+    """Delete a practice registration, which frees its seats. Nobody is notified."""
+    if context.by_registrant:
+        return refused(Refusal.ORGANIZER_MUST_CHANGE, "only the organizer ends practice")
+    registration = find_registration(context, body.registration)
+    if isinstance(registration, Decided):
+        return registration
+    if not registration.is_practice:
+        return accepted()
+    after = next_version(context, registration, status=RegistrationStatus.DELETED, hold_deadline_ms=None)
+    return accepted(context.fact(FactKind.REGISTRATION_DELETED, after))
+
+
+def practice_refusal(registration: Registration, *, practice: bool) -> Decided | None:
+    """Why a real payment, or one in `practice` mode, cannot be for this registration."""
+    if practice == registration.is_practice:
+        return None
+    if not practice:
+        return refused(Refusal.PAYMENT_REFUSED, "the tickets are for practice, and take no real money")
+    is_confirmed = registration.status is RegistrationStatus.CONFIRMED
+    if is_confirmed or payment_of(registration).paid_minor or registration.invoices:
+        return refused(Refusal.PAYMENT_REFUSED, "the tickets are real, and cannot be paid in practice")
+    return None
+
+
+def drop_practice_money(context: Context, after: Registration) -> None:
+    """Make a practice registration a real, unpaid one, because real money arrives for it."""
+    after.payment = replace(payment_of(after), practice=UNSET)
+    after.seats = tuple(
+        replace(ticket, kept_minor=ticket.kept_minor and 0, downgrade_fee_minor=UNSET)
+        for ticket in after.seats
+    )
+    settle(context.event, after, Bookkeeper(Account(order_of(after))))

@@ -1,0 +1,293 @@
+"""A seating plan, and how it is read from its text, which `docs/api/seating.md` specifies.
+
+Events store the text, so its meaning belongs to the rules version.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterable, Iterator
+from dataclasses import dataclass
+from enum import StrEnum
+from functools import cached_property, lru_cache
+from typing import Final
+
+from veltrix.domain import limits
+from veltrix.domain.events.event import EventSpec, TicketType
+from veltrix.domain.events.faults import Fault
+
+DEFAULT_POOL: Final = "seats"
+WHEELCHAIR_POOL: Final = "wheelchair"
+TABLE_MARK: Final = "#"
+"""Begins the name of a row that is a table. Plans have tables since `Since.TABLES`."""
+
+_POOL: Final = re.compile(r"\[([a-z0-9](?:[a-z0-9_-]{0,62}[a-z0-9])?)\]")
+_ROW_NAME: Final = re.compile(r"#?\w[\w .]{0,15}")
+_NUMBERS: Final = re.compile(r"([0-9]{1,4})-([0-9]{1,4})(/2)?")
+_LETTERS: Final = re.compile(r"[A-Z]-[A-Z]|[a-z]-[a-z]")
+_SEATS: Final = re.compile(rf"(?P<numbers>{_NUMBERS.pattern}|[0-9]{{1,4}}[abAB]?)(?P<kind>[wcxWCX]?)")
+_DASH: Final = re.compile(" ?[-\N{EN DASH}] ?")
+
+
+class SeatKind(StrEnum):
+    """The value follows a seat's number in the text."""
+
+    SEAT = ""
+    WHEELCHAIR = "w"
+    COMPANION = "c"
+    """Comes with the ticket for the wheelchair space beside it."""
+    BLOCKED = "x"
+
+
+WHEELCHAIR_KINDS: Final = (SeatKind.WHEELCHAIR, SeatKind.COMPANION)
+_FOR_SALE: Final = (SeatKind.SEAT, SeatKind.WHEELCHAIR)
+
+
+@dataclass(frozen=True, slots=True)
+class Seat:
+    section: str
+    row: str
+    number: str
+    pool: str = DEFAULT_POOL
+    kind: SeatKind = SeatKind.SEAT
+
+    @property
+    def key(self) -> str:
+        return f"{self.section}/{self.row}/{self.number}"
+
+    @property
+    def is_for_sale(self) -> bool:
+        return self.kind in _FOR_SALE
+
+
+@dataclass(frozen=True, slots=True)
+class Row:
+    """`cells` run from left to right, and None is an aisle. Rows are centred."""
+
+    name: str
+    cells: tuple[Seat | None, ...]
+
+    @property
+    def is_table(self) -> bool:
+        return self.name.startswith(TABLE_MARK)
+
+    def companions(self) -> dict[Seat, Seat]:
+        """The companion seats by their wheelchair space, which is the left one if there is a choice."""
+        found: dict[Seat, Seat] = {}
+        for position, cell in enumerate(self.cells):
+            if cell is None or cell.kind is not SeatKind.COMPANION:
+                continue
+            for space in self.cells[max(0, position - 1) : position + 2]:
+                if space and space.kind is SeatKind.WHEELCHAIR and space not in found:
+                    found[space] = cell
+                    break
+        return found
+
+
+@dataclass(frozen=True, slots=True)
+class Section:
+    """`rows` begin at the stage. Without a `best` row, the first one is the best."""
+
+    name: str
+    rows: tuple[Row, ...]
+    best: str | None = None
+
+
+class Hall:
+    """A plan with its indexes. It is shared, and never changed."""
+
+    def __init__(self, sections: Iterable[Section]) -> None:
+        self.sections = tuple(sections)
+        self.rows = [row for section in self.sections for row in section.rows]
+        self.tables = [index for index, row in enumerate(self.rows) if row.is_table]
+        self.spots: dict[str, Seat] = {}
+        self.places: dict[str, tuple[int, int]] = {}
+        """Each spot's index in `rows`, and in the cells of that row."""
+        self.capacities: dict[str, int] = {}
+        self.for_sale: dict[str, dict[int, int]] = {}
+        """By pool and index of the row, a bit for each cell that is for sale."""
+        for index, row in enumerate(self.rows):
+            for position, seat in enumerate(row.cells):
+                if seat is not None:
+                    key, masks = seat.key, self.for_sale.setdefault(seat.pool, {})
+                    self.spots[key], self.places[key] = seat, (index, position)
+                    masks[index] = masks.get(index, 0) | seat.is_for_sale << position
+        for pool, masks in self.for_sale.items():
+            self.capacities[pool] = sum(mask.bit_count() for mask in masks.values())
+
+    def pool_of(self, ticket_type: TicketType | None) -> str | None:
+        """The category's numbered pool, if it has one."""
+        return (
+            next((pool for pool in ticket_type.pools if pool in self.capacities), None)
+            if ticket_type
+            else None
+        )
+
+    def offers(self, key: str, pool: str | None) -> bool:
+        seat = self.spots.get(key)
+        return seat is not None and seat.pool == pool and seat.is_for_sale
+
+    def companion_of(self, seat: Seat) -> Seat | None:
+        if seat.kind is not SeatKind.WHEELCHAIR:
+            return None
+        return self.rows[self.places[seat.key][0]].companions().get(seat)
+
+    @cached_property
+    def includes_companions(self) -> bool:
+        """Whether there are wheelchair spaces, and each has a companion seat."""
+        companions = sum(seat.kind is SeatKind.COMPANION for seat in self.spots.values())
+        return 0 < companions == self.capacities.get(WHEELCHAIR_POOL)
+
+    def groups(self, keys: Iterable[str]) -> list[list[Seat]]:
+        """The known spots among these, in groups that sit side by side or at one table. Companion seats
+        separate nobody."""
+        groups: list[list[Seat]] = []
+        last_index = last_position = -1
+        for (index, position), key in sorted((self.places[key], key) for key in keys if key in self.places):
+            row = self.rows[index]
+            between = () if row.is_table else row.cells[last_position + 1 : position]
+            if index != last_index or not all(cell and cell.kind is SeatKind.COMPANION for cell in between):
+                groups.append([])
+            groups[-1].append(self.spots[key])
+            last_index, last_position = index, position
+        return groups
+
+
+class HallError(ValueError):
+    """A mistake in a plan's text. Lines count from 1, and `row` is empty outside of a row."""
+
+    def __init__(self, code: str, line: int = 0, row: str = "", value: object = "") -> None:
+        super().__init__(code, line, row, value)
+        self.code, self.line, self.row = code, line, row
+        self.value = str(value)[: limits.SECTION_NAME_MAX_CHARS]
+
+    @property
+    def fault(self) -> Fault:
+        return Fault("hall", self.code, {"line": self.line, "row": self.row, "given": self.value})
+
+
+def split_spot(key: str) -> tuple[str, str, str]:
+    """The section, the row and the number."""
+    section, row, number = key.rsplit("/", 2)
+    return section, row, number
+
+
+def hall_of(spec: EventSpec) -> Hall | None:
+    return None if spec.hall is None else parse_hall(spec.hall)
+
+
+def has_tables(spec: EventSpec) -> bool:
+    try:
+        hall = hall_of(spec)
+    except HallError:
+        return False  # every rules version refuses the plan
+    return hall is not None and bool(hall.tables)
+
+
+@lru_cache(maxsize=limits.HALLS_CACHED)
+def parse_hall(text: str) -> Hall:
+    """Raises `HallError` at the first mistake."""
+    if len(text.encode(errors="replace")) > limits.HALL_MAX_BYTES:
+        raise HallError("hall_long", value=limits.HALL_MAX_BYTES // 1024)
+    hall = Hall(parse_sections(text.removeprefix("\N{BYTE ORDER MARK}").splitlines()))
+    if not hall.spots:
+        raise HallError("hall_empty")
+    return hall
+
+
+def parse_sections(lines: Iterable[str]) -> list[Section]:
+    """For text that is not stored, and may therefore be longer. Raises `HallError`."""
+    parser = _Parser()
+    for line in lines:
+        parser.read(" ".join(line.split()))
+    return list(parser.sections())
+
+
+class _Parser:
+    def __init__(self) -> None:
+        self._rows: dict[str, dict[str, Row]] = {}
+        self._best: dict[str, tuple[str, int]] = {}
+        self._section, self._pool = "", DEFAULT_POOL
+        self._line = self._row_count = self._cell_count = 0
+
+    def read(self, line: str) -> None:
+        self._line += 1
+        if not line.isprintable():
+            raise HallError("hall_line", self._line, value=ascii(line)[1:-1])
+        if line.startswith("=") and len(name := line[1:].strip()) <= limits.SECTION_NAME_MAX_CHARS:
+            self._section = name
+            self._rows.setdefault(name, {})
+        elif pool := _POOL.fullmatch(line.lower()):
+            self._pool = pool[1]
+        elif ":" in line:
+            names, _, seats = _DASH.sub("-", line).partition(":")
+            for names_range in names.split(","):
+                mark = TABLE_MARK if names_range.lstrip().startswith(TABLE_MARK) else ""
+                for name in _expand(names_range.strip().removeprefix(mark)):
+                    self._add_row(mark + name, seats)
+        elif line.lower().startswith("best "):
+            self._best[self._section] = line.partition(" ")[2], self._line
+            self._rows.setdefault(self._section, {})
+        elif line:
+            raise HallError("hall_line", self._line, value=line)
+
+    def sections(self) -> Iterator[Section]:
+        for name, rows in self._rows.items():
+            best, line = self._best.get(name, (None, 0))
+            if best is not None and best not in rows:
+                raise HallError("hall_best", line, value=best)
+            if rows:
+                yield Section(name, tuple(rows.values()), best)
+
+    def _add_row(self, name: str, seats: str) -> None:
+        if not _ROW_NAME.fullmatch(name):
+            raise HallError("hall_line", self._line, value=f"{name}:")
+        if name in self._rows.setdefault(self._section, {}):
+            raise HallError("hall_row_twice", self._line, name)
+        row = self._rows[self._section][name] = Row(name, self._cells(name, seats))
+        self._row_count += 1
+        self._cell_count += len(row.cells)
+        if self._row_count > limits.HALL_ROWS_MAX:
+            raise HallError("hall_many_rows", self._line, name, limits.HALL_ROWS_MAX)
+        if self._cell_count > limits.HALL_CELLS_MAX:
+            raise HallError("hall_many_seats", self._line, name, limits.HALL_CELLS_MAX)
+        numbers, companions = set(), set(row.companions().values())
+        for seat in filter(None, row.cells):
+            if seat.number in numbers:
+                raise HallError("hall_seat_twice", self._line, name, seat.number)
+            if seat.kind is SeatKind.COMPANION and seat not in companions:
+                raise HallError("hall_companion", self._line, name, seat.number)
+            numbers.add(seat.number)
+
+    def _cells(self, row: str, text: str) -> tuple[Seat | None, ...]:
+        cells: list[Seat | None] = []
+        area = self._pool
+        for word in text.replace(",", " ").split() or [""]:
+            if set(word) == {"_"}:
+                cells += [None] * len(word)
+            elif named := _POOL.fullmatch(word.lower()):
+                area = named[1]
+            elif seats := _SEATS.fullmatch(word):
+                kind = SeatKind(seats["kind"].lower())
+                pool = WHEELCHAIR_POOL if kind in WHEELCHAIR_KINDS else area
+                cells += [
+                    Seat(self._section, row, number, pool, kind) for number in _expand(seats["numbers"])
+                ]
+            else:
+                raise HallError("hall_seats", self._line, row, word)
+            if len(cells) > limits.ROW_CELLS_MAX:
+                raise HallError("hall_long_row", self._line, row, limits.ROW_CELLS_MAX)
+        return tuple(cells)
+
+
+def _expand(text: str) -> list[str]:
+    """The names in a range of numbers or letters, which may run backwards. Other text is a single name."""
+    if numbers := _NUMBERS.fullmatch(text):
+        return list(map(str, _inclusive(int(numbers[1]), int(numbers[2]), 2 if numbers[3] else 1)))
+    if _LETTERS.fullmatch(text):
+        return list(map(chr, _inclusive(ord(text[0]), ord(text[2]), 1)))
+    return [text]
+
+
+def _inclusive(first: int, last: int, step: int) -> range:
+    return range(first, last + 1, step) if first <= last else range(first, last - 1, -step)

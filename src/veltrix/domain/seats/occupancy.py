@@ -1,0 +1,204 @@
+"""Which spots of a hall are taken, and which ones a party gets.
+
+The cheapest group of free neighbours wins. Costs are in half seats from the middle of the best row, or from
+the party's wish. Ties go to the first row of the plan, then to the left. All of this belongs to the rules
+version. A row's free spots are the bits of an integer, so a search takes a few operations for each row.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Sequence
+from functools import lru_cache
+from itertools import zip_longest
+from typing import Final, NamedTuple
+
+from veltrix.domain import limits
+from veltrix.domain.seats.hall import WHEELCHAIR_POOL, Hall
+
+_ROW_COST: Final = 4
+_SECTION_COST: Final = 200
+_LONE_SEAT_COST: Final = 12
+"""For each free seat that a group leaves without a free neighbour."""
+
+
+class _Group(NamedTuple):
+    row: int
+    start: int
+    size: int
+
+    @property
+    def mask(self) -> int:
+        return ((1 << self.size) - 1) << self.start
+
+
+class Occupancy:
+    def __init__(self, hall: Hall, taken: Iterable[str] = ()) -> None:
+        """Unknown spots are ignored, because a reader's plan may be older than its list."""
+        self.hall = hall
+        self.taken: set[str] = set()
+        self._free = {pool: dict(masks) for pool, masks in hall.for_sale.items()}
+        self._widths = [len(row.cells) for row in hall.rows]
+        self._depths: list[int] = []
+        costs: list[int] = []
+        for number, section in enumerate(hall.sections):
+            best = next((index for index, row in enumerate(section.rows) if row.name == section.best), 0)
+            for index in range(len(section.rows)):
+                self._depths.append(_ROW_COST * len(costs) + _SECTION_COST * number)
+                costs.append(_ROW_COST * abs(index - best))
+        self._best_rows = {
+            pool: sorted((costs[row], row) for row in rows) for pool, rows in self._free.items()
+        }
+        self.take(key for key in taken if key in hall.spots)
+
+    def take(self, keys: Iterable[str]) -> None:
+        for key in keys:
+            row, position = self.hall.places[key]
+            self._free[self.hall.spots[key].pool][row] &= ~(1 << position)
+            self.taken.add(key)
+
+    def release(self, keys: Iterable[str]) -> None:
+        for key in keys:
+            row, position = self.hall.places[key]
+            self._free[self.hall.spots[key].pool][row] |= 1 << position
+            self.taken.discard(key)
+
+    def is_free(self, key: str) -> bool:
+        return key in self.hall.spots and self.hall.spots[key].is_for_sale and key not in self.taken
+
+    def free_in(self, pool: str) -> int:
+        return sum(mask.bit_count() for mask in self._free.get(pool, {}).values())
+
+    def has_room_for(self, pools: Sequence[str]) -> bool:
+        return all(self.free_in(pool) >= pools.count(pool) for pool in pools)
+
+    def choose(
+        self,
+        pools: Sequence[str],
+        wishes: Sequence[str | None] = (),
+        near: Sequence[str] = (),
+        firsts: Sequence[int] = (),
+    ) -> list[str]:
+        """A spot for each ticket, given its pool and its wish. `near` has the rest of the party.
+        Tickets with equal `firsts` (`groups.first_seats`) are seated together before the others.
+
+        Wheelchair spaces are chosen first, and the other pools nearby. Nothing is taken yet. Raises
+        `ValueError` if a pool has too few free spots.
+        """
+        places, chosen = self.hall.places, dict[int, str]()
+        known = {ticket: wish for ticket, wish in enumerate(wishes) if wish and wish in places}
+        seated = [key for key in near if key in places]
+        groups = [first if firsts.count(first) > 1 else None for first in firsts]
+        parts = list(zip_longest(pools, groups))
+        for pool, group in sorted(
+            dict.fromkeys(parts), key=lambda part: (part[0] != WHEELCHAIR_POOL, part[1] is None)
+        ):
+            tickets = [ticket for ticket, part in enumerate(parts) if part == (pool, group)]
+            party = [*seated, *chosen.values()]
+            anchor = self._span(party) if party else None
+            if wished := {ticket: known[ticket] for ticket in tickets if ticket in known}:
+                anchor, party = self._span(list(wished.values())), []
+                available = {key for key in wished.values() if self.hall.offers(key, pool)} - self.taken
+                if len(available.difference(chosen.values())) == len(wished):
+                    chosen.update(wished)
+                    party = list(wished.values())
+                    tickets = [ticket for ticket in tickets if ticket not in wished]
+            free, size = self._free[pool].copy(), len(tickets)
+            for row, position in (places[key] for key in chosen.values() if self.hall.offers(key, pool)):
+                free[row] &= ~(1 << position)
+            while tickets:
+                if at_table := self._at_one_table(free, len(tickets), anchor):
+                    chosen.update(zip(tickets, at_table, strict=False))
+                    break
+                if party and (beside := self._beside(free, party, len(tickets))):
+                    anchor = beside
+                else:
+                    anchor, size = self._next_part(pool, free, len(tickets), size, anchor)
+                free[anchor.row] &= ~anchor.mask
+                cells = self.hall.rows[anchor.row].cells[anchor.start : anchor.start + anchor.size]
+                chosen.update({tickets.pop(0): seat.key for seat in cells if seat})
+        return [chosen[ticket] for ticket in range(len(pools))]
+
+    def _at_one_table(self, free: dict[int, int], size: int, anchor: _Group | None) -> list[str]:
+        """The free spots of a table with room: the party's own, or else the fullest one, so that whole tables
+        stay free for groups."""
+        tables = [row for row in self.hall.tables if free.get(row, 0).bit_count() >= size]
+        if not tables:
+            return []
+        table = (
+            anchor.row
+            if anchor and anchor.row in tables
+            else min(tables, key=lambda row: free[row].bit_count())
+        )
+        cells = enumerate(self.hall.rows[table].cells)
+        return [seat.key for position, seat in cells if seat and free[table] >> position & 1]
+
+    def _beside(self, free: dict[int, int], party: list[str], size: int) -> _Group | None:
+        """Free spots that adjoin the party or its companion seats. They win at any cost."""
+        companions = (self.hall.companion_of(self.hall.spots[key]) for key in party)
+        for key in (*party, *(seat.key for seat in companions if seat)):
+            row, position = self.hall.places[key]
+            for group in _Group(row, position + 1, size), _Group(row, position - size, size):
+                if group.start >= 0 and free.get(row, 0) & group.mask == group.mask:
+                    return group
+        return None
+
+    def _span(self, keys: list[str]) -> _Group:
+        """From the leftmost to the rightmost of these spots, in the row of the first one."""
+        places = [self.hall.places[key] for key in keys]
+        positions = [position for row, position in places if row == places[0][0]]
+        return _Group(places[0][0], min(positions), max(positions) - min(positions) + 1)
+
+    def _next_part(
+        self, pool: str, free: dict[int, int], party: int, most: int, anchor: _Group | None
+    ) -> tuple[_Group, int]:
+        """The largest part that fits, but 3 + 2 rather than 4 + 1; and the largest size that fits."""
+        rows, middle = self._best_rows[pool], 0
+        if anchor is not None:
+            depths, depth = self._depths, self._depths[anchor.row]
+            rows = sorted([(abs(depths[row] - depth), row) for row, mask in free.items() if mask])
+            middle = 2 * anchor.start + anchor.size - self._widths[anchor.row]
+        for size in range(min(party, most), 0, -1):
+            group = self._cheapest(free, rows, middle, size)
+            if group is None:
+                continue
+            if size == party - 1 and size > 2 and (smaller := self._cheapest(free, rows, middle, size - 1)):
+                rest = free | {smaller.row: free[smaller.row] & ~smaller.mask}
+                group = smaller if self._cheapest(rest, rows, middle, 2) else group
+            return group, size
+        raise ValueError(f"pool {pool!r} has too few free spots")
+
+    def _cheapest(
+        self, free: dict[int, int], rows: list[tuple[int, int]], middle: int, size: int
+    ) -> _Group | None:
+        """`rows` are (cost, index), sorted. `middle` is the target, in half seats from a row's middle."""
+        best = None
+        for row_cost, row in rows:
+            if best is not None and row_cost > best[0]:
+                break
+            if free[row] and (found := _cheapest_in_row(free[row], size, middle + self._widths[row] - size)):
+                candidate = row_cost + found[0], row, found[1]
+                if best is None or candidate < best:
+                    best = candidate
+        return None if best is None else _Group(best[1], best[2], size)
+
+
+@lru_cache(maxsize=limits.ROW_SEARCHES_CACHED)
+def _cheapest_in_row(free: int, size: int, target: int) -> tuple[int, int] | None:
+    """The cost and the first position of a row's cheapest group. `target` is twice the ideal position."""
+    starts = free
+    for shift in range(1, size):
+        starts &= free >> shift
+        if not starts:
+            return None
+    lone_left, lone_right = free << 1 & ~(free << 2), free >> size & ~(free >> size + 1)
+    up_to_target = (1 << max(0, target // 2 + 1)) - 1
+    candidates = []
+    for lone_seats, mask in enumerate(
+        (~(lone_left | lone_right), lone_left ^ lone_right, lone_left & lone_right)
+    ):
+        left, right = starts & mask & up_to_target, starts & mask & ~up_to_target
+        for bits in (left, right & -right):  # the highest bit of each is the nearest start on its side
+            if bits:
+                start = bits.bit_length() - 1
+                candidates.append((abs(2 * start - target) + _LONE_SEAT_COST * lone_seats, start))
+    return min(candidates)

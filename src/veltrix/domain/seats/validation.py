@@ -1,0 +1,66 @@
+"""Keeps an event's pools and its seating plan in agreement, so that everybody who gets in has a spot."""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping
+from dataclasses import replace
+
+from veltrix.domain.events.event import EventSpec, PoolSpec
+from veltrix.domain.events.faults import Fault
+from veltrix.domain.seats.hall import Hall, HallError, Seat, hall_of
+
+
+def with_hall_capacities(spec: EventSpec, before: EventSpec | None) -> EventSpec:
+    """Add the plan's pools, and set their capacities. An area that the plan has lost sells nothing more."""
+    try:
+        hall = hall_of(spec)
+    except HallError:
+        return spec  # `check_hall` reports the mistake
+    if hall is None:
+        return spec
+    old = (hall_of(before) if before else None) or hall
+    capacities = {pool.key: 0 if pool.key in old.capacities else pool.capacity for pool in spec.pools}
+    if len(capacities) < len(spec.pools):
+        return spec  # a repeated key is reported too
+    return replace(spec, pools=tuple(PoolSpec(*pool) for pool in (capacities | hall.capacities).items()))
+
+
+def check_hall(spec: EventSpec) -> Iterator[Fault]:
+    try:
+        hall = hall_of(spec)
+    except HallError as error:
+        yield error.fault
+        return
+    if hall is None:
+        return
+    for key, capacity in hall.capacities.items():
+        if PoolSpec(key, capacity) not in spec.pools:
+            yield Fault("pools", "hall_capacity", {"given": key, "capacity": capacity})
+    for ticket_type in spec.categories:
+        if len(hall.capacities.keys() & ticket_type.pools) > (1 if ticket_type.addon_to is None else 0):
+            yield Fault(f"categories.{ticket_type.key}.pools", "hall_pools")
+
+
+def check_taken_spots(
+    old: EventSpec, new: EventSpec, seats: Collection[str], taken: Mapping[str, int]
+) -> list[Fault]:
+    """Every taken spot stays in its pool, and no pool with `taken` seats becomes a numbered one."""
+    if old.hall == new.hall:
+        return []
+    before, after = hall_of(old) or Hall(()), hall_of(new) or Hall(())
+    if seat := _lost_spot(before, after, seats):
+        row = f"{seat.row} ({seat.section})" if seat.section else seat.row
+        return [Fault("hall", "hall_seat_taken", {"row": row, "given": seat.number})]
+    gained = (pool for pool in after.capacities if pool not in before.capacities and taken.get(pool))
+    return [Fault("hall", "hall_after_sale", {"given": pool}) for pool in gained]
+
+
+def _lost_spot(before: Hall, after: Hall, seats: Collection[str]) -> Seat | None:
+    """The first of these spots, or of their companion seats, that the new plan takes away."""
+    for key, seat in before.spots.items():
+        if key in seats and not after.offers(key, seat.pool):
+            return seat
+        companion = before.companion_of(seat) if key in seats else None
+        if companion and companion != after.companion_of(after.spots[key]):
+            return companion
+    return None

@@ -1,0 +1,68 @@
+"""Writes a seating plan as short text, from which `parse_hall` reads the same plan."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable, Iterator
+from itertools import groupby
+
+from veltrix.domain.seats.hall import DEFAULT_POOL, TABLE_MARK, WHEELCHAIR_KINDS, Row, Section
+
+
+def write_hall(sections: Iterable[Section]) -> str:
+    lines: list[str] = []
+    current_pool = DEFAULT_POOL
+    for section in sections:
+        if section.name or lines:
+            lines += ["", f"= {section.name}"]
+        if section.best is not None:
+            lines.append(f"best {section.best}")
+        for (pool, seats, is_table), rows in groupby(
+            section.rows, lambda row: (*_write_cells(row), row.is_table)
+        ):
+            if pool and pool != current_pool:
+                lines.append(f"[{pool}]")
+                current_pool = pool
+            mark = TABLE_MARK if is_table else ""
+            names = _ranges([row.name.removeprefix(mark) for row in rows], (1, -1))
+            lines.append(f"{', '.join(mark + name for name in names)}: {seats}")
+    return "\n".join(lines).lstrip() + "\n"
+
+
+def _write_cells(row: Row) -> tuple[str, str]:
+    """The pool in which the row begins, if that matters, and the text after its name."""
+    first_pool = pool = next(
+        (seat.pool for seat in row.cells if seat and seat.kind not in WHEELCHAIR_KINDS), ""
+    )
+    words = []
+    for alike, cells in groupby(row.cells, lambda seat: (seat.pool, seat.kind) if seat else None):
+        if alike is None:
+            words.append("_" * len(list(cells)))
+            continue
+        area, kind = alike
+        if area != pool and kind not in WHEELCHAIR_KINDS:
+            words.append(f"[{area}]")
+            pool = area
+        words += [text + kind for text in _ranges([seat.number for seat in cells if seat], (1, -1, 2, -2))]
+    return first_pool, " ".join(words)
+
+
+def _ranges(names: list[str], steps: tuple[int, ...]) -> Iterator[str]:
+    first = 0
+    while first < len(names):
+        last, text = first, names[first]
+        for step in steps:
+            while last + 1 < len(names) and _distance(names[last], names[last + 1]) == step:
+                last += 1
+            if last > first:
+                text += f"-{names[last]}" if abs(step) == 1 else f"-{names[last]}/2"
+                break
+        yield text
+        first = last + 1
+
+
+def _distance(first: str, second: str) -> int | None:
+    """None unless both names can be in one range."""
+    both = first + second
+    if all(name.isdecimal() and len(name) <= 4 and str(int(name)) == name for name in (first, second)):
+        return int(second) - int(first)
+    return ord(second) - ord(first) if len(both) == 2 and both.isascii() and both.isalpha() else None

@@ -1,0 +1,1 @@
+"""The order of the waitlist, and promotion from it."""

@@ -1,0 +1,350 @@
+"""Decides who gets free seats: what fits, who must wait, and who is promoted from the waitlist."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Callable, Collection, Iterable, Iterator, Mapping
+from dataclasses import replace
+
+from msgspec import UNSET
+
+from veltrix.domain import limits
+from veltrix.domain.events.event import EventStatus, WaitlistMode
+from veltrix.domain.facts import Fact, FactKind, Skipped
+from veltrix.domain.money.transfer_calendar import transfer_due_ms
+from veltrix.domain.money.unpaid import is_provisional
+from veltrix.domain.orders.registration import (
+    AddOn,
+    AddOnStatus,
+    Arrangement,
+    PaymentMethod,
+    Registration,
+    RegistrationStatus,
+    Ticket,
+)
+from veltrix.domain.slots.cancelled_days import seats_on_cancelled_days
+from veltrix.domain.slots.timetable import find_slot
+from veltrix.domain.state import EventState
+from veltrix.domain.waitlist.queue import Need, split_key
+
+_Readmit = Callable[[Registration], object]
+"""Prices the new version of a party before it is seated."""
+
+
+def can_seat(event: EventState, need: Need) -> bool:
+    """Whether a newcomer gets these seats now: they are free, and nobody on the waitlist comes first."""
+    return _fits(event, need) and not must_queue(event, need)
+
+
+def wins_seats(event: EventState, need: Need, arrival: int) -> bool:
+    """Whether an entry gets these seats at its turn in a draw, with any waitlist: they are free, and no
+    earlier party that fits waits for one of the same pools."""
+    pools = {pool for pool, _ in need}
+    return _fits(event, need) and not any(
+        line[0][0] < arrival and _fits(event, other) and any(pool in pools for pool, _ in other)
+        for other, line in event.waiting.lines()
+    )
+
+
+def _fits(event: EventState, need: Need) -> bool:
+    pools = event.pools
+    for key, count in need:
+        pool = pools[key]
+        if pool.capacity - pool.taken < count:  # also if the capacity was lowered below the taken seats
+            return False
+    return True
+
+
+def could_ever_fit(event: EventState, need: Need) -> bool:
+    """Whether the party would fit into the empty event."""
+    for pool, count in need:  # noqa: SIM110 - `all` is slower, and every order asks once an event is full
+        if event.pools[pool].capacity < count:
+            return False
+    return True
+
+
+def has_room(free: Mapping[str, int], need: Need) -> bool:
+    """Whether the free seats of each pool are enough for the whole party."""
+    return all(free[pool] >= count for pool, count in need)
+
+
+def take_seats(free: dict[str, int], need: Need) -> None:
+    for pool, count in need:
+        free[pool] -= count
+
+
+def counted_pools(tickets: Iterable[Collection[str]]) -> Iterator[str]:
+    """The fewest pools that every ticket needs one of; `tickets` has the pools of each kind.
+
+    Pools that limit only some of the tickets of another one are not counted again.
+    """
+    left = [set(pools) for pools in tickets]
+    while any(left):
+        (pool, _), *_ = Counter(pool for pools in left for pool in sorted(pools)).most_common(1)
+        yield pool
+        left = [pools for pools in left if pool not in pools]
+
+
+def must_queue(event: EventState, need: Need, free: Mapping[str, int] | None = None) -> bool:
+    """Whether a newcomer must queue behind a party that waits for one of the same pools.
+
+    With a strict waitlist, that is so if a shared pool is short for that party. With any waitlist, it is so
+    if that party is due a seat, which happens when more are due than one decision may promote. `free`
+    overrides the event's free seats. Everybody queues for the seats that a closed draw has yet to give out.
+    """
+    if (draw := event.event.draw) is not None and draw.reserves(need):
+        return True
+    if not event.waiting.parties or not event.waiting.waits_for(need):
+        return False
+    if free is None:
+        free = event.free_seats()
+    strict, pools = _is_strict(event), {pool for pool, _ in need}
+    if event.has_slots and event.settled:  # nobody is due a seat: a party that fits waits for a past slot
+        return strict and any(_is_short(other, pools, free) for other, _ in event.waiting.lines())
+    heads = {other: line[0] for other, line in event.waiting.lines()}
+    competing = [other for other in heads if any(pool in pools for pool, _ in other)]
+    if strict and any(_is_short(other, pools, free) for other in competing):
+        return True
+    return any(
+        has_room(free, other) and not (strict and _parties_ahead(heads, other, heads[other][0], free))
+        for other in competing
+    )
+
+
+def _is_strict(event: EventState) -> bool:
+    waitlist = event.event.spec.waitlist
+    return waitlist is not None and waitlist.mode is WaitlistMode.STRICT
+
+
+def _is_short(need: Need, pools: set[str], free: Mapping[str, int]) -> bool:
+    """Whether one of these pools has too few seats for this need."""
+    return any(free[pool] < count for pool, count in need if pool in pools)
+
+
+def hold_end_ms(event: EventState, until_ms: int) -> int:
+    """When a hold until `until_ms` really ends: with the event at the latest."""
+    return min(until_ms, event.event.spec.ends_ms())
+
+
+def new_deadline_ms(event: EventState, registration: Registration, now_ms: int, until_ms: int) -> int:
+    """`hold_end_ms` for a hold that begins now. A bank transfer may be due earlier."""
+    if registration.payment is not UNSET and registration.payment.method is PaymentMethod.TRANSFER:
+        until_ms = transfer_due_ms(event.event.spec, now_ms, until_ms)
+    return hold_end_ms(event, until_ms)
+
+
+def hold_s(
+    event: EventState, registration: Registration, extra_minor: int = 0, *, promoted: bool = False
+) -> int | None:
+    """How long a registration's seats are held if they cost `extra_minor` more; None if they need no hold.
+
+    Events with payment terms hold what is paid by bank transfer or online, until it is paid. People who are
+    `promoted` from the waitlist get more time to pay online, because they are not at the checkout.
+    """
+    spec = event.event.spec
+    if spec.payment is None and spec.holds is None:
+        return None
+    if not extra_minor and _is_arranged(registration):
+        return None
+    if spec.payment is None:
+        return None if spec.holds is None else spec.holds.ttl_s
+    payment, terms = registration.payment, spec.payment
+    if payment is UNSET:
+        return None
+    if payment.method is PaymentMethod.TRANSFER and terms.transfer is not None:
+        ttl_s = terms.transfer.days * limits.PAYMENT_DAY_S
+    elif payment.method is PaymentMethod.ONLINE and terms.online is not None:
+        minutes = terms.online.waitlist_minutes if promoted else terms.online.minutes
+        ttl_s = minutes * limits.PAYMENT_MINUTE_S
+    else:
+        return None
+    is_paid = registration.total_minor() + extra_minor <= registration.spendable_minor()
+    return None if is_paid else ttl_s
+
+
+def first_hold_s(event: EventState, registration: Registration, *, promoted: bool = False) -> int | None:
+    """`hold_s` for a registration that gets its seats now. A provisional one is held only briefly."""
+    ttl_s = hold_s(event, registration, promoted=promoted)
+    if not is_provisional(registration) or registration.total_minor() <= registration.spendable_minor():
+        return ttl_s
+    brief_s = limits.PROVISIONAL_PROMOTED_HOLD_S if promoted else limits.PROVISIONAL_HOLD_S
+    return min(ttl_s or brief_s, brief_s)
+
+
+def _is_arranged(registration: Registration) -> bool:
+    """Whether it was made with an arrangement. What is added to it later cannot make it expire."""
+    return bool(registration.seats) and registration.seats[0].arranged is not UNSET
+
+
+def seated_addon(
+    event: EventState,
+    registration: Registration,
+    ticket: Ticket,
+    extra_minor: int,
+    now_ms: int,
+    *,
+    promoted: bool = False,
+) -> Ticket:
+    """An add-on that gets its seat and costs `extra_minor` more. The payment terms may hold it until paid."""
+    assert ticket.addon is not UNSET, "tickets get their seats together"
+    addon = AddOn(ticket.addon.ticket, ticket.addon.arrival, AddOnStatus.GIVEN)
+    if event.event.spec.payment is not None and extra_minor > 0 and not _is_paid_later(ticket):
+        ttl_s = hold_s(event, registration, extra_minor, promoted=promoted)
+        if ttl_s is not None:
+            until_ms = new_deadline_ms(event, registration, now_ms, now_ms + ttl_s * 1000)
+            addon = replace(addon, status=AddOnStatus.HELD, until_ms=until_ms)
+    return replace(ticket, addon=addon)
+
+
+def _is_paid_later(ticket: Ticket) -> bool:
+    return ticket.arranged is not UNSET and ticket.arranged.kind is Arrangement.PAY_LATER
+
+
+def promotions(
+    event: EventState, now_ms: int, most: int, *, offering: bool, readmit: _Readmit | None = None
+) -> list[Fact]:
+    """Seat up to `most` parties and add-ons from the waitlist, in order of arrival.
+
+    A party gets all its seats or none. More promotions may be due once these facts are applied.
+
+    `offering`: seats became free, and are offered to everyone. Otherwise, with a strict waitlist, a party is
+    seated only if none of its pools is short for an earlier party: a newcomer must not gain by queuing what
+    was not available at once. A skipped party is named in the fact of the promotion that takes seats of a
+    pool it waits for, together with the pool that is short.
+    """
+    if not event.waiting.parties or not _may_promote(event, now_ms):
+        return []
+    fitting = _fitting_needs(event, now_ms)
+    if not fitting:
+        return []
+    keeps_order = not offering and _is_strict(event)
+    free = event.free_seats()
+    lines = {need: iter(line) for need, line in event.waiting.lines()}
+    heads = {need: next(line) for need, line in lines.items()}
+    facts: list[Fact] = []
+    latest: dict[str, Registration] = {}
+    while len(facts) < most:
+        fitting = [need for need in fitting if need in heads and has_room(free, need)]
+        offered = [
+            (heads[need], need)
+            for need in fitting
+            if not (keeps_order and _parties_ahead(heads, need, heads[need][0], free))
+        ]
+        if not offered:
+            break
+        (arrival, chosen), need = min(offered)
+        registration_id, addon = split_key(chosen)
+        waiting = latest.get(registration_id) or event.registrations[registration_id]
+        assert waiting is not None, "every waiting registration is loaded"
+        if seats_on_cancelled_days(event.event.spec, waiting):
+            fitting.remove(need)  # its line moves on when the day's job has cancelled these seats
+            continue
+        skipped = _skipped(_parties_ahead(heads, need, arrival, free), free)
+        take_seats(free, need)
+        following = next(lines[need], None)
+        if following is None:
+            del heads[need]
+        else:
+            heads[need] = following
+        if addon is None:
+            kind, after = FactKind.REGISTRATION_PROMOTED, waiting.following(now_ms)
+            if readmit:
+                readmit(after)
+            give_seats(event, after, now_ms)
+        else:
+            kind, after = FactKind.ADDON_PROMOTED, _with_promoted_addon(event, waiting, addon, now_ms)
+            latest[registration_id] = after
+        facts.append(Fact(kind, event.event.id, event.event.organizer, after, seat=addon, skipped=skipped))
+        if addon is None and after.waits():
+            break  # its add-ons must join the waitlist first, in order of arrival
+    return facts
+
+
+def _fitting_needs(event: EventState, now_ms: int) -> list[Need]:
+    fitting = [need for need, _ in event.waiting.lines() if _fits(event, need)]
+    if (draw := event.event.draw) is not None:
+        fitting = [need for need in fitting if not draw.reserves(need)]
+    if event.has_slots:
+        fitting = [need for need in fitting if not _has_begun(event, need, now_ms)]
+    return fitting
+
+
+def _has_begun(event: EventState, need: Need, now_ms: int) -> bool:
+    slots = (find_slot(event.event.spec, pool) for pool, _ in need)
+    return any(slot.starts_ms <= now_ms for slot in slots if slot)
+
+
+def _may_promote(event: EventState, now_ms: int) -> bool:
+    status, waitlist = event.event.status, event.event.spec.waitlist
+    if now_ms >= event.event.spec.ends_ms():
+        return False  # its last holds end with it, but nobody needs those seats any more
+    if status is EventStatus.OPEN:
+        return True
+    return status is EventStatus.CLOSED and waitlist is not None and waitlist.promote_after_close
+
+
+def give_seats(event: EventState, after: Registration, now_ms: int, *, has_waited: bool = True) -> None:
+    """Hold or confirm a registration whose tickets fit. An occurrence of a booking is always held at first,
+    until the others have seats too."""
+    if has_waited:  # a new registration begins as confirmed
+        after.status = RegistrationStatus.CONFIRMED
+    ttl_s = first_hold_s(event, after, promoted=has_waited)
+    if ttl_s is None and after.booking is not UNSET and not has_waited:
+        ttl_s = limits.BOOKING_HOLD_S
+    if ttl_s is None:
+        after.hold_deadline_ms = None
+    else:
+        after.status = RegistrationStatus.HELD
+        after.hold_number += 1
+        days = _days_to_pay(event, after) if has_waited else None
+        until_ms = now_ms + ttl_s * 1000 if days is None else _pay_until_ms(event, now_ms, days)
+        after.hold_deadline_ms = new_deadline_ms(event, after, now_ms, until_ms)
+
+
+def _days_to_pay(event: EventState, registration: Registration) -> int | None:
+    """Approved applicants and winners of a draw get days, whatever their way to pay."""
+    spec = event.event.spec
+    if registration.approved:
+        return spec.approval_days
+    if registration.entry is UNSET or spec.draw is None or is_provisional(registration):
+        return None
+    return spec.draw.payment_days
+
+
+def _pay_until_ms(event: EventState, now_ms: int, days: int) -> int:
+    """The time to pay ends before the event, if that is still to come."""
+    until_ms, starts_ms = now_ms + days * limits.PAYMENT_DAY_S * 1000, event.event.spec.starts_ms()
+    return min(until_ms, starts_ms) if now_ms < starts_ms else until_ms
+
+
+def _with_promoted_addon(
+    event: EventState, registration: Registration, number: int, now_ms: int
+) -> Registration:
+    after = registration.following(now_ms)
+    after.set_seats(
+        tuple(
+            seated_addon(event, registration, ticket, ticket.price_minor, now_ms, promoted=True)
+            if ticket.number == number
+            else ticket
+            for ticket in registration.seats
+        )
+    )
+    return after
+
+
+def _parties_ahead(
+    heads: dict[Need, tuple[int, str]], need: Need, arrival: int, free: Mapping[str, int]
+) -> list[tuple[int, str, Need]]:
+    """Earlier parties for which one of the same pools is short: the first one of each need."""
+    pools = {pool for pool, _ in need}
+    return [
+        (*head, other) for other, head in heads.items() if head[0] < arrival and _is_short(other, pools, free)
+    ]
+
+
+def _skipped(ahead: list[tuple[int, str, Need]], free: dict[str, int]) -> tuple[Skipped, ...]:
+    skipped: list[Skipped] = []
+    for _, key, need in sorted(ahead)[: limits.SKIPPED_SHOWN]:
+        pool, count = next((pool, count) for pool, count in need if free[pool] < count)
+        skipped.append(Skipped(split_key(key)[0], pool, count, free[pool]))
+    return tuple(skipped)

@@ -1,0 +1,34 @@
+"""Chooses seats for the tickets of an import that name none, so that later rows get the seats they name."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from veltrix.domain.commands import Register
+from veltrix.domain.events.event import EventSpec
+from veltrix.domain.orders.groups import first_seats
+from veltrix.domain.seats.hall import Hall
+from veltrix.domain.seats.occupancy import Occupancy
+
+
+class SeatPlanner:
+    def __init__(self, spec: EventSpec, hall: Hall, taken_or_named: Iterable[str]) -> None:
+        self._spec = spec
+        self._occupancy = Occupancy(hall, taken_or_named)
+
+    def add_wishes(self, register: Register) -> None:
+        """If only named seats remain, the decider chooses among them: earlier rows still come first."""
+        wishes = list(register.spots or [None] * len(register.categories))
+        pool_by_ticket = {
+            index: pool
+            for index, key in enumerate(register.categories)
+            if not wishes[index] and (pool := self._occupancy.hall.pool_of(self._spec.category(key)))
+        }
+        pools = list(pool_by_ticket.values())
+        if pools and self._occupancy.has_room_for(pools):
+            firsts = first_seats(self._spec, (register.categories[index] for index in pool_by_ticket))
+            seats = self._occupancy.choose(pools, near=list(filter(None, wishes)), firsts=firsts)
+            self._occupancy.take(seats)
+            for index, seat in zip(pool_by_ticket, seats, strict=True):
+                wishes[index] = seat
+            register.spots = tuple(wishes)

@@ -1,0 +1,517 @@
+"""Recomputes seats and waitlists from the facts, and reports what cannot be right.
+
+It follows pools, registrations and waitlists by the event's rules. It does not use the decider's code, so
+that the two can disagree.
+"""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Iterable, Iterator, Mapping
+from dataclasses import dataclass, field
+from itertools import chain, groupby
+from typing import Final
+
+from msgspec import UNSET
+
+from veltrix.domain.events.event import Event, EventStatus, WaitlistMode
+from veltrix.domain.facts import (
+    ADDRESS_CORRECTED,
+    APPROVED,
+    DRAWN,
+    ENTRY_REFUSED,
+    LATE_PAYMENT,
+    Fact,
+    FactKind,
+    NumberedFact,
+)
+from veltrix.domain.orders.registration import (
+    ACTIVE,
+    SEATED,
+    AddOnStatus,
+    Registration,
+    RegistrationStatus,
+    Ticket,
+)
+from veltrix.domain.rules.changes import Fix, Since
+from veltrix.lab.invariants.slots import slot_capacities, wrong_slots
+from veltrix.lab.invariants.tickets import CodeUses, wrong_tickets
+from veltrix.lab.invariants.usable_tickets import unusable_seats
+
+_WAITS: Final = RegistrationStatus.WAITLISTED
+_APPLIED: Final = RegistrationStatus.APPLIED
+_ENTERED: Final = RegistrationStatus.ENTERED
+_UNVERIFIED: Final = RegistrationStatus.UNVERIFIED
+_HELD: Final = RegistrationStatus.HELD
+_CONFIRMED: Final = RegistrationStatus.CONFIRMED
+_FIRST: Final = {
+    FactKind.REGISTRATION_CONFIRMED: _CONFIRMED,
+    FactKind.REGISTRATION_HELD: _HELD,
+    FactKind.REGISTRATION_WAITLISTED: _WAITS,
+    FactKind.REGISTRATION_RECEIVED: _CONFIRMED,
+    FactKind.REGISTRATION_APPLIED: _APPLIED,
+    FactKind.REGISTRATION_UNVERIFIED: _UNVERIFIED,
+    FactKind.REGISTRATION_ENTERED: _ENTERED,
+}
+_ENDS: Final = {
+    FactKind.REGISTRATION_CANCELLED: (ACTIVE, RegistrationStatus.CANCELLED),
+    FactKind.REGISTRATION_RELEASED: (frozenset({_HELD}), RegistrationStatus.CANCELLED),
+    FactKind.REGISTRATION_EXPIRED: (frozenset({_HELD}), RegistrationStatus.EXPIRED),
+    FactKind.REGISTRATION_DECLINED: (frozenset({_APPLIED}), RegistrationStatus.DECLINED),
+    FactKind.REGISTRATION_DELETED: (frozenset(RegistrationStatus), RegistrationStatus.DELETED),
+}
+_AT_DOOR: Final = frozenset({FactKind.SEAT_CHECKED_IN, FactKind.SEAT_CHECK_IN_UNDONE})
+_FREES: Final = frozenset(
+    {
+        *_ENDS,
+        FactKind.REGISTRATION_SEAT_CANCELLED,
+        FactKind.REGISTRATION_MOVED,
+        FactKind.ADDON_EXPIRED,
+        FactKind.EVENT_CHANGED,
+    }
+)
+_PROMOTES: Final = frozenset({FactKind.REGISTRATION_PROMOTED, FactKind.ADDON_PROMOTED})
+_WITH_PLACE: Final = frozenset({AddOnStatus.GIVEN, AddOnStatus.HELD})
+_Need = dict[str, int]
+"""Number of seats by pool; pools without any are left out."""
+
+
+@dataclass(slots=True)
+class _Waiter:
+    """A party that waits, or a ticket for one of its add-ons."""
+
+    registration: str
+    arrival: int
+    need: _Need
+    is_party: bool = True
+
+
+@dataclass(slots=True)
+class _EventModel:
+    """One event as its facts describe it. `taken` has every pool it ever had; `pools` lists the pools of each
+    category. `waiting` is by registration, and by seat for add-ons. `rules` is the version of its last
+    fact."""
+
+    event: Event
+    capacity: dict[str, int] = field(default_factory=dict)
+    taken: dict[str, int] = field(default_factory=dict)
+    ceiling: dict[str, int] = field(default_factory=dict)
+    pools: dict[str, tuple[str, ...]] = field(default_factory=dict)
+    people: dict[str, Registration] = field(default_factory=dict)
+    numbers: dict[int, str] = field(default_factory=dict)
+    waiting: dict[str | int, _Waiter] = field(default_factory=dict)
+    codes: CodeUses = field(default_factory=CodeUses)
+    passed_on: _Need = field(default_factory=dict)
+    rules: int = 1
+
+    def change_event(self, event: Event) -> None:
+        """Apply a new version of the event."""
+        self.event = event
+        self.capacity = {pool.key: pool.capacity for pool in event.spec.pools} | slot_capacities(event.spec)
+        self.pools = {ticket_type.key: ticket_type.pools for ticket_type in event.spec.categories}
+        for pool, seats in self.capacity.items():
+            self.ceiling[pool] = max(seats, self.taken.setdefault(pool, 0))
+
+    def need(self, registration: Registration) -> _Need:
+        """Return what a registration takes from each pool, without add-ons that wait."""
+        return self.need_of([ticket for ticket in registration.seats if _takes_place(ticket)])
+
+    def need_of(self, tickets: Iterable[Ticket]) -> _Need:
+        """Return what these seats take from each pool."""
+        need: _Need = {}
+        for ticket in tickets:
+            for pool in (*self.pools.get(ticket.category, ()), *((ticket.slot,) if ticket.slot else ())):
+                need[pool] = need.get(pool, 0) + 1
+        return need
+
+    def more(self, before: Registration | None, after: Registration) -> _Need:
+        """Return what a registration takes more than before."""
+        had = self.need(before) if before is not None and before.status in SEATED else {}
+        has = self.need(after) if after.status in SEATED else {}
+        return {pool: seats - had.get(pool, 0) for pool, seats in has.items() if seats > had.get(pool, 0)}
+
+    def is_reserved(self, need: _Need) -> bool:
+        """Whether a draw has yet to give out these seats. `draws.py` checks who gets them."""
+        draw = self.event.draw
+        return bool(draw and not draw.finished_ms and any(pool.key in need for pool in draw.pools or ()))
+
+    def fits(self, need: _Need) -> bool:
+        for pool, count in need.items():  # noqa: SIM110 - asked of everybody who waits; this is twice as fast
+            if self.capacity.get(pool, 0) - self.taken[pool] < count:
+                return False
+        return True
+
+
+class CapacityModel:
+    """Reads the facts of a partition in order; `read` yields what is impossible."""
+
+    def __init__(self) -> None:
+        self.models: dict[str, _EventModel] = {}
+        self.now_ms = 0
+        self.rules = 1
+
+    def read(self, numbered: NumberedFact) -> Iterator[str]:
+        """Apply a fact and report what is wrong with it."""
+        fact, where = numbered.fact, f"fact {numbered.partition}-{numbered.seq}"
+        self.now_ms = numbered.log_time_ms
+        self.rules = fact.rules_version or self.rules
+        if fact.event_after is not None:
+            yield from self._event(fact.event_after, where)
+            return
+        registration = fact.registration
+        if registration is None or fact.kind is FactKind.REGISTRATION_REFUSED:
+            return
+        model = self.models.get(fact.event)
+        if model is None:
+            yield f"{where}: event {fact.event} has no earlier fact"
+            return
+        model.rules = self.rules
+        before = model.people.get(registration.id)
+        spec = model.event.spec
+        is_admitted = (
+            self.rules >= Fix.ONE_ADMISSION.since and fact.kind is not FactKind.REGISTRATION_RECEIVED
+        )
+        for violation in chain(
+            _check_transition(fact, before, registration, self.now_ms, spec.ends_ms()),
+            _check_lists(model, fact, registration),
+            _check_turn(model, fact, before, registration),
+            wrong_tickets(spec, fact, before, registration),
+            wrong_slots(spec, fact, before, registration) if spec.programme else (),
+            unusable_seats(spec, before, registration, self.now_ms) if is_admitted else (),
+            model.codes.count(spec, before, registration),
+        ):
+            yield f"{where} ({fact.kind}) of {registration.id}: {violation}"
+        yield from _apply(model, fact, before, registration, where)
+
+    def left_waiting(self, event: str = "") -> Iterator[str]:
+        """Find people who wait for seats that are free and not reserved for somebody before them.
+
+        Nobody may when nothing is left to decide, nor after a decision that freed seats unless another one
+        continues it.
+        """
+        for model in self.models.values() if not event else [self.models[event]]:
+            waitlist = model.event.spec.waitlist
+            closed_but_goes_on = (
+                model.event.status is EventStatus.CLOSED
+                and waitlist is not None
+                and waitlist.promote_after_close
+            )
+            if model.event.status is not EventStatus.OPEN and not closed_but_goes_on:
+                continue
+            if self.now_ms >= model.event.spec.ends_ms():  # it is over, and about to be marked so
+                continue
+            for waiter in model.waiting.values():
+                if model.is_reserved(waiter.need):
+                    continue
+                if model.fits(waiter.need) and not _is_behind(model, waiter):
+                    yield (
+                        f"{waiter.registration} waits for {waiter.need} in {model.event.id}, "
+                        "although that is free"
+                    )
+
+    def compare(self, count: Count) -> Iterator[str]:
+        """Compare seat counts that a client read with the model."""
+        model = self.models.get(count.event)
+        if model is None:
+            yield f"{count.event} was reported as of {count.offset}, before it existed"
+            return
+        pools = {key: (seats, model.taken[key]) for key, seats in model.capacity.items() if "/" not in key}
+        waiting = sum(waiter.is_party for waiter in model.waiting.values())
+        if (pools, waiting) != (dict(count.pools), count.waiting):
+            said = f"told {dict(count.pools)}, {count.waiting} waiting"
+            was = f"it was {pools}, {waiting} waiting"
+            yield f"{count.event} as of {count.offset}: {said}; {was}"
+
+    def _event(self, event: Event, where: str) -> Iterator[str]:
+        model = self.models.setdefault(event.id, _EventModel(event))
+        if (
+            model.event.status in (EventStatus.ENDED, EventStatus.CANCELLED)
+            and event.status is EventStatus.OPEN
+            and event.moves.rescheduled_ms == model.event.moves.rescheduled_ms
+        ):
+            yield f"{where}: {event.id} opens again after it was {model.event.status}"
+        model.change_event(event)
+
+
+@dataclass(frozen=True, slots=True)
+class Count:
+    """Seat counts that a client read: pools as (capacity, taken) and the number waiting, after all commands
+    before `offset`."""
+
+    event: str
+    offset: int
+    pools: Mapping[str, tuple[int, int]]
+    waiting: int
+
+
+def check_seats(
+    facts: Iterable[NumberedFact],
+    continued: Mapping[str, int] | None = None,
+    counts: Iterable[Count] = (),
+) -> Iterator[str]:
+    """Check everything that the facts of one partition say about seats, and the counts that clients read.
+
+    `continued` has the last offset at which each event's promotions were continued. If a decision promoted
+    somebody and left others waiting for free seats, such a command must follow.
+    """
+    model, told = CapacityModel(), deque(sorted(counts, key=lambda count: count.offset))
+    for offset, decision in groupby(facts, key=lambda fact: fact.offset):
+        while told and told[0].offset <= offset:
+            yield from model.compare(told.popleft())
+        kinds: set[FactKind] = set()
+        event = ""
+        for numbered in decision:
+            kinds.add(numbered.fact.kind)
+            event = numbered.fact.event
+            yield from model.read(numbered)
+        promoted = bool(kinds & _PROMOTES)
+        if event and (promoted or kinds & _FREES):
+            where = f"after the decision at {numbered.partition}/{offset}"
+            for left in model.left_waiting(event):
+                if not promoted:
+                    yield f"{where} {left}"
+                elif continued is not None and continued.get(event, -1) <= offset:
+                    yield f"{where} no continuation follows, and {left}"
+    for count in told:
+        yield from model.compare(count)
+    yield from model.left_waiting()
+
+
+def _check_transition(
+    fact: Fact, before: Registration | None, after: Registration, now_ms: int, ends_ms: int
+) -> Iterator[str]:
+    """Check that this fact can follow the registration's previous state. A hold may end with its event."""
+    if before is None:
+        yield from _check_beginning(fact, after)
+        return
+    if after.version != before.version + 1:
+        yield f"version {after.version} after {before.version}"
+    if fact.reason == APPROVED:
+        yield from _check_approval(fact, before, after)
+    elif fact.reason == DRAWN or (before.status is _UNVERIFIED and after.status is not _UNVERIFIED):
+        yield from _check_entry(fact, before, after)
+    else:
+        yield from _check_change(fact, before, after, now_ms, ends_ms)
+
+
+def _check_change(
+    fact: Fact, before: Registration, after: Registration, now_ms: int, ends_ms: int
+) -> Iterator[str]:
+    if (after.event, after.arrival) != (before.event, before.arrival):
+        yield f"its event or arrival changed from {before.event} {before.arrival}"
+    if fact.kind in _ENDS:
+        froms, ends = _ENDS[fact.kind]
+        if before.status not in froms or after.status is not ends:
+            yield f"from {before.status} to {after.status}"
+    elif fact.kind is FactKind.REGISTRATION_PROMOTED:
+        if before.status is not _WAITS or after.status not in SEATED:
+            yield f"from {before.status} to {after.status}: only waitlisted registrations are promoted"
+    elif fact.kind is FactKind.REGISTRATION_CONFIRMED:
+        held = before.status is _HELD or before.hold_deadline_ms is not None
+        late = before.status is RegistrationStatus.EXPIRED and fact.reason == LATE_PAYMENT
+        if not (held or late) or after.status is not _CONFIRMED:
+            yield f"from {before.status} to {after.status}: only a hold is confirmed"
+    elif fact.kind in _AT_DOOR:
+        yield from _check_door(fact, before, after)
+    elif after.status is not before.status:
+        gave_all = fact.kind is FactKind.REGISTRATION_TRANSFERRED and not after.tickets()
+        must_confirm = (fact.reason, before.status, after.status) == (
+            ADDRESS_CORRECTED,
+            _ENTERED,
+            _UNVERIFIED,
+        )
+        if not must_confirm and (not gave_all or after.status is not RegistrationStatus.CANCELLED):
+            yield f"from {before.status} to {after.status}"
+    deadline_ms = min(before.hold_deadline_ms or 0, ends_ms)
+    if fact.kind in (FactKind.REGISTRATION_EXPIRED, FactKind.ADDON_EXPIRED) and now_ms < deadline_ms:
+        yield f"{deadline_ms - now_ms} ms before its deadline"
+
+
+def _check_beginning(fact: Fact, after: Registration) -> Iterator[str]:
+    unpaid = fact.kind is FactKind.REGISTRATION_RECEIVED and after.status is _HELD
+    first = after.status if unpaid else _FIRST.get(fact.kind)
+    if after.status is not first or after.version != 1:
+        yield f"it begins as {after.status}, version {after.version}"
+
+
+def _check_approval(fact: Fact, before: Registration, after: Registration) -> Iterator[str]:
+    """Check that an application begins like a newcomer. Only on the waitlist does it arrive anew."""
+    if before.status not in (_APPLIED, RegistrationStatus.DECLINED) or after.status is not _FIRST.get(
+        fact.kind
+    ):
+        yield f"from {before.status} to {after.status}: only applications are approved"
+    if after.arrival <= before.arrival if after.status is _WAITS else after.arrival != before.arrival:
+        yield f"it is {after.status} with arrival {after.arrival}, after {before.arrival}"
+
+
+def _check_entry(fact: Fact, before: Registration, after: Registration) -> Iterator[str]:
+    """Check that an entry begins anew when it is verified, and when it is drawn. `draws.py` has the order."""
+    expected = _ENTERED if fact.reason == DRAWN else _UNVERIFIED
+    becomes = RegistrationStatus.CANCELLED if fact.reason == ENTRY_REFUSED else _FIRST.get(fact.kind)
+    if before.status is not expected or after.status is not becomes:
+        yield f"from {before.status} to {after.status}"
+
+
+def _check_door(fact: Fact, before: Registration, after: Registration) -> Iterator[str]:
+    """Check that a ticket comes in once more, or that check-ins which happened are taken back."""
+    if before.status is not _CONFIRMED:
+        yield f"a ticket of a {before.status} registration was scanned"
+    for was, now in zip(before.seats, after.seats, strict=True):
+        had, has = _check_ins(was), _check_ins(now)
+        if was.number != fact.seat:
+            continue
+        if fact.kind is FactKind.SEAT_CHECKED_IN and has != had + 1:
+            yield f"seat {was.number} was already in"
+        if fact.kind is FactKind.SEAT_CHECK_IN_UNDONE and has >= had:
+            yield f"seat {was.number} was already out"
+
+
+def _check_ins(ticket: Ticket) -> int:
+    """How often the ticket was checked in, on all lists together."""
+    return sum(each.times for each in ticket.visits or ()) or int(ticket.checked_in_ms is not None)
+
+
+def _check_lists(model: _EventModel, fact: Fact, after: Registration) -> Iterator[str]:
+    """Check that nobody comes in more often than a check-in list allows."""
+    for ticket in after.seats if fact.kind is FactKind.SEAT_CHECKED_IN else ():
+        for visits in ticket.visits or ():
+            known = model.event.spec.check_in_list(visits.list_key)
+            if any(row.key == visits.list_key for row in model.event.spec.slot_rows):
+                continue  # once for each slot, and a used slot may have been swapped since
+            if known is not None and known.times and visits.times > known.times:
+                yield f"seat {ticket.number} came {visits.times} times to {known.key!r}"
+
+
+def _check_turn(
+    model: _EventModel, fact: Fact, before: Registration | None, after: Registration
+) -> Iterator[str]:
+    """Check that no earlier party had a claim to these places."""
+    need = model.more(before, after)
+    if fact.kind is FactKind.REGISTRATION_TRANSFERRED and before is not None:
+        model.passed_on = {
+            pool: seats - model.need(after).get(pool, 0) for pool, seats in model.need(before).items()
+        }
+        return
+    drawn_as = after.arrival if fact.reason == DRAWN else None
+    if fact.kind is FactKind.REGISTRATION_WAITLISTED:
+        wanted = model.need(after)
+        if (
+            model.fits(wanted)
+            and not model.is_reserved(wanted)
+            and _overtaken(model, wanted, drawn_as) is None
+        ):
+            yield f"must wait for {wanted}, although that is free"
+    if not need:
+        return
+    if fact.kind is FactKind.REGISTRATION_RECEIVED:  # perhaps of an event that is overbooked
+        if any(seats > model.passed_on.get(pool, 0) for pool, seats in need.items()):
+            yield f"receives {need}, and the giver gave {model.passed_on}"
+        return
+    if not model.fits(need):
+        yield f"gets {need}; taken {model.taken} of {model.capacity}"
+    if model.is_reserved(need) and fact.reason != DRAWN:
+        yield f"gets {need} outside the draw, after it has closed"
+    if model.is_reserved(need) and after.is_listed():
+        return
+    if fact.kind not in _PROMOTES:
+        overtaken = _overtaken(model, need, drawn_as)
+        if overtaken is not None:
+            yield f"a newcomer gets seats, while {overtaken} waits for them"
+        return
+    if model.event.status not in (EventStatus.OPEN, EventStatus.CLOSED):
+        yield f"is promoted in an event that is {model.event.status}"
+    addon = next((ticket.addon for ticket in after.seats if ticket.number == fact.seat), UNSET)
+    arrival = after.arrival if addon is UNSET else addon.arrival
+    for other in model.waiting.values():
+        if other.need == need and other.arrival < arrival:
+            yield f"is promoted before {other.registration}, which came earlier and needs the same"
+            return
+
+
+def _overtaken(model: _EventModel, need: _Need, drawn_as: int | None) -> str | None:
+    """Return who waits and should have these places before a newcomer, if anybody. An entry that is drawn
+    with the arrival `drawn_as` only yields to earlier parties that fit."""
+    strict = _is_strict(model)
+    for other in model.waiting.values():
+        if drawn_as is not None:
+            if other.arrival < drawn_as and _overlap(other.need, need) and model.fits(other.need):
+                return other.registration
+        elif model.rules < Since.WAITLIST_BY_POOL:
+            if _overlap(other.need, need) if strict else model.fits(other.need):
+                return other.registration
+        elif _overlap(other.need, need) and (
+            (strict and _is_short(model, other.need, need))
+            or (model.fits(other.need) and not _is_behind(model, other))
+        ):
+            return other.registration
+    return None
+
+
+def _apply(
+    model: _EventModel, fact: Fact, before: Registration | None, after: Registration, where: str
+) -> Iterator[str]:
+    """Count the seats, and report pools above their ceiling."""
+    if before is not None and before.status in SEATED:
+        for pool, seats in model.need(before).items():
+            model.taken[pool] -= seats
+    need = model.need(after)
+    if after.status in SEATED:
+        for pool, seats in need.items():
+            model.taken[pool] += seats
+    model.people[after.id] = after
+    model.waiting.pop(after.id, None)
+    if after.status is _WAITS:
+        model.waiting[after.id] = _Waiter(after.id, after.arrival, need)
+    for ticket in after.seats:
+        if ticket.addon is not UNSET:
+            model.waiting.pop(ticket.number, None)
+            if after.status in SEATED and ticket.active and ticket.addon.status is AddOnStatus.WAITING:
+                theirs = model.need_of([ticket])
+                model.waiting[ticket.number] = _Waiter(after.id, ticket.addon.arrival, theirs, False)
+        owner = model.numbers.setdefault(ticket.number, after.id)
+        if owner != after.id:
+            yield f"{where}: seat {ticket.number} of {after.event} belongs to {owner} and to {after.id}"
+    for pool in model.capacity:
+        if fact.kind is FactKind.REGISTRATION_TRANSFERRED:
+            break  # somebody else receives what was given
+        taken = model.taken[pool]
+        model.ceiling[pool] = max(model.capacity[pool], min(model.ceiling.get(pool, 0), taken))
+        if taken > model.ceiling[pool]:
+            yield f"{where}: pool {pool} of {after.event}: {taken} taken, {model.ceiling[pool]} allowed"
+            model.ceiling[pool] = taken  # said once
+
+
+def _takes_place(ticket: Ticket) -> bool:
+    """Return whether a seat takes a place when its registration is seated."""
+    return ticket.active and (ticket.addon is UNSET or ticket.addon.status in _WITH_PLACE)
+
+
+def _is_strict(model: _EventModel) -> bool:
+    waitlist = model.event.spec.waitlist
+    return waitlist is not None and waitlist.mode is WaitlistMode.STRICT
+
+
+def _is_behind(model: _EventModel, waiter: _Waiter) -> bool:
+    """Return whether somebody who came earlier has a claim to one of the same pools, in a strict event. Since
+    `Since.WAITLIST_BY_POOL` only to pools that are short for them."""
+    return _is_strict(model) and any(
+        other.arrival < waiter.arrival
+        and (
+            _overlap(other.need, waiter.need)
+            if model.rules < Since.WAITLIST_BY_POOL
+            else _is_short(model, other.need, waiter.need)
+        )
+        for other in model.waiting.values()
+    )
+
+
+def _is_short(model: _EventModel, theirs: _Need, need: _Need) -> bool:
+    """Return whether a pool that both need has too few seats for the first one."""
+    return any(
+        model.capacity.get(pool, 0) - model.taken[pool] < theirs[pool] for pool in need if pool in theirs
+    )
+
+
+def _overlap(need: _Need, other: _Need) -> bool:
+    """Return whether both need seats of the same pool."""
+    return not need.keys().isdisjoint(other)

@@ -1,0 +1,101 @@
+"""Laws of reserved seats. They share only the plan's parser with the rules.
+
+1. No spot has two tickets, at any fact.
+2. Exactly the seated tickets of a numbered pool occupy its spots, and the ledger agrees.
+3. A ticket's spot changes only as its command asks.
+4. Wishes that are all free are granted. Otherwise a party sits together if it can.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Collection, Iterator, Mapping
+
+from veltrix.domain.commands import ChangeSeats, Command, Register
+from veltrix.domain.events.event import EventSpec
+from veltrix.domain.facts import Fact, FactKind
+from veltrix.domain.orders.registration import SEATED, Registration, Ticket
+from veltrix.domain.seats.hall import parse_hall
+
+
+class ReservedSeatLaws:
+    """Follows the facts of one event, which has a seating plan throughout."""
+
+    def __init__(self, spec: EventSpec) -> None:
+        self._orders: dict[str, Registration] = {}
+        self._seated: dict[str, Ticket] = {}
+        self._transferred: list[object] = []
+        self._read_plan(spec)
+
+    def _read_plan(self, spec: EventSpec) -> None:
+        self._hall = hall = parse_hall(spec.hall or "")
+        self._pools = {key: seat.pool for key, seat in hall.spots.items() if seat.is_for_sale}
+        self._needs = {
+            ticket_type.key: pool
+            for ticket_type in spec.categories
+            for pool in ticket_type.pools
+            if pool in hall.capacities
+        }
+
+    def follow(self, fact: Fact, command: Command | None) -> Iterator[str]:
+        """`command` is that of the fact's decision, or None if it was refused."""
+        if fact.event_after is not None:
+            self._read_plan(fact.event_after.spec)
+        elif fact.registration is not None:
+            yield from self._follow_order(fact, fact.registration, command)
+        for seat, ticket in self._seated.items():
+            if self._pools.get(seat, "") != self._needs.get(ticket.category):
+                yield f"ticket {ticket.number} has no spot of its pool, but {seat}"
+
+    def compare(self, stored: Mapping[str, int]) -> Iterator[str]:
+        if wrong := stored.items() ^ {(seat, ticket.number) for seat, ticket in self._seated.items()}:
+            yield f"the ledger's spots differ from the tickets: {sorted(wrong)[:5]}"
+
+    def _tickets(self, order: Registration | None) -> list[Ticket]:
+        tickets = order.active_seats() if order and order.status in SEATED else []
+        return [ticket for ticket in tickets if ticket.spot or ticket.category in self._needs]
+
+    def _follow_order(self, fact: Fact, after: Registration, command: Command | None) -> Iterator[str]:
+        before, self._orders[after.id] = self._orders.get(after.id), after
+        had, tickets = (
+            {ticket.number: str(ticket.spot) for ticket in self._tickets(before)},
+            self._tickets(after),
+        )
+        if fact.kind is FactKind.REGISTRATION_RECEIVED:
+            yield from self._check_choice(after, self._transferred)
+        elif before is None and isinstance(command, Register):
+            yield from self._check_choice(after, list(command.spots or ()))
+        elif before is not None and before.status not in SEATED:
+            yield from self._check_choice(after, [ticket.spot for ticket in before.seats])
+        self._transferred = [had.get(fact.seat or 0)]
+        asked = (
+            dict(zip(command.seats, command.spots, strict=True)) if isinstance(command, ChangeSeats) else {}
+        )
+        for seat in had.values():
+            self._seated.pop(seat, None)
+        for ticket in tickets:
+            old = had.get(ticket.number, "")
+            if self._pools.get(old) == self._needs.get(ticket.category) and ticket.spot != asked.get(
+                ticket.number, old
+            ):
+                yield f"ticket {ticket.number} went from {old} to {ticket.spot} unasked"
+            if self._seated.setdefault(str(ticket.spot), ticket) is not ticket:
+                yield f"spot {ticket.spot} has two tickets"
+
+    def _check_choice(self, order: Registration, wishes: list[object]) -> Iterator[str]:
+        wish_of = {ticket.number: wish for ticket, wish in zip(order.seats, wishes, strict=False) if wish}
+        for pool in self._hall.capacities:
+            party = [ticket for ticket in self._tickets(order) if self._needs.get(ticket.category) == pool]
+            free = {seat for seat in self._pools if self._pools[seat] == pool} - self._seated.keys()
+            wished = [wish_of[ticket.number] for ticket in party if ticket.number in wish_of]
+            if wished and len(free.intersection(wished)) == len(wished):
+                if any(ticket.spot != wish_of.get(ticket.number, ticket.spot) for ticket in party):
+                    yield f"{order.id} did not get its free wishes"
+            elif self._longest_run([ticket.spot for ticket in party]) < len(party) <= self._longest_run(free):
+                yield f"{order.id} sits apart without need"
+
+    def _longest_run(self, seats: Collection[object]) -> int:
+        rows = (
+            "".join("o" if cell and cell.key in seats else " " for cell in row.cells)
+            for row in self._hall.rows
+        )
+        return max(map(len, " ".join(rows).split()), default=0)

@@ -1,0 +1,483 @@
+"""The part of a mail with the recipient's tickets: their add-ons, codes and prices, and how to pay."""
+
+from __future__ import annotations
+
+from collections import Counter
+from collections.abc import Mapping, Sequence
+from functools import partial
+from typing import Final, NamedTuple
+
+from veltrix.domain.accounts.statement import (
+    Statement,
+    holder_statement,
+    order_statement,
+    refunds_previous_holder,
+)
+from veltrix.domain.events.event import BankTransfer, Event, EventStatus, TicketType
+from veltrix.domain.events.programme import split_seat_kind
+from veltrix.domain.mail.kinds import NoticeKind
+from veltrix.domain.money.currencies import SEPA_CURRENCY
+from veltrix.domain.money.orders import BuyerContact
+from veltrix.domain.money.payment_reference import payment_reference, transfer_code
+from veltrix.domain.orders.registration import PaymentMethod, Registration
+from veltrix.formatting.formats import NO_BREAK, format_percents
+from veltrix.formatting.formatter import Formatter
+from veltrix.formatting.mail_cards import event_deadline
+from veltrix.formatting.mail_environment import mail_wording
+from veltrix.formatting.qr_codes import qr_code, ticket_qr_code
+from veltrix.formatting.seat_labels import ticket_spots_label
+from veltrix.formatting.slot_labels import seat_label
+from veltrix.formatting.venues import is_joined_by_link
+from veltrix.notification.mail import mime
+from veltrix.notification.mail.built_in_texts import BuiltInTexts, MailText
+from veltrix.notification.mail.mime import clean, encoded, in_both, measured
+from veltrix.ports.notification.attachments import Attachment
+from veltrix.texts import texts
+
+_ROWS_MAX: Final = 500  # rendered lines that are kept
+_MAIN_AMOUNTS: Final = ("refunded", "at_door", "due", "refund", "undecided")
+_SAME_AMOUNTS: Final = {"kept": ("kept", "kept_part", "retained"), "refunded": ("refunded", "returned")}
+RELATED: Final = "=_veltrix_related"
+"""The boundary between the HTML and its pictures. It does not occur in quoted-printable text."""
+
+
+class TicketLine(NamedTuple):
+    """A ticket in a mail. `attendee` and `ticket` may be empty. `full_minor` is the price without a discount;
+    0 if there is none. `place`: which ticket of the registration it is. `category` is its `Seat.kind`."""
+
+    number: int
+    place: int
+    category: str
+    price_minor: int
+    currency: str
+    mark: str
+    attendee: str
+    ticket: str
+    full_minor: int = 0
+    addons: Sequence[AddOnLine] = ()
+    spot: str | None = None
+
+    def without_prices(self) -> TicketLine:
+        return self._replace(
+            price_minor=0, addons=tuple(addon._replace(price_minor=0) for addon in self.addons)
+        )
+
+
+class AddOnLine(NamedTuple):
+    """An add-on of a ticket."""
+
+    category: str
+    price_minor: int
+    currency: str
+    mark: str
+    full_minor: int = 0
+
+
+class Balance(NamedTuple):
+    """The recipient's statement, and how to pay. `deadline_ms` and `reference` are those of a bank transfer.
+    `at_door`: it is paid there, and the event is not over. `refunds_others`: a refund for the recipient's
+    tickets goes to a previous holder. `this_refund_minor` is set in a mail about a refund, and `terms` where
+    the refund terms are shown. `booked`: other occurrences may be unpaid too. The mail shows
+    `main_minor` first, if there is a `main_label`."""
+
+    statement: Statement
+    method: PaymentMethod
+    deadline_ms: int = 0
+    reference: str = ""
+    at_door: bool = False
+    refunds_others: bool = False
+    this_refund_minor: int = 0
+    booked: bool = False
+    terms: str = ""
+    main_label: str = ""
+    main_minor: int = 0
+    hides_refunds: bool = False
+    """In a mail about a day that changes no price, an open refund would be taken for a new one."""
+    fee_label: str = "kept"
+    """What is kept of a cancelled event is no fee to the buyer: it may pay for days that took place."""
+
+    @property
+    def has_money(self) -> bool:
+        """Whether something is to be paid, or was."""
+        return bool(self.statement.total_minor or self.statement.payments)
+
+    @property
+    def pays_together(self) -> bool:
+        """The amount and reference of one occurrence are not those for a booking, which its page shows."""
+        return self.booked and self.statement.due_minor > 0
+
+    @property
+    def hides_prices(self) -> bool:
+        """A new holder gets the ticket, not its price, unless that explains a debt."""
+        return self.statement.others_minor > 0 and not self.statement.due_minor
+
+    def sums(self) -> dict[str, int]:
+        """The amounts by their label in `mails/amounts`."""
+        statement = self.statement
+        history = {
+            "paid": statement.own_minor,
+            "paid_by_others": statement.others_minor,
+            "returned": statement.refunded_minor,
+            "refunded": self.this_refund_minor,
+        }
+        if self.pays_together:
+            return history
+        is_only_fee = statement.fee_minor == statement.total_minor
+        return {
+            self.fee_label if is_only_fee else "total": statement.total_minor,
+            "kept_part": 0 if is_only_fee else statement.fee_minor,
+            **history,
+            "refund": 0 if self.hides_refunds else statement.owed_minor + statement.sending_minor,
+            "undecided": 0 if self.hides_refunds else statement.undecided_minor,
+            "at_door" if self.at_door else "due": statement.due_minor,
+        }
+
+    def main_amount(self, kind: NoticeKind) -> tuple[str, int]:
+        """The label and the amount that a mail of this kind shows first; an empty label if there is none."""
+        if kind is NoticeKind.MONEY_KEPT and self.statement.fee_minor:
+            return "kept", self.statement.fee_minor
+        sums = self.sums()
+        return next(((label, sums[label]) for label in _MAIN_AMOUNTS if sums.get(label)), ("", 0))
+
+    def other_sums(self) -> dict[str, int]:
+        """The sums that say more than the main amount."""
+        main_label, main_minor = self.main_label, self.main_minor
+        said = _SAME_AMOUNTS.get(main_label, (main_label,))
+        omitted: tuple[str, ...] = ("total", "paid", "paid_by_others") if main_label == "refunded" else ()
+        if self.hides_prices:
+            omitted = (*omitted, "total", "paid_by_others")
+        sums = {
+            label: minor
+            for label, minor in self.sums().items()
+            if minor and label not in omitted and not (label in said and minor == main_minor)
+        }
+        if sums.keys() <= {"total", "paid"} and all(minor == main_minor for minor in sums.values()):
+            return {}
+        is_settled = sums.keys() == {"total", "paid"} and sums["total"] == sums["paid"]
+        return {"paid": sums["paid"]} if is_settled else sums
+
+
+class _Row(NamedTuple):
+    """What a rendered line depends on."""
+
+    category: str
+    price_minor: int
+    currency: str
+    mark: str
+    named: bool
+    ticketed: bool
+    full_minor: int = 0
+    extended: bool = False
+    addon: bool = False
+    has_spot: bool = False
+
+
+def balance_of(
+    registration: Registration, event: Event, now_ms: int, buyer: BuyerContact | None = None
+) -> Balance | None:
+    """The balance of the present holder, or of a `buyer` who transferred the tickets; None without payment.
+
+    Such a buyer pays with their own reference, which is on their invoice, and not at the door.
+    """
+    payment, registrations = registration.payment, [(event, registration)]
+    if not payment:
+        return None
+    statement = (
+        holder_statement(registrations) if buyer is None else order_statement(buyer.order, registrations)
+    )
+    by_transfer = payment.method is PaymentMethod.TRANSFER
+    return Balance(
+        statement,
+        payment.method,
+        registration.pay_by_ms or 0 if by_transfer else 0,
+        _reference(registration, buyer) if by_transfer else "",
+        payment.method is PaymentMethod.AT_DOOR and now_ms < event.spec.ends_ms() and buyer is None,
+        buyer is None and refunds_previous_holder(event, registration),
+        fee_label="retained" if event.status is EventStatus.CANCELLED else "kept",
+    )
+
+
+def _reference(registration: Registration, buyer: BuyerContact | None) -> str:
+    return (
+        payment_reference(registration)
+        if buyer is None
+        else payment_reference(buyer.registration, buyer.order)
+    )
+
+
+class Lines:
+    """Encoded lines of plain text, and the same as rows of an HTML table."""
+
+    __slots__ = ("html", "text")
+
+    def __init__(self) -> None:
+        self.text: list[str] = []
+        self.html: list[str] = []
+
+    def add(self, template: MailText, **values: str) -> None:
+        both = {name: in_both(value, value.replace(NO_BREAK, " ")) for name, value in values.items()}
+        self.text.append(template.text.fill({name: plain for name, (plain, _) in both.items()}))
+        self.html.append(template.html.fill({name: rich for name, (_, rich) in both.items()}))
+
+    def new_paragraph(self) -> None:
+        self.text.append("\r\n")
+
+    def encoded(self) -> tuple[mime.Encoded, mime.Encoded]:
+        return measured("".join(self.text)), measured("".join(self.html))
+
+
+class TicketLines:
+    """Writes these lines for the mails of one prepared template. Without `priced` they have no prices.
+    `by_card`: a pass has paid for the ticket, so it is not called free. `itemized`: tickets have their
+    numbers, discounts and taxes, as organizers' templates have always shown them."""
+
+    def __init__(
+        self,
+        texts: BuiltInTexts,
+        event: Event,
+        locale: str,
+        fmt: Formatter,
+        domain: str,
+        base_url: str,
+        *,
+        priced: bool,
+        by_card: bool,
+        paid_elsewhere: bool,
+        itemized: bool,
+    ) -> None:
+        self._texts = texts
+        self._event = event
+        self._locale = locale
+        self._fmt = fmt
+        self._language = fmt.language
+        self._domain = domain
+        self._base_url = base_url
+        self._priced = priced
+        self._by_card = by_card
+        self._paid_elsewhere = paid_elsewhere
+        self._itemized = itemized
+        self._has_qr_codes = itemized or not is_joined_by_link(event.spec)
+        self._rows: dict[tuple[object, ...], MailText] = {}
+        self._sums: dict[tuple[str, int, str], Lines] = {}
+        self._transfers: dict[tuple[bool, bool], MailText] = {}
+
+    def tickets(self, lines: Lines, seats: Sequence[TicketLine], notice: str, pictures: list[str]) -> None:
+        """Adds the QR codes of the tickets to `pictures`."""
+        if seats and not self._itemized:
+            lines.new_paragraph()
+        for ticket in seats:
+            row = self._row(ticket)
+            number = f" {ticket.place}" if len(seats) > 1 else ""
+            values = {"number": ascii_of(number), "ticket": ascii_of(ticket.ticket)}
+            if ticket.ticket and self._has_qr_codes:
+                picture = f"ticket-{ticket.number}.{notice}@{self._domain}"
+                png = ticket_qr_code(self._base_url, self._event.id, ticket.ticket).png()
+                pictures.append(_picture(f"ticket-{ticket.number}", picture, png))
+                values["picture"] = encoded(picture)
+            attendee = clean(ticket.attendee)
+            values["attendee"], attendee_html = in_both(attendee, mime.isolated(attendee))
+            in_html = {"attendee": attendee_html}
+            if ticket.spot:
+                seat = clean(ticket_spots_label(self._event.spec, [ticket.spot], self._language))
+                values["spot"], in_html["spot"] = in_both(seat, seat)
+            if ticket.addons:
+                plain, rich = self._addons(ticket.addons)
+                values["addons"] = measured(plain)
+                lines.text.append(row.text.fill(values))
+                values["addons"] = measured(rich)
+            else:
+                lines.text.append(row.text.fill(values))
+            values |= in_html
+            lines.html.append(row.html.fill(values))
+
+    def sums(self, lines: Lines, sums: Mapping[str, int], currency: str) -> None:
+        """A line for each amount that is not zero."""
+        amounts = [(label, minor) for label, minor in sums.items() if minor]
+        if amounts and not self._itemized:
+            lines.new_paragraph()
+        for label, minor in amounts:
+            line = self._sums.get((label, minor, currency))
+            if line is None:
+                if len(self._sums) >= _ROWS_MAX:
+                    self._sums.clear()
+                line = self._sums[label, minor, currency] = Lines()
+                plain, template = Lines(), self._texts.total(self._language, label)
+                plain.add(template, total=self._fmt.money(minor, currency, column=self._itemized))
+                line.add(template, total=self._fmt.money(minor, currency, column=True))
+                line.text[:] = plain.text
+            lines.text += line.text
+            lines.html += line.html
+
+    def costs(self, lines: Lines, seats: Sequence[TicketLine]) -> None:
+        """The total price of several tickets in each currency, for events that do not track payments."""
+        if len(seats) <= 1 or not self._priced:
+            return
+        totals = Counter[str]()
+        for ticket in seats:
+            if ticket.mark != "cancelled":
+                totals[ticket.currency] += ticket.price_minor
+                for addon in ticket.addons:
+                    if addon.mark in ("", "changed"):
+                        totals[addon.currency] += addon.price_minor
+        for currency, minor in totals.items():
+            self.sums(lines, {"total": minor}, currency)
+
+    def payment(self, lines: Lines, balance: Balance, notice: str, pictures: list[str]) -> None:
+        """How to pay what is due, and how a refund is made."""
+        statement, terms, names = balance.statement, self._event.spec.payment, []
+        if balance.pays_together:
+            names += ["pay_at_door", "due_for_all"] if balance.at_door else ["due_for_all"]
+        elif statement.undecided_minor and not balance.hides_refunds:
+            names.append("refund_undecided_account" if statement.needs_refund_account else "refund_undecided")
+        elif statement.needs_refund_account and not balance.hides_refunds:
+            names.append("refund_account")
+        if balance.refunds_others and not balance.hides_refunds:
+            names.append("refund_to_payer")
+        if (
+            statement.due_minor
+            and balance.reference
+            and terms
+            and terms.transfer
+            and not balance.pays_together
+        ):
+            self._transfer(lines, terms.transfer, balance, notice, pictures)
+        sentences = [mail_wording(self._language, f"shared/{name}") for name in names]
+        for sentence in filter(None, (" ".join(sentences), balance.terms)):
+            lines.add(self._texts.sentence(self._language), sentence=sentence)
+
+    def upload_link(self, lines: Lines, missing: str, url: str) -> None:
+        lines.add(self._texts.sentence(self._language), sentence=missing)
+        title = texts(self._language, "pages")["question"]["upload"]
+        lines.add(self._texts.file(self._language), title=title, url=url)
+
+    def join_link(self, lines: Lines, url: str) -> None:
+        title = mail_wording(self._language, "links/join_online")
+        lines.add(self._texts.file(self._language), title=title, url=url)
+
+    def files(self, lines: Lines, files: Sequence[Attachment], urls: Sequence[str]) -> None:
+        """A line for each file, with its link. If one cancels another, a sentence says what that means, and
+        others what else is to be said of them."""
+        notes = [note for file in files for note in file.notes]
+        if any(file.cancels for file in files):
+            words = texts(self._language, "invoices")["mail"]
+            notes.insert(0, words["cancelled" if all(file.cancels for file in files) else "replaced"])
+        for note in notes:
+            lines.add(self._texts.sentence(self._language), sentence=note)
+        for file, url in zip(files, urls, strict=True):
+            lines.add(self._texts.file(self._language), title=clean(file.title), url=url)
+
+    def _addons(self, addons: Sequence[AddOnLine]) -> tuple[str, str]:
+        rows = [
+            self._cached(_Row(*each[:4], named=False, ticketed=False, full_minor=each.full_minor, addon=True))
+            for each in addons
+        ]
+        return "".join(row.text.fill({}) for row in rows), "".join(row.html.fill({}) for row in rows)
+
+    def _transfer(
+        self, lines: Lines, account: BankTransfer, balance: Balance, notice: str, pictures: list[str]
+    ) -> None:
+        due_minor, currency = balance.statement.due_minor, balance.statement.currency
+        code = transfer_code(account, due_minor, balance.reference) if currency == SEPA_CURRENCY else ""
+        variant = bool(balance.deadline_ms), bool(code)
+        if variant not in self._transfers:
+            note = account.instructions
+            words = {
+                "holder": clean(account.account_holder),
+                "iban": " ".join(account.iban[at : at + 4] for at in range(0, len(account.iban), 4)),
+                "bic": clean(account.bic),
+                "note": "" if note is None else clean(note.best(self._locale)),
+                "dated": bool(balance.deadline_ms),
+                "coded": bool(code),
+            }
+            self._transfers[variant] = self._texts.transfer(self._language, words)
+        picture, deadline_ms = f"payment.{notice}@{self._domain}", balance.deadline_ms
+        if code:
+            pictures.append(_picture("payment", picture, qr_code(code).png()))
+        lines.add(
+            self._transfers[variant],
+            due=self._fmt.money(due_minor, currency),
+            deadline=event_deadline(deadline_ms, self._event.spec, self._fmt, "by") if deadline_ms else "",
+            reference=balance.reference,
+            picture=picture,
+        )
+
+    def _row(self, ticket: TicketLine) -> MailText:
+        # A plain tuple is equal to the `_Row`, and faster to make. Every seat of every mail needs one.
+        key = (
+            *ticket[2:6],
+            ticket.attendee != "",
+            ticket.ticket != "",
+            ticket.full_minor,
+            ticket.addons != (),
+            False,
+            ticket.spot is not None,
+        )
+        row = self._rows.get(key)
+        return self._cached(_Row(*key)) if row is None else row
+
+    def _cached(self, key: _Row) -> MailText:
+        found = self._rows.get(key)
+        if found is not None:
+            return found
+        if len(self._rows) >= _ROWS_MAX:
+            self._rows.clear()
+        plain, table = self._render_row(key, column=self._itemized), self._render_row(key, column=True)
+        row = self._rows[key] = table._replace(text=plain.text)
+        return row
+
+    def _render_row(self, key: _Row, *, column: bool) -> MailText:
+        """Only HTML has columns. The lines in organizers' templates always have cents."""
+        ticket_type = self._event.spec.category(split_seat_kind(key.category)[0])
+        priced = self._priced and key.mark != "given_away"  # its price is in no total
+        priced = priced and not (self._by_card and not key.addon)
+        itemized, money = (
+            priced and self._itemized,
+            partial(self._fmt.money, currency=key.currency, column=column),
+        )
+        free = self._fmt.price(0, key.currency).lower() if itemized else ""
+        if ticket_type and ticket_type.admits > 1:
+            free = ""  # the first ticket has the price of the group
+        if free and self._paid_elsewhere and ticket_type is not None and ticket_type.may_cost:
+            free = mail_wording(self._language, "marks/paid_elsewhere")
+        values: dict[str, object] = {
+            "category": clean(seat_label(self._event.spec, key.category, self._fmt, self._locale)),
+            "price": money(key.price_minor) if priced and key.price_minor else free,
+            "full": money(key.full_minor) if key.full_minor and itemized else "",
+            "tax": _tax(ticket_type, key, self._language) if itemized else "",
+            "mark": key.mark,
+            "numbered": self._itemized,
+        }
+        if key.addon:
+            return self._texts.addon(self._language, values)
+        values |= {
+            "named": key.named,
+            "ticketed": key.ticketed,
+            "has_qr": key.ticketed and self._has_qr_codes,
+            "extended": key.extended,
+            "has_spot": key.has_spot,
+        }
+        return self._texts.seat(self._language, values)
+
+
+def ascii_of(text: str) -> mime.Encoded:
+    """A short text of letters and digits that Veltrix made: it needs no encoding."""
+    return text, len(text), None
+
+
+def _tax(ticket_type: TicketType | None, key: _Row, language: str) -> str:
+    """The tax rates in the price, as text; empty if there are none."""
+    if ticket_type is None or not ticket_type.tax_rates_bp or not key.price_minor:
+        return ""
+    return format_percents(ticket_type.tax_rates_bp, language)
+
+
+def _picture(name: str, content_id: str, png: bytes) -> str:
+    """The part with a QR code, which the HTML shows."""
+    return (
+        f"\r\n--{RELATED}\r\n"
+        f"Content-Type: image/png\r\n"
+        f"Content-Transfer-Encoding: base64\r\n"
+        f"Content-ID: <{content_id}>\r\n"
+        f'Content-Disposition: inline; filename="{name}.png"\r\n\r\n'
+        f"{mime.base64_lines(png)[:-2]}"
+    )

@@ -1,0 +1,209 @@
+"""The simulated payment provider of practice mode: Veltrix serves the checkout page itself, and no money
+moves.
+
+Organizers use it to try payments, declined cards and refunds before they have an account at a real provider.
+"""
+
+from __future__ import annotations
+
+from collections.abc import AsyncIterator, Mapping
+from copy import deepcopy
+from typing import Final
+
+import msgspec
+
+from veltrix.domain import limits
+from veltrix.domain.credentials import Signer
+from veltrix.ports.documents import Documents
+from veltrix.ports.errors import Rejected
+from veltrix.ports.payment_books import KnownPayment, Page, Payout, PayoutState, WithoutBalance
+from veltrix.ports.payment_provider import (
+    AccountFound,
+    Movement,
+    MovementKind,
+    NoticeEndpoint,
+    Opening,
+    ProviderAccount,
+    ProviderPayment,
+    ProviderPaymentState,
+    ProviderRefund,
+    RefundOrder,
+    RefundState,
+)
+from veltrix.ports.system import Clock, Entropy
+from veltrix.records.store import Record, RecordStore
+
+PRACTICE: Final = "practice"
+_EVERYBODY: Final = ""
+"""Practice payments belong to no organizer: the id in their URL is the secret."""
+
+
+class BuiltInTestPayment(msgspec.Struct):
+    """A payment with its refunds, by their ids."""
+
+    amount_minor: int
+    currency: str
+    title: str
+    back_url: str
+    state: ProviderPaymentState = ProviderPaymentState.OPEN
+    refunds: dict[str, int] = {}
+
+
+class BuiltInTestProvider(WithoutBalance):
+    """The provider."""
+
+    def __init__(
+        self, documents: Documents, clock: Clock, entropy: Entropy, signer: Signer, base_url: str
+    ) -> None:
+        self._clock = clock
+        self._base_url = base_url
+        self._records = RecordStore(documents, signer, entropy, "practice_payment", BuiltInTestPayment)
+
+    async def open(self, account: ProviderAccount, opening: Opening) -> ProviderPayment:
+        """Open a payment with our id."""
+        now_ms = self._clock.now_ms()
+        value = BuiltInTestPayment(opening.amount_minor, opening.currency, opening.title, opening.success_url)
+        expires_ms = now_ms + limits.PAYMENT_CLOSED_KEPT_DAYS * limits.DAY_MS
+        await self._records.add(
+            self._records.new(
+                _EVERYBODY, opening.id, value, now_ms, about=account.secret, expires_ms=expires_ms
+            )
+        )
+        return self._shown(await self.found(opening.id))
+
+    async def look(self, account: ProviderAccount, payment: str) -> ProviderPayment:
+        """The payment."""
+        return self._shown(await self.found(payment))
+
+    async def close(self, account: ProviderAccount, payment: str) -> ProviderPayment:
+        """Close it, unless it was paid."""
+        return self._shown(await self.end(payment, ProviderPaymentState.CLOSED))
+
+    async def refund(self, account: ProviderAccount, order: RefundOrder) -> ProviderRefund:
+        """Note that the money went back."""
+        while True:
+            record = await self.found(order.reference)
+            value = deepcopy(record.value)
+            value.refunds.setdefault(order.id, order.amount_minor)
+            if sum(value.refunds.values()) > value.amount_minor:
+                raise Rejected("more would go back than was paid")
+            if await self._records.change(record, value) is not None:
+                return ProviderRefund(order.id, RefundState.DONE, "", value.refunds[order.id], order.id)
+
+    async def refunds(self, account: ProviderAccount, reference: str, currency: str) -> list[ProviderRefund]:
+        """Refunds are done at once. Those of an expired payment are forgotten."""
+        record = await self._records.get(_EVERYBODY, reference)
+        refunds = {} if record is None else record.value.refunds
+        return [ProviderRefund(name, RefundState.DONE, "", minor, name) for name, minor in refunds.items()]
+
+    async def cancel_refund(self, account: ProviderAccount, reference: str, refund: str) -> None:
+        raise Rejected("no refund waits for balance")
+
+    async def check(self, account: ProviderAccount) -> AccountFound:
+        """Every key is right."""
+        return AccountFound("", test=True)
+
+    async def noticed(
+        self, account: ProviderAccount, headers: Mapping[bytes, bytes], body: bytes, now_ms: int
+    ) -> str | None:
+        """It sends no notices."""
+        raise Rejected("practice payments have no notices")
+
+    async def payouts(self, account: ProviderAccount, after: str = "") -> Page[Payout]:
+        """One in each currency, with everything."""
+        sums: dict[str, int] = {}
+        async for each in self._all(account):
+            sums[each.currency] = sums.get(each.currency, 0) + each.amount_minor
+        now_ms = self._clock.now_ms()
+        return Page(
+            [
+                Payout(f"{PRACTICE}_{currency}", PayoutState.ON_ITS_WAY, amount_minor, currency, now_ms)
+                for currency, amount_minor in sums.items()
+            ]
+        )
+
+    async def payout(self, account: ProviderAccount, payout: str) -> Payout:
+        """The payout."""
+        for each in (await self.payouts(account)).items:
+            if each.id == payout:
+                return each
+        raise Rejected(f"there is no payout {payout}")
+
+    async def movements(self, account: ProviderAccount, payout: str, after: str = "") -> Page[Movement]:
+        """All payments and refunds in a currency. There are few."""
+        return Page([each async for each in self._all(account) if payout.endswith(each.currency)])
+
+    async def payments(
+        self, account: ProviderAccount, since_ms: int, until_ms: int, after: str = ""
+    ) -> Page[KnownPayment]:
+        """All payments."""
+        return Page(
+            [
+                KnownPayment(
+                    each.id,
+                    each.id,
+                    each.value.amount_minor,
+                    sum(each.value.refunds.values()),
+                    each.value.currency,
+                    each.document.created_ms,
+                )
+                async for each in self._paid(account)
+                if since_ms <= each.document.created_ms <= until_ms
+            ]
+        )
+
+    async def _all(self, account: ProviderAccount) -> AsyncIterator[Movement]:
+        """What would have moved."""
+        async for each in self._paid(account):
+            value, about = each.value, (each.value.currency, each.document.created_ms, each.id)
+            yield Movement(each.id, MovementKind.PAYMENT, value.amount_minor, 0, *about)
+            for name, amount_minor in value.refunds.items():
+                yield Movement(name, MovementKind.REFUND, -amount_minor, 0, *about)
+
+    async def _paid(self, account: ProviderAccount) -> AsyncIterator[Record[BuiltInTestPayment]]:
+        """The payments of an account that were made, the newest first."""
+        if not account.secret:
+            return
+        async for each in self._records.scan(_EVERYBODY, about=account.secret):
+            if each.value.state is ProviderPaymentState.PAID:
+                yield each
+
+    async def endpoint(self, account: ProviderAccount, url: str) -> NoticeEndpoint | None:
+        """Nothing has to be set up."""
+        return NoticeEndpoint(enabled=True)
+
+    async def close_connections(self) -> None:
+        """Nothing is open."""
+
+    async def found(self, payment: str) -> Record[BuiltInTestPayment]:
+        """The payment with this id. Raises `Rejected`."""
+        record = await self._records.get(_EVERYBODY, payment)
+        if record is None:
+            raise Rejected(f"there is no practice payment {payment}")
+        return record
+
+    async def end(self, payment: str, state: ProviderPaymentState) -> Record[BuiltInTestPayment]:
+        """Let an open payment end like this; returns it as it ended."""
+        while True:
+            record = await self.found(payment)
+            if record.value.state is not ProviderPaymentState.OPEN:
+                return record
+            value = deepcopy(record.value)
+            value.state = state
+            changed = await self._records.change(record, value)
+            if changed is not None:
+                return changed
+
+    def _shown(self, record: Record[BuiltInTestPayment]) -> ProviderPayment:
+        value = record.value
+        paid = value.state is ProviderPaymentState.PAID
+        url = f"{self._base_url}/practice-payments/{record.id}"
+        return ProviderPayment(
+            record.id,
+            value.state,
+            url if value.state is ProviderPaymentState.OPEN else "",
+            record.id,
+            value.amount_minor if paid else 0,
+            0 if paid else None,
+            refunded_minor=sum(value.refunds.values()),
+        )

@@ -1,0 +1,80 @@
+"""What an order form shows for each ticket."""
+
+from __future__ import annotations
+
+from collections.abc import Mapping, Sequence
+from typing import NamedTuple
+
+from veltrix.site.common.event_view import EventPageView
+from veltrix.site.common.forms import addon_field, addons_chosen
+from veltrix.site.common.slot_picker import SlotGroup
+from veltrix.site.common.ticket_types import ON_SALE, PriceChoice, TicketTypeView
+
+
+class TicketForm(NamedTuple):
+    """One ticket in the form. `offered`: the add-ons that can be chosen here; the others of its `addons` were
+    chosen before.
+
+    `asks`: it has something to choose or answer. `later`: the attendee will answer the questions later.
+    """
+
+    category: str
+    title: str
+    addons: tuple[TicketTypeView, ...] = ()
+    offered: tuple[str, ...] = ()
+    choice: PriceChoice | None = None
+    asks: bool = False
+    later: bool = False
+    slot_groups: Sequence[SlotGroup] = ()
+    timed: Sequence[str] = ()
+    """The categories of the add-ons whose slots are chosen."""
+    is_beyond_code: bool = False
+    """The other tickets of the order use up the access code."""
+    is_donation: bool = False
+
+    def price_of(self, addon: TicketTypeView) -> str:
+        return (self.is_beyond_code and addon.before) or addon.price
+
+    @property
+    def chosen(self) -> tuple[str, ...]:
+        return self.category, *(addon.key for addon in self.addons), *self.timed
+
+    def hidden_fields(self, index: int) -> dict[str, str]:
+        fixed = (addon for addon in self.addons if addon.key not in self.offered)
+        return {f"s{index}.category": self.category} | {
+            addon_field(index, addon.key, addon.group): addon.key for addon in fixed
+        }
+
+
+def seat_form(
+    values: Mapping[str, str],
+    index: int,
+    category: str,
+    page_view: EventPageView,
+    *,
+    offers_addons: bool,
+    is_beyond_code: bool,
+    is_included: bool,
+) -> TicketForm:
+    """The fields of one ticket of this category. A further person of a group `is_included` in its price."""
+    ticket = next((candidate for candidate in page_view.orderable if candidate.key == category), None)
+    if ticket is None:
+        return TicketForm("", "")
+    choice = None if is_included else ticket.choice
+    if not ticket.admits:
+        return TicketForm(category, ticket.title, choice=choice, asks=bool(choice), is_donation=True)
+    fitting = [addon for addon in page_view.addons if addon.fits(category) and addon.offer in ON_SALE]
+    chosen = addons_chosen(values, index, fitting)
+    offered = tuple(addon.key for addon in fitting if offers_addons)
+    is_companion = index > 0 and "invitation" in values
+    return TicketForm(
+        category,
+        ticket.title,
+        tuple(addon for addon in fitting if addon.key in chosen),
+        offered,
+        choice,
+        asks=bool(choice or offered or page_view.names or is_companion)
+        or any(question.is_asked((category, *chosen)) for question in page_view.seat_questions),
+        later=bool(values.get(f"s{index}.later")),
+        is_beyond_code=is_beyond_code,
+    )

@@ -1,0 +1,86 @@
+"""The seat map of an order form."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator, Mapping
+from typing import NamedTuple
+
+from veltrix.domain import limits
+from veltrix.domain.events.event import EventSpec, TicketType
+from veltrix.domain.orders.groups import first_seats
+from veltrix.domain.orders.registration import Registration
+from veltrix.domain.seats.hall import Hall, hall_of
+from veltrix.domain.seats.occupancy import Occupancy
+from veltrix.formatting.seat_labels import spots_label
+from veltrix.kit.seat_maps import MapTicket, SeatMap
+from veltrix.site.common.forms import requested_seat_count
+from veltrix.site.event.reservations import is_reservation
+
+
+class SeatWishes(NamedTuple):
+    fields: dict[str, str]
+    label: str
+
+
+def spot_wishes(values: Mapping[str, str], spec: EventSpec, language: str) -> SeatWishes | None:
+    """What the buyer has chosen so far. None if these tickets have no reserved seats."""
+    hall, tickets = hall_of(spec), (key for name, key in values.items() if name.endswith(".category"))
+    if hall is None or not any(
+        map(hall.pool_of, map(spec.category, tickets) if "s0.category" in values else spec.categories)
+    ):
+        return None
+    fields = {name: key for name, key in values.items() if name.endswith(".spot") and key in hall.spots}
+    return SeatWishes(fields, spots_label(fields.values(), language))
+
+
+def keep_reserved_spots(values: dict[str, str], spec: EventSpec, last_order: Registration | None) -> None:
+    """A form that replaces an unpaid order begins with that order's seats, if they are enough."""
+    reserved, hall = _reserved_spots(last_order), hall_of(spec)
+    if not (reserved and hall and spec.choose_spots) or any(name.endswith(".spot") for name in values):
+        return
+    kept = {}
+    for field, _, pool in _seated_tickets(spec, hall, values):
+        seat = next((key for key in reserved if hall.offers(key, pool)), None)
+        if seat is None:
+            return
+        reserved.remove(seat)
+        kept[field] = seat
+    values |= kept
+
+
+def checkout_map(
+    spec: EventSpec,
+    occupancy: Occupancy,
+    values: Mapping[str, str],
+    language: str,
+    last_order: Registration | None,
+) -> SeatMap | None:
+    """Begins with the seats that the order would get now. None if it would get none."""
+    if reserved := _reserved_spots(last_order):
+        occupancy = Occupancy(occupancy.hall, occupancy.taken.difference(reserved))
+    titles, pools = {}, []
+    for field, ticket_type, pool in _seated_tickets(spec, occupancy.hall, values):
+        titles[field] = ticket_type.title.best(language)
+        pools.append(pool)
+    if not pools or not occupancy.has_room_for(pools):
+        return None
+    firsts = first_seats(
+        spec, (ticket_type.key for _, ticket_type, _ in _seated_tickets(spec, occupancy.hall, values))
+    )
+    seats = occupancy.choose(pools, [values.get(field) for field in titles], firsts=firsts)
+    tickets = list(map(MapTicket, titles, titles.values(), seats))
+    return SeatMap(occupancy.hall, occupancy.taken, tickets, values.get("hall_part", ""), language)
+
+
+def _reserved_spots(order: Registration | None) -> list[str]:
+    return list(order.spots().values()) if order and is_reservation(order) else []
+
+
+def _seated_tickets(
+    spec: EventSpec, hall: Hall, values: Mapping[str, str]
+) -> Iterator[tuple[str, TicketType, str]]:
+    """The field, the category and the price area of each ticket that gets a seat."""
+    for index in range(requested_seat_count(dict(values), limits.SEATS_PER_REGISTRATION_MAX)):
+        ticket_type = spec.category(values.get(f"s{index}.category", ""))
+        if ticket_type and (pool := hall.pool_of(ticket_type)):
+            yield f"s{index}.spot", ticket_type, pool

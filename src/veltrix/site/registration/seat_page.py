@@ -1,0 +1,84 @@
+"""The dialog in which buyers choose other reserved seats."""
+
+from __future__ import annotations
+
+from veltrix.domain.commands import ChangeSeats
+from veltrix.domain.seats.hall import hall_of
+from veltrix.events.seat_availability import SeatAvailability
+from veltrix.formatting.slot_labels import seat_label
+from veltrix.kit.seat_maps import MapTicket, SeatMap
+from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations
+from veltrix.site.common.pages import Pages
+from veltrix.site.common.registration_view import can_change
+from veltrix.web.authorization import Audience
+from veltrix.web.operations import html_page
+from veltrix.web.problems import Problem
+from veltrix.web.requests import HttpRequest, HttpResponse
+
+
+class SeatChoicePages:
+    def __init__(
+        self, availability: SeatAvailability, pages: Pages, registrations: RegistrationOperations
+    ) -> None:
+        self._availability = availability
+        self._pages = pages
+        self._registrations = registrations
+
+    @html_page("GET", "/r/{link}/spots", "spotsPage", Audience.CONTACT)
+    async def show(self, request: HttpRequest) -> HttpResponse:
+        return await self._dialog(request, await self._registrations.resolve_for_page(request), {})
+
+    @html_page("POST", "/r/{link}/spots", "spotsForm", Audience.CONTACT)
+    async def choose(self, request: HttpRequest) -> HttpResponse:
+        values, subject = await self._pages.read_registration_form(request)
+        chosen = _chosen(subject, values)
+        if "redraw" in values or not chosen:
+            return await self._dialog(request, subject, values)
+        command = ChangeSeats(subject.registration.id, tuple(chosen), tuple(chosen.values()))
+        try:
+            identity = self._pages.request(subject, "spots", values)
+            return await self._pages.submit_and_redirect(request, subject, identity, command, repr(chosen))
+        except Problem as problem:
+            return await self._dialog(request, subject, values, problem)
+
+    async def _dialog(
+        self,
+        request: HttpRequest,
+        subject: RegistrationAccess,
+        values: dict[str, str],
+        problem: Problem | None = None,
+    ) -> HttpResponse:
+        order, event, pages = subject.registration, subject.entry.event, self._pages
+        hall, chosen = hall_of(event.spec), _chosen(subject, values)
+        if not (hall and chosen and event.spec.choose_spots and can_change(order, event)):
+            return pages.redirect(request, f"/r/{subject.link}", "&all=1")
+        await pages.load_branding(request, event.organizer, event.id)
+        spec, fmt = pages.translated(request, event).spec, pages.formatter(request)
+        taken = (await self._availability.taken(event)).difference(order.spots().values())
+        tickets = [
+            MapTicket(f"spot.{ticket.number}", seat_label(spec, ticket.kind, fmt), chosen[ticket.number])
+            for ticket in order.seats
+            if ticket.number in chosen
+        ]
+        response = pages.page(
+            request,
+            "order_spots.html",
+            link=subject.link,
+            key=pages.new_idempotency_key(),
+            seat_map=SeatMap(hall, taken, tickets, values.get("hall_part", ""), fmt.language),
+            redrawing={},
+            values={},
+            errors={},
+            problem=None if problem is None else problem.body(fmt.language, request.trace_id),
+        )
+        response.status = 200 if problem is None else problem.status
+        return response
+
+
+def _chosen(subject: RegistrationAccess, values: dict[str, str]) -> dict[int, str]:
+    """Each ticket's seat in the form, or else its present one."""
+    hall = hall_of(subject.entry.event.spec)
+    return {
+        number: wish if hall and (wish := values.get(f"spot.{number}", "")) in hall.spots else present
+        for number, present in subject.registration.spots().items()
+    }

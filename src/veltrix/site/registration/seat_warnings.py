@@ -1,0 +1,19 @@
+"""What buyers must know about their reserved seats before they pay."""
+
+from __future__ import annotations
+
+from veltrix.domain.events.event import EventSpec
+from veltrix.domain.orders.registration import Registration
+from veltrix.domain.seats.hall import hall_of
+
+
+def spot_warnings(order: Registration, spec: EventSpec) -> list[str]:
+    """Names of texts in `pages/spots`."""
+    hall = hall_of(spec)
+    if hall is None:
+        return []
+    warnings = {
+        "replaced": any(ticket.wished_spot and order.spot_of(ticket) for ticket in order.seats),
+        "apart": len(hall.groups(order.spots().values())) > 1,
+    }
+    return [name for name, applies in warnings.items() if applies]
