@@ -1,4 +1,4 @@
-"""What every test shares: how long Hypothesis looks, the order of the tests and their times."""
+"""Configuration shared by all tests: Hypothesis profiles, test selection and order, and timings."""
 
 import asyncio
 import gc
@@ -13,8 +13,8 @@ from hypothesis import HealthCheck, settings
 
 from veltrix.observability import logging as logs
 
-# "ci" looks at the same examples each time: the gate must not say yes and no to one commit. "full" (--full)
-# and "thorough" draw new ones on every run; what they find becomes an @example or a test of its own.
+# "ci" uses the same examples on every run, so that a commit always gets the same result. "full" (--full) and
+# "thorough" draw new ones; turn their failures into an @example or a separate test.
 settings.register_profile("ci", max_examples=50, stateful_step_count=30, deadline=None, derandomize=True)
 settings.register_profile("full", max_examples=250, stateful_step_count=50, deadline=None, print_blob=True)
 settings.register_profile(
@@ -50,25 +50,24 @@ pytest_plugins = [
 TESTS = Path(__file__).parent
 
 said: list[str] = []
-"""What tests had to say beside that they passed (`record_property`), for the last lines of the output."""
+"""Values that tests recorded with `record_property`, printed at the end of the output."""
 seconds_by_folder: dict[str, float] = defaultdict(float)
 tests_by_folder: dict[str, int] = defaultdict(int)
 
 
 def folder_of(path: Path) -> str:
-    """The suite and its subfolder, such as "fast/domain"."""
+    """Return the suite and subfolder of a test file, such as "fast/domain"."""
     return "/".join(path.parent.relative_to(TESTS).parts[:2]) if path.is_relative_to(TESTS) else ""
 
 
 def pytest_addoption(parser: pytest.Parser) -> None:
-    """Adds the options of these tests."""
     parser.addoption("--full", action="store_true", help="run long searches in full, not samples of them")
     parser.addoption("--regenerate", action="store_true", help="write golden files anew, then read the diff")
     parser.addoption("--cluster-profile", default="small", help="cluster for test_monitoring.py")
 
 
 def pytest_configure(config: pytest.Config) -> None:
-    """Has Hypothesis look longer where long searches run in full."""
+    """Load the longer Hypothesis profile if `--full` is given."""
     if config.getoption("--full") and PROFILE == "ci":
         settings.load_profile("full")
 
@@ -79,7 +78,7 @@ def same_logging():
     state = logs._State.level, logs._State.sink
     root = logging.getLogger()
     before = root.handlers, root.level
-    others = {
+    logger_states = {
         name: (logger.handlers[:], logger.propagate)
         for name, logger in logging.Logger.manager.loggerDict.items()
         if isinstance(logger, logging.Logger)
@@ -90,7 +89,7 @@ def same_logging():
     logs._State.level, logs._State.sink = state
     logging.captureWarnings(False)
     root.handlers, root.level = before
-    for name, (handlers, propagate) in others.items():
+    for name, (handlers, propagate) in logger_states.items():
         logger = logging.getLogger(name)
         logger.handlers, logger.propagate = handlers, propagate
 
@@ -102,13 +101,14 @@ def full(pytestconfig: pytest.Config) -> bool:
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    """Leaves out cases that are like another one. Files whose tests may take long come first, so that no
-    process is left with one of them at the end."""
-    left_out = {item for item in items if not _belongs_to_its_suite(item)}
+    """Deselect redundant cases, and run the files with the longest timeouts first so that no worker ends
+    with a slow file.
+    """
+    deselected = {item for item in items if not _belongs_to_its_suite(item)}
     if not config.getoption("--full"):
-        left_out |= set(_left_out([item for item in items if item not in left_out]))
-    config.hook.pytest_deselected(items=[*left_out])
-    items[:] = [item for item in items if item not in left_out]
+        deselected |= set(_left_out([item for item in items if item not in deselected]))
+    config.hook.pytest_deselected(items=[*deselected])
+    items[:] = [item for item in items if item not in deselected]
     allowed_s: dict[Path, float] = defaultdict(float)
     for item in items:
         for marker in item.iter_markers("timeout"):
@@ -116,7 +116,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     items.sort(key=lambda item: -allowed_s[item.path])
     if PROFILE == "thorough":
         for item in items:
-            item.add_marker(pytest.mark.timeout(0))  # who hunts takes the time that it takes
+            item.add_marker(pytest.mark.timeout(0))  # thorough searches have no time limit
 
 
 def _belongs_to_its_suite(item: pytest.Function) -> bool:
@@ -131,26 +131,27 @@ def _belongs_to_its_suite(item: pytest.Function) -> bool:
 
 
 def _left_out(items: list[pytest.Item]) -> Iterator[pytest.Item]:
-    """The cases of tests with the mark `alike`, but for the first of each that was asked for."""
-    begun = set()
+    """Yield all but the first selected case of each test marked `alike`."""
+    seen_tests = set()
     for item in items:
         if item.get_closest_marker("alike") is None:
             continue
         test = item.nodeid.partition("[")[0]
-        if test in begun:
+        if test in seen_tests:
             yield item
-        begun.add(test)
+        seen_tests.add(test)
 
 
 def pytest_collection_finish() -> None:
-    """Lets the garbage collector leave out thousands of tests: simulated and load runs collect before they
-    begin, and looked through them all each time."""
+    """Freeze the collected tests, so that the garbage collection before each simulation or load run skips
+    them.
+    """
     gc.collect()
     gc.freeze()
 
 
 def pytest_runtest_logreport(report: pytest.TestReport) -> None:
-    """Adds up how long each folder takes, fixtures included, and keeps what tests say."""
+    """Add up the duration of each folder, including fixtures, and collect recorded properties."""
     folder = folder_of(TESTS.parent / report.fspath)
     seconds_by_folder[folder] += report.duration
     if report.when == "call":
@@ -159,7 +160,7 @@ def pytest_runtest_logreport(report: pytest.TestReport) -> None:
 
 
 def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter) -> None:
-    """Prints the time by folder and what tests said, just above pytest's own last line."""
+    """Print the duration of each folder and the recorded properties."""
     terminalreporter.section("time by folder")
     for folder, seconds in sorted(seconds_by_folder.items(), key=lambda entry: -entry[1]):
         terminalreporter.write_line(f"{folder:<24} {tests_by_folder[folder]:>5} tests {seconds:>8.1f} s")

@@ -1,4 +1,6 @@
-"""In the fast suite, time is virtual, and a test that starts a process or asks for an engine fails."""
+"""In the fast suite, time is virtual, and a test fails if it starts a process or needs an engine (an
+external server such as Kafka).
+"""
 
 import os
 import subprocess
@@ -23,8 +25,9 @@ def _refuse(*_arguments, **_options):
 
 
 def _guarded_popen(self, command, *arguments, **options):
-    """The project rules may ask Git for the committed files. If one process runs both suites, the engines of
-    the system suite start in the background."""
+    """Refuse subprocesses, except `git ls-files` for the project rules and engines that the system suite
+    starts in the background.
+    """
     if command[:2] != ["git", "ls-files"] and threading.current_thread().name != THREAD_NAME:
         _refuse()
     _popen(self, command, *arguments, **options)

@@ -1,4 +1,6 @@
-"""Only the beacon's signature of the requested round is accepted, whatever relays do."""
+"""The client of the drand randomness beacon accepts only a valid signature of the requested round, however
+the relays behave.
+"""
 
 import threading
 
@@ -19,7 +21,6 @@ HANGING = (Fault.SILENT, Fault.DRIPS)
 
 @pytest.mark.parametrize(("round_number", "signature"), REAL_ROUNDS.items())
 def test_real_rounds_are_valid_only_under_their_number_and_key(round_number, signature):
-    """As drand published them."""
     assert is_valid_signature(QUICKNET.public_key, round_number, signature)
     assert not is_valid_signature(QUICKNET.public_key, round_number + 1, signature)
     assert not is_valid_signature(QUICKNET.public_key, round_number - 1, signature)
@@ -27,15 +28,15 @@ def test_real_rounds_are_valid_only_under_their_number_and_key(round_number, sig
     assert not is_valid_signature(QUICKNET.public_key, round_number, sign(round_number))
 
 
-def test_a_round_has_one_spelling():
-    """Another would give another seed: with the prime added to x, other flags, or more bytes."""
+def test_only_canonical_signature_encoding_is_valid():
+    """Another encoding (the prime added to x, other flags, extra bytes) would give a different seed."""
     round_number = next(n for n in range(1, 99) if int(sign(n), 16) % 2**381 + FIELD_PRIME < 2**381)
     signature = sign(round_number)
     value = int(signature, 16)
-    others = [f"{value + FIELD_PRIME:096x}", *(f"{value ^ (1 << bit):096x}" for bit in (381, 382, 383))]
-    others += [signature + "00", signature[:-2], signature.upper(), f" {signature}", "", "zz" * 48]
+    variants = [f"{value + FIELD_PRIME:096x}", *(f"{value ^ (1 << bit):096x}" for bit in (381, 382, 383))]
+    variants += [signature + "00", signature[:-2], signature.upper(), f" {signature}", "", "zz" * 48]
     assert is_valid_signature(PUBLIC_KEY, round_number, signature)
-    assert [other for other in others if is_valid_signature(PUBLIC_KEY, round_number, other)] == []
+    assert [variant for variant in variants if is_valid_signature(PUBLIC_KEY, round_number, variant)] == []
 
 
 def test_the_identity_and_impossible_rounds_are_refused():
@@ -53,7 +54,7 @@ async def test_the_latest_round_counts_only_with_its_signature():
 
 
 async def test_quicknets_key_is_the_default():
-    """So the double's own signatures are refused, and a real round that it relays is accepted."""
+    """The test double's own signatures are refused, and a real round that it relays is accepted."""
     with drand_double() as double:
         double.recorded = {1000: REAL_ROUNDS[1000]}
         beacon = DrandRelays([double.url], timeout_s=60)
@@ -64,33 +65,30 @@ async def test_quicknets_key_is_the_default():
 
 @pytest.mark.parametrize("fault", [fault for fault in Fault if fault not in HANGING])
 async def test_the_next_relay_replaces_a_faulty_one(fault):
-    """Alone, the faulty one is named in the error. No redirect is followed."""
-    with drand_double() as faulty, drand_double() as sound:
+    """If the faulty relay is the only one, the error names it. Redirects are not followed."""
+    with drand_double() as faulty, drand_double() as healthy:
         faulty.fault = fault
         with pytest.raises(Unavailable, match=faulty.url):
             await DrandRelays([faulty.url], PUBLIC_KEY, 60).signature(5)
-        assert await DrandRelays([faulty.url, sound.url], PUBLIC_KEY, 60).signature(5) == sign(5)
-        assert faulty.requested == 2 * sound.requested == 2 * [f"/{QUICKNET.chain_hash}/public/5"]
+        assert await DrandRelays([faulty.url, healthy.url], PUBLIC_KEY, 60).signature(5) == sign(5)
+        assert faulty.requested == 2 * healthy.requested == 2 * [f"/{QUICKNET.chain_hash}/public/5"]
 
 
 @pytest.mark.parametrize("fault", HANGING)
-async def test_a_relay_that_never_finishes_is_left(fault):
-    """Also one that keeps sending a little. Each relay gets its own time."""
+async def test_each_hanging_relay_times_out_separately(fault):
     with drand_double() as double:
         double.fault = fault
         with pytest.raises(Unavailable, match=r"Timeout.*; .*Timeout"):
             await DrandRelays([double.url, double.url], PUBLIC_KEY, 0.2).signature(5)
 
 
-async def test_a_late_relay_is_passed_over():
-    """It does not have the round yet."""
+async def test_relay_without_the_round_yet_is_skipped():
     with drand_double() as late, drand_double() as punctual:
         late.late_ms = 10**13
         assert await DrandRelays([late.url, punctual.url], PUBLIC_KEY, 60).signature(5) == sign(5)
 
 
 async def test_without_relays_the_error_names_the_setting():
-    """There are none by default."""
     with pytest.raises(Unavailable, match=r"draws\.beacon_urls"):
         await DrandRelays([]).signature(5)
 

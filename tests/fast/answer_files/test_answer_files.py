@@ -1,4 +1,4 @@
-"""Files as answers: who can send and read them, and how long they are kept."""
+"""Files uploaded as answers to form questions: who can upload and read them, and how long they are kept."""
 
 from __future__ import annotations
 
@@ -26,14 +26,14 @@ async def download(client, ref, seat):
     return await client.get(f"/v1/registrations/{ref}/answer-file?question=consent&seat={seat['number']}")
 
 
-async def order(house, event, *seats, **more):
-    response = await house.register(event, family(*seats, **more))
+async def order(house, event, *seats, **overrides):
+    response = await house.register(event, family(*seats, **overrides))
     assert response.status_code == 201, response.text
     return response.json()["link"], response.json()["registration"]
 
 
 async def files_after(house, hours):
-    """The number of stored files, after the cleanup at that later time."""
+    """Advance the clock, run the cleanup, and return the number of stored files."""
     wall_clock.advance(hours * 3_600_000)
     while await house.service.features.answer_files.cleanup.work.run_round():
         pass
@@ -42,26 +42,26 @@ async def files_after(house, hours):
     )
 
 
-async def test_only_those_who_read_the_answers_get_a_file():
-    """It is a download with the extension of its content. An answer from a list cannot be attached again."""
+async def test_file_download_requires_access_to_the_answer():
+    """The download's extension follows the content. A listed answer cannot be attached to another order."""
     async with a_house() as house:
         event = await house.open_event(**CAMP)
         photo = await upload(house, event, PHOTO, "Zoë/1.html")
-        link, made = await order(
+        link, registration = await order(
             house,
             event,
             child(consent=photo),
             child("Ben", "ben@example.org", consent=await upload(house, event)),
         )
-        own, guest = made["seats"]
+        own, guest = registration["seats"]
         response = await download(house.public, link, own)
         assert (response.content, response.headers["content-type"]) == (PHOTO, "application/octet-stream")
         assert response.headers["content-disposition"] == "attachment; filename*=UTF-8''Zo%C3%AB_1.jpg"
-        assert (await download(house.organizer, made["id"], guest)).content == PDF
+        assert (await download(house.organizer, registration["id"], guest)).content == PDF
         assert (await download(house.public, link, guest)).status_code == 404
-        assert (await download(house.public, made["id"], own)).status_code == 401
+        assert (await download(house.public, registration["id"], own)).status_code == 401
         async with house.client(await house.new_key("read", organizer="other")) as other:
-            assert (await download(other, made["id"], own)).status_code == 404
+            assert (await download(other, registration["id"], own)).status_code == 404
         listed = (await registrations(house, event))[0]["seats"][0]["answers"]["consent"]
         for answer in (
             listed,
@@ -74,19 +74,22 @@ async def test_only_those_who_read_the_answers_get_a_file():
 
 
 async def test_the_secret_of_a_file_is_never_shown():
-    """An old export and an old backup would decrypt an erased file. What is shown can be sent back."""
+    """Otherwise an old export plus an old backup would decrypt an erased file.
+
+    The displayed value is still accepted in a patch.
+    """
     async with a_house() as house:
         letter = {"key": "letter", "label": "Letter", "kind": "file"}
         event = await house.open_event(**CAMP | {"form": {"questions": [*QUESTIONS, letter]}})
         tokens = [await upload(house, event) for _ in range(3)]
         seats = child(consent=tokens[0]), child("Ben", "ben@example.org", consent=tokens[1])
-        link, made = await order(house, event, *seats, answers={"letter": tokens[2]})
+        link, registration = await order(house, event, *seats, answers={"letter": tokens[2]})
         secrets = re.findall("[0-9a-f]{32}", " ".join(map(stored_answer, tokens)))
         path = f"/v1/registrations/{link}"
         for client, url in (
             (house.organizer, f"/v1/events/{event}/registrations"),
             (house.organizer, f"/v1/events/{event}/export?format=csv"),
-            (house.organizer, f"/v1/registrations/{made['id']}"),
+            (house.organizer, f"/v1/registrations/{registration['id']}"),
             (house.public, path),
             (house.public, f"{path}/export"),
             (house.public, f"/r/{link}/change"),
@@ -96,19 +99,22 @@ async def test_the_secret_of_a_file_is_never_shown():
         answers = (await house.public.get(path)).json()["answers"]
         assert (await house.public.patch(path, json={"answers": answers})).is_success
         assert (await house.public.get(f"{path}/answer-file?question=letter")).content == PDF
-        bens = (await registrations(house, event))[0]["seats"][1]["answers"]["consent"]
-        assert faulty_fields(await house.public.patch(path, json={"answers": {"letter": bens}}))
+        bens_file = (await registrations(house, event))[0]["seats"][1]["answers"]["consent"]
+        assert faulty_fields(await house.public.patch(path, json={"answers": {"letter": bens_file}}))
 
 
 async def test_a_missing_file_is_listed_until_it_is_sent():
-    """Each child counts, and a helper is not asked. Equal names do not collide in the archive."""
+    """Each child ticket needs a file, but the helper ticket does not.
+
+    Equal names do not collide in the archive.
+    """
     async with a_house() as house:
         event = await house.open_event(**CAMP)
-        link, made = await order(
+        link, registration = await order(
             house, event, {"category": "helper"}, child(consent=await upload(house, event)), child()
         )
         summary = (await house.organizer.get(f"/v1/events/{event}/answer-files")).json()
-        assert [file["seat"] for file in summary["missing"]] == [made["seats"][2]["number"]]
+        assert [file["seat"] for file in summary["missing"]] == [registration["seats"][2]["number"]]
         assert "1 file is missing: Consent form" in await shown(house, f"/r/{link}")
         values = Outline(await shown(house, f"/r/{link}/change")).values
         await house.public.post(
@@ -154,30 +160,30 @@ async def test_a_form_without_javascript_loses_nothing():
 
 
 async def test_abandoned_replaced_and_erased_files_are_deleted():
-    """Other people's files stay. A person's export has exactly their own."""
+    """Other people's files stay. A person's export contains only their own files."""
     async with a_house() as house:
         event = await house.open_event(**CAMP)
-        abandoned, first, bens = [await upload(house, event) for _ in range(3)]
-        link, made = await order(
-            house, event, child(consent=first), child("Ben", "ben@example.org", consent=bens)
+        abandoned, first, bens_file = [await upload(house, event) for _ in range(3)]
+        link, registration = await order(
+            house, event, child(consent=first), child("Ben", "ben@example.org", consent=bens_file)
         )
         assert [await files_after(house, hours) for hours in (23, 2)] == [3, 2]
         assert faulty_fields(await house.register(event, family(child(consent=abandoned))))
         change = {
-            "number": made["seats"][0]["number"],
+            "number": registration["seats"][0]["number"],
             "answers": {"consent": await upload(house, event, PHOTO)},
         }
         assert (await house.public.patch(f"/v1/registrations/{link}", json={"seats": [change]})).is_success
         assert await files_after(house, 25) == 2
         export = (await house.public.get(f"/v1/registrations/{link}/export")).json()
         assert [base64.b64decode(file["content"]) for file in export["files"]] == [PHOTO]
-        for name, seat, left in ("ben", 1, 1), ("ada", 0, 0):
+        for name, seat, remaining_count in ("ben", 1, 1), ("ada", 0, 0):
             erased = await house.organizer.post(
                 f"/v1/events/{event}/erasures", json={"email": f"{name}@example.org"}
             )
             assert erased.is_success
-            await until_gone(house, made, seat)
-            assert await files_after(house, 1) == left
+            await until_gone(house, registration, seat)
+            assert await files_after(house, 1) == remaining_count
 
 
 async def until_gone(house, registration, seat):
@@ -186,19 +192,17 @@ async def until_gone(house, registration, seat):
             await asyncio.sleep(POLL_S)
 
 
-async def test_files_end_with_the_retention_period_of_answers():
-    """They need no period of their own."""
+async def test_files_are_deleted_after_retention_period_of_answers():
     async with a_house() as house:
         event = await house.open_event(**CAMP, answers_kept_days=1)
-        _, made = await order(house, event, child(consent=await upload(house, event)))
+        _, registration = await order(house, event, child(consent=await upload(house, event)))
         jump(house, "2031-05-05T10:00")
         await house.service.features.answer_deletion.start_due_jobs()
-        await until_gone(house, made, 0)
+        await until_gone(house, registration, 0)
         assert await files_after(house, 25) == 0
 
 
 async def test_all_dates_of_a_booking_share_a_file():
-    """It is stored once."""
     async with a_house() as house:
         event = await house.open_event(**CAMP, starts_at="2031-03-18T19:00", ends_at="2031-03-18T21:00")
         events = [date["event"] for date in await dates(house, await a_series(house, event=event))][:2]
@@ -208,12 +212,15 @@ async def test_all_dates_of_a_booking_share_a_file():
         )
         assert response.is_success, response.text
         assert await files_after(house, 100) == 1
-        (made,) = await registrations(house, events[1])
-        assert (await download(house.organizer, made["id"], made["seats"][0])).content == PDF
+        (registration,) = await registrations(house, events[1])
+        assert (await download(house.organizer, registration["id"], registration["seats"][0])).content == PDF
 
 
 async def test_uploads_stay_within_their_quotas(monkeypatch):
-    """An order frees the share of its network, and only a deletion frees the organizer's."""
+    """Placing an order frees the quota of the client's network.
+
+    Only a deletion frees the organizer's quota.
+    """
     monkeypatch.setattr(limits, "UNUSED_UPLOADS_NETWORK_MAX_BYTES", 2 * len(PHOTO))
     async with a_house(quick(answer_files_max_bytes=3 * len(PHOTO))) as house:
         event = await house.open_event(**CAMP)

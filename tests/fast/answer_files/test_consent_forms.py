@@ -1,4 +1,4 @@
-"""Blank forms, and the mails that ask for missing files."""
+"""Blank consent forms that attendees download, and the mails that ask for missing uploads."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ def test_confirmation_and_reminder_ask_whoever_can_upload_the_file():
 
 
 async def test_a_blank_form_is_attached_downloaded_and_removed():
-    """It stays when the question is edited."""
+    """The form stays attached when its question is edited."""
     async with a_console() as (house, _, browser):
         event, member = await house.open_event(**CAMP), await browser()
         settings = f"/console/events/{event}/settings"
@@ -65,8 +65,7 @@ async def test_a_blank_form_is_attached_downloaded_and_removed():
         assert "/forms/" not in await details(house, event, "n.child=1")
 
 
-async def test_only_unused_forms_make_room_for_new_ones(monkeypatch):
-    """When upcoming events use all of them, the upload is refused."""
+async def test_form_limit_evicts_unused_forms_and_otherwise_refuses_upload(monkeypatch):
     monkeypatch.setattr(limits, "BLANK_FORMS_MAX", 2)
     async with a_house() as house:
         paths = []

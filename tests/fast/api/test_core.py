@@ -1,4 +1,6 @@
-"""The core of the API: objects have one shape and can be sent back, and ids can be fetched."""
+"""Consistency of the API's core operations: an object has the same fields everywhere, can be sent back as
+a patch, and can be fetched by its id.
+"""
 
 import re
 
@@ -43,7 +45,7 @@ def objects_in(value):
 
 
 def shape(value):
-    """The names of the fields at any depth."""
+    """Return the nested field names of a JSON value, without the values."""
     if isinstance(value, dict):
         return {name: shape(item) for name, item in value.items() if name not in NOT_READ_AGAIN}
     return [shape(item) for item in value] if isinstance(value, list) else None
@@ -93,8 +95,7 @@ class CoreWalk(Walk):
         pytest.fail(f"{id_} cannot be fetched: {text}")
 
 
-def test_every_core_operation_follows_the_rules_of_the_core():
-    """Its objects have the shape of a read, its ids can be fetched, and a patch accepts what was read."""
+def test_core_operations_return_consistent_fetchable_and_patchable_objects():
     assert {name for scenario in CORE_SCENARIOS for name in play(scenario, CoreWalk).visited} >= CORE
 
 
@@ -136,7 +137,6 @@ async def test_an_event_that_was_read_is_accepted_as_a_patch_and_as_a_new_event(
 
 
 async def test_a_registration_that_is_sent_back_keeps_files_guests_and_withdrawn_consents():
-    """That holds for the organizer and for the contact."""
     async with a_house() as house:
         questions = [*QUESTIONS, {"key": "photos", "label": "Photos", "kind": "permission"}]
         event = await house.open_event(**CAMP | {"form": {"questions": questions}})
@@ -154,7 +154,7 @@ async def test_a_registration_that_is_sent_back_keeps_files_guests_and_withdrawn
         assert (await house.organizer.patch(by_id, json=read | {"id": "reg_other"})).status_code == 422
 
 
-async def test_the_common_shape_shows_nobody_more_than_before():
+async def test_registration_response_hides_private_data_from_link_holders():
     """A guest sees nothing of the contact, links show no note, and a transfer shows no new holder."""
     async with a_house() as house:
         event = await house.open_event(**CAMP)
@@ -163,9 +163,9 @@ async def test_the_common_shape_shows_nobody_more_than_before():
         stored = await house.ledger.registration(created["registration"]["id"])
         await house.organizer.patch(f"/v1/registrations/{stored.id}/note", json={"text": "internal"})
         guest = house.signer.seat_link(stored.id, stored.seats[1].number, stored.seats[1].holder)
-        shown = await house.public.get(f"/v1/registrations/{guest}")
-        assert unwrapped(shown)["contact"]["name"] == "Ben"
-        assert not re.search("ada@|private|internal", shown.text)
+        response = await house.public.get(f"/v1/registrations/{guest}")
+        assert unwrapped(response)["contact"]["name"] == "Ben"
+        assert not re.search("ada@|private|internal", response.text)
         path = f"/v1/registrations/{created['link']}"
         assert "internal" not in (await house.organizer.get(path)).text
         transferred = await house.public.post(f"{path}/transfer", json=scenarios.BO)
@@ -173,7 +173,7 @@ async def test_the_common_shape_shows_nobody_more_than_before():
 
 
 async def test_the_order_of_a_free_ticket_can_be_fetched():
-    """So can that of a free booking and that of a new holder, but not by another organization."""
+    """The same holds for a free booking and a transferred ticket. Another organizer gets 404."""
     async with a_house(partitions=2) as house:
         first = await house.open_event(**scenarios.ROOMY, categories=[{"key": "std"}])
         rule = {"event": first, "rule": "FREQ=WEEKLY;COUNT=2"}

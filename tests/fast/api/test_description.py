@@ -1,4 +1,6 @@
-"""The API against its own description: whatever it allows to be sent is answered as it says."""
+"""Fuzzes the API with requests generated from its OpenAPI description, and checks that the responses
+conform to the description.
+"""
 
 from __future__ import annotations
 
@@ -26,10 +28,10 @@ from veltrix.formatting.sanitizing import has_visible_text
 from veltrix.ports.registration import ConsolePorts
 
 pytestmark = pytest.mark.timeout(300)  # so that this long file begins early
-STREAMS = "watch"  # they do not end, so only a walk reads them, up to their first event
+STREAMS = "watch"  # streams never end, so only scenarios read them, up to the first event
 EXAMPLES = max(2, settings().max_examples // 15)  # of each operation
 WITH_EDGES = ("register",)
-"""Operations whose edge cases the public sends too, up to 1,500 requests. With --full, it is all."""
+"""Public operations that are also tested with edge cases (up to 1,500 requests). With --full, all are."""
 UNHURRIED = [HealthCheck.function_scoped_fixture, HealthCheck.too_slow, HealthCheck.filter_too_much]
 ALWAYS = [
     not_a_server_error,
@@ -51,12 +53,11 @@ REQUEST_PARTS = ("method", "url", "params", "headers", "data", "json", "files")
     "application/vnd.ms-excel",
 )
 def as_it_is(_, value):
-    """Rows are sent as they were made up."""
     return value.encode() if isinstance(value, str) else repr(value).encode()
 
 
 def each_body_once(description):
-    """The description without bodies that differ from another of their operation by media type alone."""
+    """Remove request bodies that differ from another of the same operation only by media type."""
     for methods in description["paths"].values():
         for operation in methods.values():
             content = operation.get("requestBody", {}).get("content", {})
@@ -83,23 +84,23 @@ _turns = itertools.count()
 
 @pytest.fixture(scope="module")
 def server():
-    """The house, for the tests of this file. Its thread would take time from all later ones."""
+    """A running server, scoped to this module because its thread would slow down later tests."""
     with serving() as running:
         yield running
 
 
 @pytest.fixture(scope="module")
 def api():
-    """The description, as Schemathesis reads it: once, because it keeps 25 MB each time."""
+    """The Schemathesis schema, loaded once because each copy retains 25 MB."""
     return schemathesis.openapi.from_dict(DESCRIPTION)
 
 
 def aim(case, server: Server) -> None:
-    """Let half of the requests be about what is there: a made-up id only ever shows a 404."""
+    """Give every second request the ids of existing objects, since generated ids only produce 404."""
     turn = next(_turns)
     if turn % 2:
         return
-    there = {
+    existing_ids = {
         "event": server.event,
         "ref": (server.links + server.registrations)[turn // 2 % 16],
         "token": server.tokens[turn // 2 % 2],
@@ -109,14 +110,13 @@ def aim(case, server: Server) -> None:
         "address": "ada@example.org",
     }
     for name in case.path_parameters or {}:
-        case.path_parameters[name] = there.get(name, case.path_parameters[name])
+        case.path_parameters[name] = existing_ids.get(name, case.path_parameters[name])
 
 
 def generate(api, operation: str, examples: int, *, edges: bool) -> list[schemathesis.Case]:
-    """Requests that an operation's description allows. With `edges`, edge cases are added.
+    """Generate valid requests for an operation, including edge cases if `edges` is set.
 
-    Schemathesis' own `parametrize` makes them up while tests are collected, which each process does for all
-    tests.
+    Schemathesis' own `parametrize` would generate them during collection, in every worker and for all tests.
     """
     cases = []
 
@@ -136,7 +136,9 @@ def generate(api, operation: str, examples: int, *, edges: bool) -> list[schemat
 
 
 def check_problem(operation: str, case, response) -> None:
-    """The description names the problem, and requires every field that the server does."""
+    """Assert that the problem type is documented, and that the schema requires every field that the server
+    does.
+    """
     if response.headers.get("content-type") != PROBLEM or response.status_code == 405:
         return
     problem = response.json()
@@ -183,7 +185,7 @@ class FuzzingWalk(Walk):
 
     @staticmethod
     def _aim(step, case, turn):
-        """Three of four requests are about what exists, and two of these keep parts of the valid request."""
+        """Give three of four requests existing ids, and two of those also parts of the valid request."""
         if turn % 4 != 3:
             case.path_parameters = {name: step.params[name] for name in case.path_parameters or {}}
         if turn % 4 < 2:
@@ -224,16 +226,14 @@ def scenarios():
 
 
 @pytest.mark.parametrize("operation", OPERATIONS)
-def test_every_operation_answers_as_described(api, operation, scenarios, full):
-    """It succeeds, and has no 5xx and no undocumented status, problem, header, media type or body."""
+def test_every_operation_conforms_to_openapi_description(api, operation, scenarios, full):
     cases = generate(api, operation, EXAMPLES, edges=full)
     with pytest.raises(Finished):
         play(scenarios[operation], partial(FuzzingWalk, operation=operation, cases=cases))
 
 
 @pytest.mark.parametrize("operation", PUBLIC)
-def test_the_public_is_answered_as_described(api, operation, server, full):
-    """The same over HTTP, for whoever has no key."""
+def test_public_operations_conform_over_http_without_api_key(api, operation, server, full):
     for case in generate(api, operation, max(2, EXAMPLES // 2), edges=full or operation in WITH_EDGES):
         aim(case, server)
         case.call_and_validate(base_url=server.url, checks=ALWAYS)

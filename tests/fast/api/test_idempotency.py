@@ -34,12 +34,12 @@ def changing_operations(house):
 
 @dataclass
 class RepeatingWalk(Walk):
-    """With `generated`, the first request has no key."""
+    """A scenario runner that sends every request twice. With `generated`, the server generates the key."""
 
     generated: bool = False
 
     async def read(self, *names, **options):
-        """Reads have no key."""
+        """Skip reads, which have no idempotency key."""
 
     async def __call__(self, name, body=EXAMPLE, other=None, *, public=False, **params):
         """Send a request, repeat it, and send another body under its key. Returns the first response's JSON.
@@ -69,17 +69,17 @@ class RepeatingWalk(Walk):
             key = self._generated_key(operation, first)
         await asyncio.sleep(3)
         effects = await self._effects()
-        again = await send(key, body)
-        assert again.status_code == first.status_code, (name, again.text)
-        assert again.headers.get("location") == first.headers.get("location"), name
+        repeated = await send(key, body)
+        assert repeated.status_code == first.status_code, (name, repeated.text)
+        assert repeated.headers.get("location") == first.headers.get("location"), name
         assert await self._effects() == effects, name
         if name == ONLY_REPLAYED_BY_ROW:
-            assert json.loads(again.text.splitlines()[0])["replayed"]
+            assert json.loads(repeated.text.splitlines()[0])["replayed"]
             assert "key_reused" in (await send(key, other)).text
             return None
-        assert again.headers.get("idempotent-replayed") == "true", name
+        assert repeated.headers.get("idempotent-replayed") == "true", name
         result = first.json() if first.content else {}
-        assert not first.content or self._is_same_result(result, again.json()), (name, again.text)
+        assert not first.content or self._is_same_result(result, repeated.json()), (name, repeated.text)
         if operation.idempotency is Idempotency.RECORD:
             changed = body | {"other": 1} if isinstance(body, dict) else body and body[:-1]
             self._assert_reused(name, await send(key, changed, "" if changed else "?other=1"), "key_reused")
@@ -106,8 +106,8 @@ class RepeatingWalk(Walk):
         return response.headers["idempotency-key"]
 
     @staticmethod
-    def _is_same_result(first, again):
-        return all(first.get(name) == again.get(name) for name in ("id", "secret", "link", "decision"))
+    def _is_same_result(first, repeated):
+        return all(first.get(name) == repeated.get(name) for name in ("id", "secret", "link", "decision"))
 
     @staticmethod
     def _assert_reused(name, response, code):
@@ -116,7 +116,7 @@ class RepeatingWalk(Walk):
         )
 
     async def _effects(self):
-        """What exists, and the versions of records. Copies of uploads expire; erasures are made again."""
+        """Return a snapshot of stored objects and record versions, ignoring those that may change anyway."""
         house, members = self.house, self.house.externals.console.members
         settings = house.notification_settings
         ignored = (KIND, "turn", "audit", "file-part", "file-erasures")
@@ -129,11 +129,11 @@ class RepeatingWalk(Walk):
             len(await house.access.keys()),
             len(settings._actions),
         )
-        changes = {key: version for key, version in versions.items() if key[1] != "booking"}  # it is advanced
+        changes = {key: version for key, version in versions.items() if key[1] != "booking"}  # may progress
         return ([set(keys) for keys in existing], counts), changes
 
     async def _forget_last_outcome(self):
-        """As if the process had died between the effect and its record."""
+        """Simulate a crash after the last request took effect but before its outcome was recorded."""
         organizer, _, record_id = [key for key in self.house.documents._documents if key[1] == KIND][-1]
         records = self.house.service.base.idempotency_keys._records
         record = await records.get(organizer, record_id)

@@ -19,13 +19,16 @@ from veltrix.server.openapi_tags import tags_of
 from veltrix.web.operations import Idempotency
 
 WITHOUT_ETAG = {"saveRefundAccount"}
-"""Payers save it, and cannot read it. If-Match is about the registration."""
+"""Payers can save a refund account but not read it, so If-Match refers to the registration."""
 TOPIC_MAX_OPERATIONS = 25
 
 
 @dataclass
 class RuleWalk(Walk):
-    """Checks the rules at each step. `paged` are the lists that had several pages."""
+    """A scenario runner that checks the API rules at each step.
+
+    `paged` collects the lists with several pages.
+    """
 
     paged: set[str] = field(default_factory=set)
 
@@ -90,19 +93,19 @@ class RuleWalk(Walk):
             await self._check_paging(step, response.json())
         return response
 
-    async def _check_paging(self, step, whole):
+    async def _check_paging(self, step, full_list):
         name, items, query = step.operation.name, [], {"limit": 1}
         assert {"limit", "cursor"} <= {param.name for param in step.operation.query}, name
-        assert whole["next_cursor"] is None, name
+        assert full_list["next_cursor"] is None, name
         assert (await step.send({"limit": 0})).status_code == 400, name
         assert (await step.send({"cursor": "no cursor"})).json()["type"].endswith(":bad_cursor"), name
         while query.get("cursor", "") is not None:
             page = (await step.send(query)).json()
             assert len(page["items"]) <= 1, name
             items += page["items"]
-            assert len(items) <= len(whole["items"]), name
+            assert len(items) <= len(full_list["items"]), name
             query["cursor"] = page["next_cursor"]
-        assert items == whole["items"], name
+        assert items == full_list["items"], name
         if len(items) > 1:
             self.paged.add(name)
 
@@ -143,7 +146,7 @@ async def test_a_dry_run_in_any_spelling_cancels_no_event():
 
 
 def test_every_operation_has_a_topic():
-    """No tag collects what belongs nowhere else."""
+    """The size limit prevents a catch-all tag."""
     operations = api_operations(House(console=ConsolePorts(MemoryMembers())))
     topics = {name: tags_of(operation)[-1] for name, operation in operations.items()}
     assert max(Counter(topics.values()).values()) <= TOPIC_MAX_OPERATIONS
@@ -193,7 +196,6 @@ async def test_the_dates_of_a_booking_name_their_registrations():
 
 
 async def test_the_schema_of_invoice_details_requires_what_the_server_does():
-    """With any field left out, for invoices and for receipts."""
     async with a_house() as house:
         schema = house.service.description["components"]["schemas"]["InvoiceDetails"]
         for receipts, left_out in product((False, True), SELLER):

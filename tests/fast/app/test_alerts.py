@@ -1,4 +1,4 @@
-"""The operator hears of each problem once, despite restarts, flapping and failing destinations."""
+"""The operator is alerted once per problem, despite restarts, flapping and failing destinations."""
 
 import asyncio
 from functools import partial
@@ -33,14 +33,16 @@ BEGUN, ENDED = "Problem: the disk is nearly full", "Resolved: the disk is nearly
 
 
 class Operator:
+    """Runs `OperatorAlerts` and records the subjects that each destination receives."""
+
     def __init__(self, store):
         self.store, self.problems, self.failing, self.heartbeat = store, [], set(), AsyncMock()
-        self.heard = {"chat": [], "mail": []}
+        self.received = {"chat": [], "mail": []}
         self.restart()
 
     def restart(self, checks=None):
         monitor = ProblemMonitor(checks or {}, lambda: self.problems)
-        destinations = {name: partial(self._send, name) for name in self.heard}
+        destinations = {name: partial(self._send, name) for name in self.received}
         self.alerts = OperatorAlerts(
             monitor, destinations, self.heartbeat, self.store, "https://tickets.example.org"
         )
@@ -48,13 +50,14 @@ class Operator:
     async def _send(self, name, subject, _text):
         if name in self.failing:
             raise Unavailable("refused")
-        self.heard[name].append(subject)
+        self.received[name].append(subject)
 
     async def has(self, *problems, rounds=2 * limits.ALERT_ROUNDS):
+        """Run alert rounds while these problems exist, and return all subjects sent to the chat."""
         self.problems = problems
         for _ in range(rounds):
             await self.alerts.round()
-        return self.heard["chat"]
+        return self.received["chat"]
 
 
 @pytest.fixture
@@ -73,23 +76,23 @@ async def test_short_changes_and_new_details_are_not_announced(operator):
     assert await operator.has(DISK) == [BEGUN, ENDED, BEGUN]
 
 
-async def test_another_process_repeats_nothing_and_announces_the_end(operator):
-    """Also in a cluster. A check without a result ends no problem."""
+async def test_restart_repeats_no_alert_and_announces_resolution(operator):
+    """Covers the file store and the cluster's record store. A check without a result resolves nothing."""
     async with a_house() as house:
         ports = house.service.base.ports
         records = RecordStore(ports.documents, house.service.base.signer, ports.entropy, KIND, Announced)
-        for each in (operator, Operator(AnnouncedRecord(records, ports.clock))):
-            await each.has(DISK)
-            each.restart()
-            await each.has(DISK)
-            each.restart({ProblemKind.DISK: None})
-            assert await each.has() == [BEGUN]
-            each.restart()
-            assert await each.has() == [BEGUN, ENDED]
+        for harness in (operator, Operator(AnnouncedRecord(records, ports.clock))):
+            await harness.has(DISK)
+            harness.restart()
+            await harness.has(DISK)
+            harness.restart({ProblemKind.DISK: None})
+            assert await harness.has() == [BEGUN]
+            harness.restart()
+            assert await harness.has() == [BEGUN, ENDED]
 
 
 async def test_a_failing_destination_catches_up_alone(operator):
-    """The heartbeat pauses only while nobody can be told."""
+    """The heartbeat pauses only while all destinations fail."""
     await operator.has(DISK, rounds=limits.ALERT_ROUNDS - 1)
     operator.failing = {"chat", "mail"}
     operator.heartbeat.reset_mock()
@@ -98,7 +101,7 @@ async def test_a_failing_destination_catches_up_alone(operator):
     assert (await operator.has(DISK), operator.heartbeat.called) == ([BEGUN], True)
     operator.failing = set()
     await operator.has()
-    assert operator.heard == {"chat": [BEGUN, ENDED], "mail": [BEGUN, ENDED]}
+    assert operator.received == {"chat": [BEGUN, ENDED], "mail": [BEGUN, ENDED]}
 
 
 async def test_a_disk_that_cannot_be_written_repeats_no_alert(tmp_path):
@@ -106,8 +109,7 @@ async def test_a_disk_that_cannot_be_written_repeats_no_alert(tmp_path):
     assert await Operator(AnnouncedFile(tmp_path / "missing" / "announced.json")).has(DISK) == [BEGUN]
 
 
-async def test_one_organizer_does_not_hide_another(operator):
-    """Their problems are of the same kind."""
+async def test_same_kind_of_problem_is_announced_per_organizer(operator):
     first, second = (Diagnosis("payments", f"key of {name}: refused") for name in ("acme", "club"))
     await operator.has(first)
     await operator.has(first, second)
@@ -133,7 +135,7 @@ async def test_a_check_that_fails_keeps_its_last_result(monkeypatch):
 
 
 async def test_delayed_mail_and_failing_accounts_are_problems():
-    """Webhook endpoints are not, nor accounts without waiting mails."""
+    """Failing webhook endpoints, and accounts without waiting mails, are not problems."""
     failing = account_target("acme"), account_target("idle"), "whe_1"
     queues = (EMAIL, EMAIL), (failing[0], EMAIL), ("whe_1", "webhook")
     deliveries = SimpleNamespace(
@@ -155,8 +157,7 @@ async def test_held_mails_are_a_problem_until_they_are_released():
     assert [problem async for problem in check_mail(store, SystemClock())] == []
 
 
-def test_urls_may_have_tokens_which_no_error_repeats():
-    """In credentials, path or query."""
+def test_secret_url_is_not_revealed_in_validation_errors():
     url = "https://me:SECRET@chat.example.org:8443/a@b/SECRET?auth=SECRET"
     assert SecretUrl().parse(url, Path()).reveal() == url
     for invalid in ("chat.example.org/SECRET", "https://me:SECRET/x", "ftp://example.org/SECRET"):

@@ -22,24 +22,24 @@ small = st.integers(-2, 2)
 
 
 @given(st.lists(small, min_size=2, max_size=8), st.integers(-(10**9), 10**9), st.integers(0, 8))
-def test_one_wrong_clock_is_outvoted(right: list[int], wrong: int, place: int):
-    """Whichever process has it, and however wrong it is."""
-    assert abs(agreed([*right[:place], wrong, *right[place:]])) <= 2
+def test_one_wrong_clock_is_outvoted(right: list[int], wrong: int, position: int):
+    assert abs(agreed([*right[:position], wrong, *right[position:]])) <= 2
 
 
 @given(st.lists(small, min_size=2, max_size=8), st.integers(-(10**9), 10**9))
-def test_the_ledger_s_clock_may_be_the_wrong_one(others: list[int], ahead_s: int):
-    """All processes agree with each other, and not with PostgreSQL."""
-    assert abs(agreed([ahead_s + each for each in others]) - ahead_s) <= 4
+def test_agreeing_processes_outvote_wrong_database_clock(others: list[int], ahead_s: int):
+    assert abs(agreed([ahead_s + offset for offset in others]) - ahead_s) <= 4
 
 
-def test_two_clocks_do_not_outvote_each_other():
-    """A process that knows of no other follows the ledger's clock, which all share."""
+def test_single_process_follows_database_clock():
     assert agreed([DAY_S]) == agreed([-DAY_S]) == agreed([]) == 0
 
 
 def comparison(ahead_s: int, others: list[int]) -> ClockComparison:
-    """A process whose clock is ahead of the ledger's, with the differences that others told."""
+    """Return the clock comparison of a process that is `ahead_s` ahead of the database.
+
+    `others` are the offsets that other processes report.
+    """
 
     async def ledger_ms() -> int:
         return round((time.time() - ahead_s) * 1000)
@@ -47,104 +47,103 @@ def comparison(ahead_s: int, others: list[int]) -> ClockComparison:
     return ClockComparison(ClusterClock(), NullMetrics(), ledger_ms, lambda _: others)
 
 
-async def test_a_process_with_a_wrong_clock_uses_the_others_time(caplog: pytest.LogCaptureFixture):
-    """It says so once, and goes back to its own clock when that is right."""
-    found = comparison(DAY_S, [0, 1])
+async def test_wrong_clock_is_logged_once_and_corrected_until_it_recovers(caplog: pytest.LogCaptureFixture):
+    process = comparison(DAY_S, [0, 1])
     for _ in range(3):
-        await found.compare()
-    off_ms = time.time() * 1000 - DAY_S * 1000 - found.clock.now_ms()
+        await process.compare()
+    off_ms = time.time() * 1000 - DAY_S * 1000 - process.clock.now_ms()
     assert abs(off_ms) < 5_000
-    assert found.clock.ledger_ahead_s == 0
-    [told] = found.clock.diagnose()
-    assert told.problem == "the clock of this machine is 86,400 s ahead of most others, whose time is used"
-    found.ledger_ms = comparison(0, []).ledger_ms
-    await found.compare()
-    assert abs(time.time() * 1000 - found.clock.now_ms()) < 5_000
-    assert [each.getMessage().split()[0] for each in caplog.records] == ["clock_wrong"]
+    assert process.clock.ledger_ahead_s == 0
+    [diagnosis] = process.clock.diagnose()
+    assert (
+        diagnosis.problem == "the clock of this machine is 86,400 s ahead of most others, whose time is used"
+    )
+    process.ledger_ms = comparison(0, []).ledger_ms
+    await process.compare()
+    assert abs(time.time() * 1000 - process.clock.now_ms()) < 5_000
+    assert [record.getMessage().split()[0] for record in caplog.records] == ["clock_wrong"]
 
 
-async def test_a_wrong_clock_of_the_ledger_changes_nobody_s_time():
-    """But it is known how wrong it is, for those who use it."""
-    found = comparison(-DAY_S, [-DAY_S, -DAY_S + 1])
-    await found.compare()
-    assert abs(time.time() * 1000 - found.clock.now_ms()) < 5_000
-    assert abs(found.clock.ledger_ahead_s - DAY_S) <= 2
+async def test_wrong_database_clock_is_measured_but_does_not_change_process_time():
+    process = comparison(-DAY_S, [-DAY_S, -DAY_S + 1])
+    await process.compare()
+    assert abs(time.time() * 1000 - process.clock.now_ms()) < 5_000
+    assert abs(process.clock.ledger_ahead_s - DAY_S) <= 2
 
 
-async def test_small_differences_do_not_count():
-    """Clocks always differ a little, and time must not jump for that."""
-    found = comparison(4, [0, 0])
-    await found.compare()
-    assert (found.clock.ahead_s, found.clock.ledger_ahead_s) == (0, 0)
+async def test_small_clock_differences_are_ignored():
+    process = comparison(4, [0, 0])
+    await process.compare()
+    assert (process.clock.ahead_s, process.clock.ledger_ahead_s) == (0, 0)
 
 
-async def test_the_last_result_counts_while_the_ledger_is_away():
-    """The clock is not right again only because nobody can tell."""
-    found = comparison(DAY_S, [0, 1])
-    await found.compare()
+async def test_last_offset_is_kept_while_database_is_unavailable():
+    process = comparison(DAY_S, [0, 1])
+    await process.compare()
 
-    async def away() -> int:
+    async def unavailable() -> int:
         raise Unavailable("no primary")
 
-    found.ledger_ms = away
+    process.ledger_ms = unavailable
     with pytest.raises(Unavailable):
-        await found.compare()
-    assert abs(found.clock.ahead_s - DAY_S) <= 1
+        await process.compare()
+    assert abs(process.clock.ahead_s - DAY_S) <= 1
 
 
-@pytest.mark.parametrize(("by_s", "said"), [(DAY_S, 1), (-DAY_S, 1), (0.5, 0)])
-async def test_a_clock_that_is_set_is_logged_and_counted(
-    by_s: float, said: int, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
+@pytest.mark.parametrize(("by_s", "expected"), [(DAY_S, 1), (-DAY_S, 1), (0.5, 0)])
+async def test_clock_jump_is_logged_and_counted_unless_small(
+    by_s: float, expected: int, monkeypatch: pytest.MonkeyPatch, caplog: pytest.LogCaptureFixture
 ):
-    """Forward or back, once each time; a small correction is not worth a line."""
-    readings, enough, jumps = iter([100.0, 100.0, 100.0 + by_s]), asyncio.Event(), list[bool]()
+    readings, exhausted, jumps = iter([100.0, 100.0, 100.0 + by_s]), asyncio.Event(), list[bool]()
 
     def offset_s() -> float:
         reading = next(readings, None)
         if reading is None:
-            enough.set()
+            exhausted.set()
         return 100.0 + by_s if reading is None else reading
 
     monkeypatch.setattr(clocks, "_offset_s", offset_s)
     watch = JumpWatch(lambda: jumps.append(True))
     with caplog.at_level(logging.WARNING):
         watching = asyncio.create_task(watch.run(0.0))
-        await asyncio.wait_for(enough.wait(), 20)
+        await asyncio.wait_for(exhausted.wait(), 20)
         watching.cancel()
         await asyncio.gather(watching, return_exceptions=True)
-    assert len(jumps) == len([each for each in caplog.records if "clock_jumped" in each.getMessage()]) == said
-    assert len([each.problem for each in watch.diagnose() if "was set" in each.problem]) == said
+    assert (
+        len(jumps)
+        == len([record for record in caplog.records if "clock_jumped" in record.getMessage()])
+        == expected
+    )
+    assert (
+        len([diagnosis.problem for diagnosis in watch.diagnose() if "was set" in diagnosis.problem])
+        == expected
+    )
 
 
 class Readings:
-    """A clock that a test sets."""
-
     def __init__(self, ms: int) -> None:
         self.ms = ms
 
     def now_ms(self) -> int:
-        """What the test says."""
         return self.ms
 
     def monotonic_s(self) -> float:
-        """The same in seconds."""
         return self.ms / 1000
 
 
-async def test_a_broker_with_a_wrong_clock_is_named(caplog: pytest.LogCaptureFixture):
-    """Once for each partition that it leads, for as long as it is wrong."""
-    ours, theirs = Readings(10**12), Readings(10**12 + 2_000)
-    log = TimedLog(MemoryLog(2, clock=theirs), ours)
+async def test_wrong_broker_clock_is_reported_once_per_partition(caplog: pytest.LogCaptureFixture):
+    local_clock, broker_clock = Readings(10**12), Readings(10**12 + 2_000)
+    log = TimedLog(MemoryLog(2, clock=broker_clock), local_clock)
     await log.append(0, Record(b"{}"))
     assert list(log.diagnose()) == []
-    theirs.ms = ours.ms - DAY_S * 1000
+    broker_clock.ms = local_clock.ms - DAY_S * 1000
     for partition in (0, 1, 1):
         await log.append(partition, Record(b"{}"))
-    [told] = log.diagnose()
-    assert "partitions 0 to 1" in told.problem
-    assert "86,400 s behind" in told.problem
-    assert len([each for each in caplog.records if "clock_wrong" in each.getMessage()]) == 2
-    theirs.ms = ours.ms
+    [diagnosis] = log.diagnose()
+    assert "partitions 0 to 1" in diagnosis.problem
+    assert "86,400 s behind" in diagnosis.problem
+    assert len([record for record in caplog.records if "clock_wrong" in record.getMessage()]) == 2
+    broker_clock.ms = local_clock.ms
     await log.append(0, Record(b"{}"))
-    [told] = log.diagnose()
-    assert "partition 1" in told.problem
+    [diagnosis] = log.diagnose()
+    assert "partition 1" in diagnosis.problem

@@ -1,4 +1,4 @@
-"""Limits of connections, with real sockets."""
+"""Connection limits and timeouts of the HTTP server, tested with real sockets."""
 
 from __future__ import annotations
 
@@ -23,10 +23,10 @@ REQUEST = b"GET / HTTP/1.1\r\nhost: x\r\n\r\n"
 
 
 @asynccontextmanager
-async def serving(allowed, app=None):
-    """A server with these limits: (a function that connects, its metrics)."""
+async def serving(connection_limits, app=None):
+    """Run a server with the given limits, and yield a `connect` function and the metrics."""
 
-    async def refusing(scope, receive, send):
+    async def default_app(scope, receive, send):
         refused = scope["state"].get("refused", "")
         headers = {"connection": "close"} if refused else {}
         await PlainTextResponse(refused, 503 if refused else 200, headers)(scope, receive, send)
@@ -41,8 +41,11 @@ async def serving(allowed, app=None):
             writers.append(writer)
             return reader, writer
 
-        connections = Connections(allowed, metrics)
-        async with asyncio.timeout(TIMEOUT_S), served(app or refusing, [listener], 100, metrics, connections):
+        connections = Connections(connection_limits, metrics)
+        async with (
+            asyncio.timeout(TIMEOUT_S),
+            served(app or default_app, [listener], 100, metrics, connections),
+        ):
             try:
                 yield connect, metrics
             finally:
@@ -51,7 +54,7 @@ async def serving(allowed, app=None):
 
 
 async def answered(connection) -> bytes:
-    """The status line of the answer to a request."""
+    """Send a request and return the status line of the response."""
     reader, writer = connection
     writer.write(REQUEST)
     head = await reader.readuntil(b"\r\n\r\n")
@@ -61,15 +64,14 @@ async def answered(connection) -> bytes:
 
 
 def counted(metrics, reason):
-    """How many connections were closed early for this reason."""
+    """Return how many connections were closed early for this reason."""
     page = metrics.page()[0].decode()
     line = next(line for line in page.splitlines() if f'closed_total{{reason="{reason}"}}' in line)
     return float(line.split()[-1])
 
 
 @pytest.mark.parametrize("first", [b"", REQUEST], ids=["at once", "after a request"])
-async def test_slow_headers_are_timed_out(first):
-    """Headers that do not end are answered with 408."""
+async def test_incomplete_headers_time_out_with_408(first):
     async with serving(replace(FAST, idle_s=600)) as (connect, metrics):
         reader, writer = await connect()
         if first:
@@ -79,8 +81,7 @@ async def test_slow_headers_are_timed_out(first):
         assert counted(metrics, "slow") == 1
 
 
-async def test_headers_that_go_on_are_timed_out():
-    """However regularly the next line comes."""
+async def test_steadily_trickling_headers_time_out():
     async with serving(replace(FAST, idle_s=600)) as (connect, metrics):
         reader, writer = await connect()
         writer.write(b"GET / HTTP/1.1\r\n")
@@ -94,7 +95,7 @@ async def test_headers_that_go_on_are_timed_out():
 
 @pytest.mark.parametrize("sent", [b"", b"\r\n", REQUEST], ids=["silent", "empty lines", "after a request"])
 async def test_idle_connections_are_closed(sent):
-    """Without an answer, which a browser would take for that of its next request."""
+    """No response is sent, because a browser would mistake it for the response to its next request."""
     async with serving(replace(FAST, headers_s=600)) as (connect, metrics):
         reader, writer = await connect()
         if sent == REQUEST:
@@ -106,9 +107,9 @@ async def test_idle_connections_are_closed(sent):
 
 
 async def test_proxies_keep_idle_connections():
-    """They send a request at any time, which must not meet a closing connection. Others are closed."""
-    kept = replace(FAST, trusted=("127.0.0.1/32",), proxy_idle_s=600)
-    async with serving(kept) as (connect, _):
+    """A proxy may send a request at any time, which must not race with the connection closing."""
+    proxy_limits = replace(FAST, trusted=("127.0.0.1/32",), proxy_idle_s=600)
+    async with serving(proxy_limits) as (connect, _):
         reader, writer = await connect()
         other, _ = await connect("127.0.0.2")
         assert await other.read() == b""
@@ -116,8 +117,7 @@ async def test_proxies_keep_idle_connections():
         assert (await reader.readline()).startswith(b"HTTP/1.1 200")
 
 
-async def test_an_answer_that_nobody_reads_is_given_up():
-    """The connection is closed, although its answer is not complete."""
+async def test_connection_is_closed_when_client_stops_reading():
     gone = asyncio.Event()
 
     async def large(scope, receive, send):
@@ -134,13 +134,12 @@ async def test_an_answer_that_nobody_reads_is_given_up():
         assert counted(metrics, "slow") == 1
 
 
-async def test_a_slow_answer_is_no_slow_client():
-    """A request may take longer than clients may: the decision or a live page is not ready yet."""
-    called, go = asyncio.Event(), asyncio.Event()
+async def test_slow_handler_does_not_trigger_client_timeouts():
+    called, release = asyncio.Event(), asyncio.Event()
 
     async def waiting(scope, receive, send):
         called.set()
-        await go.wait()
+        await release.wait()
         await PlainTextResponse("")(scope, receive, send)
 
     async with serving(FAST, waiting) as (connect, _):
@@ -148,7 +147,7 @@ async def test_a_slow_answer_is_no_slow_client():
         await called.wait()
         idle, _ = await connect()
         assert await idle.read() == b""  # the limits have passed
-        go.set()
+        release.set()
         assert await slow == b"HTTP/1.1 200 OK"
 
 
@@ -162,66 +161,64 @@ async def test_endless_headers_are_refused():
         assert (await reader.readline()) == b"HTTP/1.1 431 Request Header Fields Too Large\r\n"
 
 
-async def test_an_address_has_its_share():
-    """While all of its connections are in use, further ones get an answer that says so. Then its idle ones
-    make room. Other addresses are not affected."""
-    called, go = asyncio.Semaphore(0), asyncio.Event()
+async def test_address_over_its_limit_gets_429_until_a_connection_is_idle():
+    called, release = asyncio.Semaphore(0), asyncio.Event()
 
     async def waiting(scope, receive, send):
         if "refused" in scope["state"]:
             await PlainTextResponse("", 429, {"connection": "close"})(scope, receive, send)
             return
         called.release()
-        await go.wait()
+        await release.wait()
         await PlainTextResponse("")(scope, receive, send)
 
     async with serving(replace(PATIENT, per_address=3), waiting) as (connect, metrics):
-        crowd = [asyncio.ensure_future(answered(await connect())) for _ in range(3)]
-        for _ in crowd:
+        clients = [asyncio.ensure_future(answered(await connect())) for _ in range(3)]
+        for _ in clients:
             await called.acquire()
         assert await answered(await connect()) == b"HTTP/1.1 429 Too Many Requests"
         assert counted(metrics, "address") == 1
-        go.set()
-        assert await asyncio.gather(*crowd) == [b"HTTP/1.1 200 OK"] * 3
+        release.set()
+        assert await asyncio.gather(*clients) == [b"HTTP/1.1 200 OK"] * 3
         assert await answered(await connect("127.0.0.2")) == b"HTTP/1.1 200 OK"
         assert counted(metrics, "address") == 1
         while await answered(await connect()) != b"HTTP/1.1 200 OK":
             pass
 
 
-async def test_a_trusted_proxy_is_no_single_client():
-    """It may open any number of connections: they belong to many people."""
+async def test_trusted_proxy_is_exempt_from_per_address_limit():
     async with serving(replace(PATIENT, per_address=3, trusted=("127.0.0.0/30",))) as (connect, metrics):
-        crowd = [await connect("127.0.0.3") for _ in range(10)]
-        assert [await answered(each) for each in crowd] == [b"HTTP/1.1 200 OK"] * 10
+        clients = [await connect("127.0.0.3") for _ in range(10)]
+        assert [await answered(client) for client in clients] == [b"HTTP/1.1 200 OK"] * 10
         assert counted(metrics, "address") == 0
 
 
-async def test_idle_connections_make_room():
-    """Where all are taken, people get in as soon as one is idle, and the log says so once."""
+async def test_full_server_evicts_idle_connections_and_logs_once():
     async with serving(replace(PATIENT, most=20)) as (connect, metrics):
         with captured() as lines:
-            crowd = [await connect() for _ in range(20)]
-            for _, writer in crowd:
+            clients = [await connect() for _ in range(20)]
+            for _, writer in clients:
                 writer.write(b"GET / HTTP/1.1\r\n")
             while await answered(await connect()) != b"HTTP/1.1 200 OK":
                 pass
         assert counted(metrics, "full") >= 1
-        told = [line for line in lines if line["message"] == "connections_limited"]
-        assert [(line["reason"], line["most"]) for line in told] == [("full", 20)]
+        warnings = [line for line in lines if line["message"] == "connections_limited"]
+        assert [(line["reason"], line["most"]) for line in warnings] == [("full", 20)]
         assert "\nveltrix_http_connections_limited 1.0\n" in metrics.page()[0].decode()
 
 
 @pytest.mark.parametrize(
     ("files", "connections"), [(300, 150), (1024, 722), (20_000, 17_800), (None, 1_000_000)]
 )
-def test_files_stay_in_reserve(files, connections):
-    """Requests under way need databases, mails and webhooks."""
+def test_connection_limit_reserves_file_descriptors(files, connections):
+    """Running requests need descriptors for databases, mail and webhooks."""
     assert connections_of(files) == connections
 
 
 def test_waiting_connections_are_accepted_together():
-    """uvloop alone takes one in each step, so that a crowd overflows the operating system's queue."""
+    """By itself, uvloop accepts one connection per iteration, so a burst would overflow the listen
+    backlog.
+    """
 
     async def steps_for(count):
         metrics, steps = Metrics(), 0

@@ -1,4 +1,4 @@
-"""What a data directory refuses before anything is written."""
+"""Startup checks that refuse an inconsistent data directory before anything is written."""
 
 from __future__ import annotations
 
@@ -18,13 +18,13 @@ releases = pytest.mark.parametrize("release", RELEASES, ids=lambda release: rele
 
 @pytest.fixture
 def data(tmp_path: Path) -> DataDirectory:
-    """An empty one."""
+    """An empty data directory."""
     return DataDirectory(tmp_path, tmp_path / "master.key")
 
 
 @releases
-def test_data_of_a_release_knows_its_master_key(release: Release, data: DataDirectory):
-    """Before the first start of this version, which would accept any key from then on."""
+def test_wrong_master_key_is_refused_for_data_of_earlier_release(release: Release, data: DataDirectory):
+    """The check must precede this version's first start, which would adopt the wrong key."""
     release.unpack_embedded(data.path)
     data.refuse_incomplete()
     data.key_file.write_bytes(bytes(32))
@@ -32,21 +32,19 @@ def test_data_of_a_release_knows_its_master_key(release: Release, data: DataDire
         data.refuse_incomplete()
     with pytest.raises(
         Mismatch, match="is not the master key"
-    ):  # or what is written with it would vouch for it
+    ):  # data written with the wrong key would make it look valid
         data.master_key()
 
 
-def test_half_a_backup_is_not_taken_for_an_empty_directory(data: DataDirectory):
-    """Commands that only read would show nothing, and nobody would know that a restore has to go on."""
+def test_interrupted_restore_is_not_mistaken_for_empty_directory(data: DataDirectory):
     data.mark(Restoring("/backups/one"))
-    again = f"veltrix restore --from /backups/one --data {data.path}"
-    assert again in no_data(data.path, "log.db").message
-    with pytest.raises(Mismatch, match=again):
+    restore_command = f"veltrix restore --from /backups/one --data {data.path}"
+    assert restore_command in no_data(data.path, "log.db").message
+    with pytest.raises(Mismatch, match=restore_command):
         store_exists(load(overrides={"data.directory": ("--data", str(data.path))}).config)
 
 
-def test_moved_data_are_used_by_the_cluster_only(data: DataDirectory):
-    """Whoever starts Veltrix on them reads what to do, also where the last step was interrupted."""
+def test_directory_moved_to_cluster_is_refused_with_instructions(data: DataDirectory):
     moved = Moved("log", "veltrix move --data here --config cluster.toml")
     data.mark_moved(moved)
     for refuse in (data.refuse_incomplete, data.refuse_unusable, data.master_key):
@@ -59,7 +57,7 @@ def test_moved_data_are_used_by_the_cluster_only(data: DataDirectory):
 
 @releases
 def test_only_lost_databases_are_reported_as_missing(release: Release, data: DataDirectory):
-    """A start also creates those that an earlier release did not have, which needs no operator."""
+    """Databases that an earlier release did not have are simply created at startup."""
     release.unpack_embedded(data.path)
     data.refuse_outdated()
     (data.path / "journal.db").touch()

@@ -14,7 +14,7 @@ from veltrix.app.disk_check import DiskCheck
 
 
 @pytest.mark.parametrize(
-    ("number", "said", "remedy"),
+    ("error_number", "message", "remedy"),
     [
         (errno.EDQUOT, "its quota is reached", "raise the quota"),
         (errno.EROFS, "is read-only", "kernel's log"),
@@ -22,16 +22,15 @@ from veltrix.app.disk_check import DiskCheck
         (errno.EACCES, "cannot be written: Permission denied", "permissions"),
     ],
 )
-def test_other_errors_have_their_own_remedy(
-    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, number: int, said: str, remedy: str
+def test_each_write_error_has_its_own_message_and_remedy(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, error_number: int, message: str, remedy: str
 ):
-    """What free space does not show is found by writing."""
 
     def refuse(*_: Any, **__: Any) -> None:
-        raise OSError(number, os.strerror(number))
+        raise OSError(error_number, os.strerror(error_number))
 
     monkeypatch.setattr(tempfile, "TemporaryFile", refuse)
     check = DiskCheck(tmp_path)
     check.check()
-    assert said in check.problem
+    assert message in check.problem
     assert remedy in check.remedy

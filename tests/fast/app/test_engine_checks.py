@@ -1,4 +1,4 @@
-"""When an engine counts as silent."""
+"""Health checks of the engines, the external servers (such as Kafka) that a cluster depends on."""
 
 from __future__ import annotations
 
@@ -7,8 +7,8 @@ from veltrix.observability.logging import captured
 from veltrix.ports.errors import Mismatch, Unavailable
 
 
-async def test_an_engine_is_silent_after_two_checks_and_logged_once():
-    """One slow answer changes nothing. A log that was replaced does answer: others report what is wrong."""
+async def test_engine_is_down_after_two_failed_checks_and_logged_once():
+    """A `Mismatch` counts as a response; other checks report that problem."""
     error: Exception | None = None
 
     async def probe() -> None:
@@ -17,21 +17,21 @@ async def test_an_engine_is_silent_after_two_checks_and_logged_once():
 
     checks = EngineChecks({"log": probe})
 
-    async def asked() -> bool:
+    async def check_is_up() -> bool:
         await checks._ask("log")
         return checks.answers["log"]
 
     with captured() as lines:
-        assert await asked()
+        assert await check_is_up()
         error = Unavailable("no leader answers; start brokers")
-        assert await asked()
+        assert await check_is_up()
         assert list(checks.diagnose()) == []
-        assert not await asked()
-        assert not await asked()
+        assert not await check_is_up()
+        assert not await check_is_up()
         [problem] = checks.diagnose()
         assert (problem.check, problem.remedy) == ("log_answers", "start brokers")
         error = Mismatch("the topic was replaced")
-        assert await asked()
+        assert await check_is_up()
         assert list(checks.diagnose()) == []
     assert [line["message"] for line in lines] == ["engine_silent", "engine_answers"]
     assert lines[0]["error"] == "Kafka does not answer: no leader answers; start brokers"

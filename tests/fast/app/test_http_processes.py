@@ -1,4 +1,7 @@
-"""How the deciding process sees its child processes."""
+"""Communication between the main process, which decides commands, and its child processes.
+
+A rush is a burst of pending commands. A fact is a domain event that results from a command.
+"""
 
 from __future__ import annotations
 
@@ -23,8 +26,8 @@ from veltrix.ports.feed import Published, Reply
 from veltrix.ports.log import Appended, LogIdentity, Record
 
 
-def test_a_rush_does_not_seem_over_between_two_groups():
-    """Commands come together and are decided together. What counts is the most of the last half second."""
+def test_open_command_count_is_the_peak_of_the_last_half_second():
+    """Commands are decided in batches, and a rush must not appear to end between two batches."""
     commands = OpenCommands()
     assert commands.most(0.0) == 0
     for _ in range(20):
@@ -37,34 +40,33 @@ def test_a_rush_does_not_seem_over_between_two_groups():
     assert commands.most(2.0) == 2
 
 
-def test_a_rush_is_over_for_notices_when_no_facts_come():
-    """Their process learns with the facts how many wait. Nothing tells it that the last ones are answered."""
+def test_waiting_count_expires_when_no_facts_arrive():
+    """The notification process receives the count only with facts, so it never receives a final zero."""
     held = Held()
     assert held.count(0.0) == 0
     held.tell(20, 1.0)
     assert [held.count(1.4), held.count(2.0)] == [20, 0]
 
 
-async def test_a_process_that_is_slow_to_tell_its_metrics_keeps_the_last(monkeypatch: pytest.MonkeyPatch):
-    """If it were left out, it would count as ended, and from then on twice."""
-    told = {"veltrix_decisions_total": [(("accepted",), 7.0)]}
-    answers = [msgspec.msgpack.encode(told), asyncio.Future()]
-    loop, (ours, theirs) = asyncio.get_running_loop(), socket.socketpair()
-    _, link = await loop.create_connection(lambda: Link({}, lambda: None), sock=ours)
-    handlers = {"values": lambda _: answers.pop(0)}
-    _, other = await loop.create_connection(lambda: Link(handlers, lambda: None), sock=theirs)
+async def test_last_metrics_are_kept_when_child_responds_late(monkeypatch: pytest.MonkeyPatch):
+    """An omitted child would count as exited, and its metrics would later be counted twice."""
+    values = {"veltrix_decisions_total": [(("accepted",), 7.0)]}
+    responses = [msgspec.msgpack.encode(values), asyncio.Future()]
+    loop, (parent_socket, child_socket) = asyncio.get_running_loop(), socket.socketpair()
+    _, link = await loop.create_connection(lambda: Link({}, lambda: None), sock=parent_socket)
+    handlers = {"values": lambda _: responses.pop(0)}
+    _, child_link = await loop.create_connection(lambda: Link(handlers, lambda: None), sock=child_socket)
     process: Any = None
     child = Child("http-1", process, link, serving=True)
     await child.measure()
     monkeypatch.setattr(limits, "METRICS_WAIT_S", 0)
     await child.measure()
-    assert child.values == told
+    assert child.values == values
     link.close()
-    other.close()
+    child_link.close()
 
 
 def test_a_lost_reply_does_not_keep_a_rush_alive():
-    """Without a new command, nobody waits any more."""
     commands = OpenCommands()
     commands.add(1.0)
     assert commands.most(1.5) == 1
@@ -72,7 +74,7 @@ def test_a_lost_reply_does_not_keep_a_rush_alive():
 
 
 async def connected(handlers: dict[str, Any]) -> tuple[Link, Link]:
-    """Two ends of a connection; the second one answers by `handlers`."""
+    """Return both ends of a link. The second end serves `handlers`."""
     loop = asyncio.get_running_loop()
     ends = []
     for handled, end in zip(({}, handlers), socket.socketpair(), strict=True):
@@ -82,81 +84,85 @@ async def connected(handlers: dict[str, Any]) -> tuple[Link, Link]:
     return ends[0], ends[1]
 
 
-async def test_what_is_appended_together_is_one_question():
-    """Each record gets its own offset, in the order in which they were appended, for each partition."""
-    asked: list[Any] = []
+async def test_concurrent_appends_are_batched_per_partition_in_order():
+    requests: list[Any] = []
 
     async def append(value: Any) -> tuple[int, int]:
-        asked.append(value)
+        requests.append(value)
         return 100 * value[0], 5
 
-    near, far = await connected({"append": append})
-    log = FarLog(near, LogIdentity("log", 2, 0))
+    client, server = await connected({"append": append})
+    log = FarLog(client, LogIdentity("log", 2, 0))
     values = [(0, b"a"), (1, b"b"), (0, b"c")]
-    found = await asyncio.gather(*(log.append(partition, Record(value, "t")) for partition, value in values))
-    assert found == [Appended(0, 0, 5), Appended(1, 100, 5), Appended(0, 1, 5)]
-    assert asked == [[0, [[b"a", "t"], [b"c", "t"]]], [1, [[b"b", "t"]]]]
-    near.close()
-    far.close()
+    results = await asyncio.gather(
+        *(log.append(partition, Record(value, "t")) for partition, value in values)
+    )
+    assert results == [Appended(0, 0, 5), Appended(1, 100, 5), Appended(0, 1, 5)]
+    assert requests == [[0, [[b"a", "t"], [b"c", "t"]]], [1, [[b"b", "t"]]]]
+    client.close()
+    server.close()
 
 
-async def test_who_appended_together_learns_that_it_failed():
-    """Each of them gets an error of its own; who gave up meanwhile does not disturb the others."""
+async def test_failed_batch_raises_separate_error_for_each_remaining_caller():
 
     async def append(_: Any) -> tuple[int, int]:
         raise OutcomeUnknown("the disk")
 
-    near, far = await connected({"append": append})
-    log = FarLog(near, LogIdentity("log", 1, 0))
+    client, server = await connected({"append": append})
+    log = FarLog(client, LogIdentity("log", 1, 0))
     first, second, third = (asyncio.create_task(log.append(0, Record(b"a"))) for _ in range(3))
     await asyncio.sleep(0)
     second.cancel()
     errors = await asyncio.gather(first, second, third, return_exceptions=True)
-    assert [type(each) for each in errors] == [OutcomeUnknown, asyncio.CancelledError, OutcomeUnknown]
+    assert [type(error) for error in errors] == [OutcomeUnknown, asyncio.CancelledError, OutcomeUnknown]
     assert errors[0] is not errors[2]
-    near.close()
-    far.close()
+    client.close()
+    server.close()
 
 
 def facts_of(*numbers: int) -> list[NumberedFact]:
-    """Facts with these numbers."""
-    long = "a title that is long enough to be noticed " * 5
+    long_reason = "a title that is long enough to be noticed " * 5
     return [
         NumberedFact(
-            0, seq, seq + 5, f"cmd_{seq}", 7, "", Fact(FactKind.EVENT_OPENED, "evt", "acme", reason=long)
+            0,
+            seq,
+            seq + 5,
+            f"cmd_{seq}",
+            7,
+            "",
+            Fact(FactKind.EVENT_OPENED, "evt", "acme", reason=long_reason),
         )
         for seq in numbers
     ]
 
 
 def replies_about(facts: list[NumberedFact]) -> list[Reply]:
-    """The replies to the commands that led to these facts, and one without a fact."""
+    """Return a reply for each fact, plus one reply without a fact."""
     replies = [Reply(Decision(0, fact.offset, Outcome.ACCEPTED, 7, 7, fact.command), fact) for fact in facts]
     return [*replies, Reply(Decision(0, 99, Outcome.DUPLICATE, 7, 7, "cmd"), None)]
 
 
 def test_each_process_gets_every_fact_once():
-    """Who got some with replies gets only their numbers, and reads the same batch as all others."""
-    ours, facts = Outgoing(), facts_of(1, 2, 3, 4)
+    """Facts already sent with replies are referenced by number, yet every process decodes the same batch."""
+    outgoing, facts = Outgoing(), facts_of(1, 2, 3, 4)
     first, second = Incoming(), Incoming()
-    assert first.replies(ours.replies("a", replies_about(facts[:2]))) == replies_about(facts[:2])
-    assert second.replies(ours.replies("b", replies_about(facts[3:]))) == replies_about(facts[3:])
+    assert first.replies(outgoing.replies("a", replies_about(facts[:2]))) == replies_about(facts[:2])
+    assert second.replies(outgoing.replies("b", replies_about(facts[3:]))) == replies_about(facts[3:])
     batch = Published(0, facts, 20)
-    to_first, to_second, to_third = ours.published(batch, ["a", "b", "c"])
+    to_first, to_second, to_third = outgoing.published(batch, ["a", "b", "c"])
     assert first.published(to_first) == second.published(to_second) == Incoming().published(to_third) == batch
     assert len(to_first) < len(to_second) < len(to_third)
-    again = ours.published(batch, ["a"])  # after an error, the relay publishes some again
-    assert first.published(again[0]) == batch
-    assert not any(first._received.values()), "it keeps what is not published yet, and nothing else"
+    republished = outgoing.published(batch, ["a"])  # after an error, the relay publishes some again
+    assert first.published(republished[0]) == batch
+    assert not any(first._received.values()), "published facts must be discarded"
 
 
-def test_a_fact_that_did_not_come_is_noticed(monkeypatch: pytest.MonkeyPatch):
-    """Then the batch begins after it, and readers see the gap. The memory for both ends is bounded."""
-    ours, facts = Outgoing(), facts_of(1, 2, 3)
-    lost = ours.replies("a", replies_about(facts[1:2]))
-    assert Incoming().published(ours.published(Published(0, facts, 9), ["a"])[0]).facts == facts[2:]
+def test_lost_fact_leaves_visible_gap_and_buffer_is_bounded(monkeypatch: pytest.MonkeyPatch):
+    outgoing, facts = Outgoing(), facts_of(1, 2, 3)
+    lost = outgoing.replies("a", replies_about(facts[1:2]))
+    assert Incoming().published(outgoing.published(Published(0, facts, 9), ["a"])[0]).facts == facts[2:]
     assert lost
     monkeypatch.setattr(limits, "RELAY_BUFFER_MAX", 2)
     for fact in facts_of(*range(10, 20)):
-        ours.replies("a", replies_about([fact]))
-    assert len(ours._sent) <= 3
+        outgoing.replies("a", replies_about([fact]))
+    assert len(outgoing._sent) <= 3

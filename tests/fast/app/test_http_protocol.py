@@ -1,4 +1,4 @@
-"""What goes over a connection, with real sockets."""
+"""The server's HTTP/1.x implementation, tested with real sockets."""
 
 from __future__ import annotations
 
@@ -22,30 +22,35 @@ CHUNK = 10_000
 
 
 async def echo(scope, receive, send):
-    """Answers with what it got. The query says how: `status`, `stream` or `header`."""
-    how = dict(pair.split("=") for pair in scope["query_string"].decode().split("&") if pair)
-    body, more = b"", True
-    while more:
+    """An ASGI app that echoes the request.
+
+    The query parameters `status`, `stream` and `header` shape the response.
+    """
+    options = dict(pair.split("=") for pair in scope["query_string"].decode().split("&") if pair)
+    body, more_body = b"", True
+    while more_body:
         message = await receive()
         if message["type"] == "http.disconnect":
             return
-        body, more = body + message["body"], message["more_body"]
-    got = {"method": scope["method"], "path": scope["path"], "body": body.decode()}
-    answer = json.dumps(got).encode()
-    headers = [(b"x-more", how.get("header", "").replace("LF", "\n").encode())]
-    if "stream" not in how:
-        headers.append((b"content-length", b"%d" % len(answer)))
-    await send({"type": "http.response.start", "status": int(how.get("status", 200)), "headers": headers})
-    if "stream" in how:
-        for at in range(0, len(answer), CHUNK):
-            await send({"type": "http.response.body", "body": answer[at : at + CHUNK], "more_body": True})
-        answer = b""
-    await send({"type": "http.response.body", "body": answer})
+        body, more_body = body + message["body"], message["more_body"]
+    received = {"method": scope["method"], "path": scope["path"], "body": body.decode()}
+    content = json.dumps(received).encode()
+    headers = [(b"x-more", options.get("header", "").replace("LF", "\n").encode())]
+    if "stream" not in options:
+        headers.append((b"content-length", b"%d" % len(content)))
+    await send({"type": "http.response.start", "status": int(options.get("status", 200)), "headers": headers})
+    if "stream" in options:
+        for start in range(0, len(content), CHUNK):
+            await send(
+                {"type": "http.response.body", "body": content[start : start + CHUNK], "more_body": True}
+            )
+        content = b""
+    await send({"type": "http.response.body", "body": content})
 
 
 @asynccontextmanager
 async def connected(app=echo):
-    """A client of a server with this application: (reader, writer)."""
+    """Serve the app, and yield the reader and writer of a connection to it."""
     with listen_on("http", "127.0.0.1", 0, 100) as listener:
         port = listener.getsockname()[1]
         connections = Connections(PATIENT, NullMetrics())
@@ -58,7 +63,7 @@ async def connected(app=echo):
 
 
 async def read(reader, *, bodiless=False) -> tuple[int, dict[str, str], str]:
-    """The next answer: status, headers and body."""
+    """Return the status, headers and body of the next response."""
     head = (await reader.readuntil(b"\r\n\r\n")).decode().splitlines()
     headers = dict(line.lower().split(": ", 1) for line in head[1:] if line)
     status, body = int(head[0].split()[1]), b""
@@ -77,15 +82,13 @@ async def read(reader, *, bodiless=False) -> tuple[int, dict[str, str], str]:
 
 
 def request(target="/", body=b"", method="POST", version="1.1", more=b"") -> bytes:
-    """A request as bytes; `more` are further headers."""
     head = f"{method} {target} HTTP/{version}\r\nHost: x\r\nContent-Length: {len(body)}\r\n".encode()
     return head + more + b"\r\n" + body
 
 
 @pytest.mark.parametrize("query", ["", "?stream=1"], ids=["whole", "in parts"])
 @pytest.mark.parametrize("size", [0, 5, 500_000])
-async def test_requests_and_answers_arrive_whole(query, size):
-    """However large they are, and twice on the same connection. Paths are decoded."""
+async def test_bodies_of_any_size_round_trip_on_one_connection(query, size):
     async with connected() as (reader, writer):
         for _ in range(2):
             writer.write(request(f"/caf%C3%A9{query}", b"x" * size))
@@ -94,8 +97,7 @@ async def test_requests_and_answers_arrive_whole(query, size):
             assert json.loads(body) == {"method": "POST", "path": "/café", "body": "x" * size}
 
 
-async def test_chunks_that_come_slowly_are_joined():
-    """A body without a length, of which every byte is a packet of its own."""
+async def test_chunked_body_sent_byte_by_byte_is_reassembled():
     async with connected() as (reader, writer):
         writer.write(b"POST / HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n")
         for byte in b"3\r\nabc\r\n2\r\nde\r\n0\r\n\r\n":
@@ -105,16 +107,15 @@ async def test_chunks_that_come_slowly_are_joined():
 
 
 @pytest.mark.parametrize("size", [30_000, 100_000])
-async def test_requests_at_once_are_answered_in_order(size):
-    """Also if the first ones are larger than what is read ahead, and one begins where such a body ends."""
+async def test_pipelined_requests_are_answered_in_order(size):
+    """The sizes include bodies larger than the read-ahead buffer."""
     async with connected() as (reader, writer):
         writer.write(b"".join(request(f"/{number}", b"x" * size) for number in range(20)))
         for number in range(20):
             assert json.loads((await read(reader))[2])["path"] == f"/{number}"
 
 
-async def test_a_client_may_ask_before_it_sends_the_body():
-    """It is told to go on when the application reads the body."""
+async def test_expect_header_gets_100_continue():
     async with connected() as (reader, writer):
         head, _, body = request("/", b"abc", more=b"Expect: 100-continue\r\n").partition(b"\r\n\r\n")
         writer.write(head + b"\r\n\r\n")
@@ -124,18 +125,16 @@ async def test_a_client_may_ask_before_it_sends_the_body():
 
 
 @pytest.mark.parametrize(("method", "status"), [("HEAD", 200), ("GET", 204), ("GET", 304)])
-async def test_some_answers_have_no_body(method, status):
-    """What the application sends as one is left out, so that the next answer is not taken for it."""
+async def test_head_204_and_304_responses_omit_the_body(method, status):
     async with connected() as (reader, writer):
         writer.write(request(f"/?stream=1&status={status}", method=method) + request("/next"))
-        got, headers, _ = await read(reader, bodiless=True)
-        assert (got, "transfer-encoding" in headers) == (status, False)
+        actual_status, headers, _ = await read(reader, bodiless=True)
+        assert (actual_status, "transfer-encoding" in headers) == (status, False)
         assert json.loads((await read(reader))[2])["path"] == "/next"
 
 
 @pytest.mark.parametrize("query", ["", "?stream=1"], ids=["whole", "in parts"])
-async def test_old_clients_read_until_the_end(query):
-    """HTTP/1.0 knows no chunks, and closes after each answer."""
+async def test_http_1_0_response_is_not_chunked_and_closes_connection(query):
     async with connected() as (reader, writer):
         writer.write(request(f"/{query}", b"abc", version="1.0"))
         _, headers, body = await read(reader)
@@ -144,8 +143,7 @@ async def test_old_clients_read_until_the_end(query):
         assert await reader.read() == b""
 
 
-async def test_a_client_may_end_the_connection():
-    """What it sends after `Connection: close` is not answered."""
+async def test_requests_after_connection_close_are_ignored():
     async with connected() as (reader, writer):
         writer.write(request("/last", more=b"Connection: close\r\n") + request("/ignored"))
         _, headers, body = await read(reader)
@@ -153,14 +151,13 @@ async def test_a_client_may_end_the_connection():
         assert await reader.read() == b""
 
 
-async def test_offers_of_other_protocols_are_declined():
-    """Some clients offer HTTP/2 with their first request. It is answered, and so is the next one."""
+async def test_http2_upgrade_offer_is_ignored():
     async with connected() as (reader, writer):
         offer = b"Connection: Upgrade, HTTP2-Settings\r\nUpgrade: h2c\r\nHTTP2-Settings: AAMA\r\n"
         writer.write(request("/first", b"abc", more=offer) + request("/second"))
-        answers = [json.loads((await read(reader))[2]) for _ in range(2)]
-        assert [each["path"] for each in answers] == ["/first", "/second"]
-        assert answers[0]["body"] == "abc"
+        responses = [json.loads((await read(reader))[2]) for _ in range(2)]
+        assert [response["path"] for response in responses] == ["/first", "/second"]
+        assert responses[0]["body"] == "abc"
 
 
 @pytest.mark.parametrize(
@@ -172,8 +169,7 @@ async def test_offers_of_other_protocols_are_declined():
     ],
     ids=["request line", "URL", "body"],
 )
-async def test_what_is_no_http_is_refused(garbage):
-    """After the answer to the request before it."""
+async def test_malformed_request_is_refused_after_earlier_ones_are_answered(garbage):
     async with connected() as (reader, writer):
         writer.write(garbage)
         assert (await read(reader))[0] == 400
@@ -185,23 +181,22 @@ async def test_what_is_no_http_is_refused(garbage):
 
 
 async def refusing(scope, receive, send):
-    """Answers without reading the body."""
+    """Respond with 413 without reading the body."""
     headers = [(b"connection", b"close"), (b"content-length", b"3")]
     await send({"type": "http.response.start", "status": 413, "headers": headers})
     await send({"type": "http.response.body", "body": b"big"})
 
 
-async def test_an_early_answer_is_read_by_who_still_sends():
+async def test_early_response_reaches_client_that_is_still_sending():
     """Closing at once would reset the connection, and proxies would say "502 Bad Gateway" instead."""
     async with connected(refusing) as (reader, writer):
         writer.write(request(body=b"x" * 20_000_000))
         await writer.drain()
         assert (await read(reader))[::2] == (413, "big")
-        assert await reader.read() == b"", "it ends"
+        assert await reader.read() == b"", "the connection must close"
 
 
-async def test_headers_after_the_body_are_ignored():
-    """Chunked bodies may end with trailers."""
+async def test_trailers_of_chunked_body_are_ignored():
     async with connected() as (reader, writer):
         head = b"POST / HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n\r\n"
         writer.write(head + b"2\r\nhi\r\n0\r\nX-Sum: 1\r\n\r\n" + request("/next"))
@@ -210,16 +205,15 @@ async def test_headers_after_the_body_are_ignored():
 
 
 @pytest.mark.parametrize(("hosts", "version", "status"), [(0, "1.1", 400), (2, "1.1", 400), (0, "1.0", 200)])
-async def test_a_request_names_one_host(hosts, version, status):
-    """Otherwise proxies and we may understand it differently (RFC 9112, 3.2). A refusal has its time, too."""
+async def test_http_1_1_requires_exactly_one_host_header(hosts, version, status):
+    """See RFC 9112, section 3.2."""
     async with connected() as (reader, writer):
         writer.write(f"GET / HTTP/{version}\r\n".encode() + hosts * b"Host: x\r\n" + b"\r\n")
-        answer = await read(reader)
-        assert (answer[0], "date" in answer[1]) == (status, True)
+        response = await read(reader)
+        assert (response[0], "date" in response[1]) == (status, True)
 
 
-async def test_who_sends_no_more_still_gets_the_answer():
-    """Also to several requests. Afterwards the connection ends."""
+async def test_half_closed_connection_still_gets_responses():
     async with connected() as (reader, writer):
         writer.write(request("/1", b"abc") + request("/2"))
         writer.write_eof()
@@ -227,23 +221,22 @@ async def test_who_sends_no_more_still_gets_the_answer():
         assert await reader.read() == b""
 
 
-async def test_an_encoded_slash_is_no_slash():
-    """Proxies keep `/metrics` inside, but do not know `%2fmetrics`."""
+async def test_encoded_slash_is_not_decoded():
+    """A proxy that blocks `/metrics` does not recognize `%2fmetrics`."""
     async with connected() as (reader, writer):
         writer.write(request("/tickets%2fmetrics%20a/b"))
         assert json.loads((await read(reader))[2])["path"] == "/tickets%2Fmetrics a/b"
 
 
 async def failing(scope, receive, send):
-    """Fails before or after the beginning of its answer."""
+    """Raise before the response starts or, for `/late`, in the middle of it."""
     if scope["path"] == "/late":
         await send({"type": "http.response.start", "status": 200, "headers": []})
         await send({"type": "http.response.body", "body": b"begin", "more_body": True})
     raise ValueError
 
 
-async def test_a_failure_is_no_complete_answer():
-    """It is 500, or an answer that ends too early."""
+async def test_app_error_gives_500_or_truncated_response():
     async with connected(failing) as (reader, writer):
         writer.write(request("/early"))
         assert (await read(reader))[0] == 500
@@ -252,24 +245,22 @@ async def test_a_failure_is_no_complete_answer():
         assert (await reader.read()).endswith(b"\r\n\r\n5\r\nbegin\r\n")
 
 
-async def test_no_header_can_add_another():
-    """A line break in a value is an error of the application."""
+async def test_line_break_in_response_header_gives_500():
     async with connected() as (reader, writer):
         writer.write(request("/?header=aLFset-cookie:b"))
         status, headers, body = await read(reader)
         assert (status, sorted(headers), body) == (500, ["connection", "content-length", "date"], "")
 
 
-async def test_an_open_request_is_answered_before_the_end():
-    """The server stops while the application works; the answer says that the connection closes."""
-    began, go = asyncio.Event(), asyncio.Event()
+async def test_shutdown_completes_running_request_with_connection_close():
+    began, release = asyncio.Event(), asyncio.Event()
 
     async def slow(scope, receive, send):
         began.set()
-        await go.wait()
+        await release.wait()
         await echo(scope, receive, send)
 
-    async def answer(reader):
+    async def read_summary(reader):
         _, headers, body = await read(reader)
         return headers["connection"], json.loads(body)["path"]
 
@@ -285,18 +276,18 @@ async def test_an_open_request_is_answered_before_the_end():
 
                 async def once_idle_ones_are_closed():
                     assert await idle.read() == b""
-                    go.set()
-                    return await answer(reader)
+                    release.set()
+                    return await read_summary(reader)
 
-                answered = asyncio.ensure_future(once_idle_ones_are_closed())
-            assert await answered == ("close", "/slow")
+                pending = asyncio.ensure_future(once_idle_ones_are_closed())
+            assert await pending == ("close", "/slow")
             unused.close()
             writer.close()
 
 
-async def test_repeated_files_equal_the_application_s_responses():
-    """Each is counted and has its own trace id, also in a pipeline with other requests."""
-    chance, seen, trace_ids = random.Random(77), [], set()
+async def test_cached_static_responses_equal_those_of_the_app():
+    """Each response is counted and has its own trace id, even when pipelined."""
+    rng, seen, trace_ids = random.Random(77), [], set()
     async with a_house() as house:
 
         async def app(scope, receive, send):
@@ -309,29 +300,28 @@ async def test_repeated_files_equal_the_application_s_responses():
         cases = []
         for method in ("GET", "HEAD"):
             for path in (file, file.partition("?")[0], "/r/worker.js"):
-                for more in ({}, {"accept-encoding": "gzip"}, {"if-none-match": etag}):
-                    headers = {"accept-encoding": "identity"} | more
-                    async with house.public.stream(method, path, headers=headers) as plain:
-                        body = b"".join([part async for part in plain.aiter_raw()])
-                    del plain.headers["x-trace-id"]
+                for extra_headers in ({}, {"accept-encoding": "gzip"}, {"if-none-match": etag}):
+                    headers = {"accept-encoding": "identity"} | extra_headers
+                    async with house.public.stream(method, path, headers=headers) as expected:
+                        body = b"".join([part async for part in expected.aiter_raw()])
+                    del expected.headers["x-trace-id"]
                     lines = "".join(f"{name}: {value}\r\n" for name, value in headers.items())
-                    cases.append((request(path, method=method, more=lines.encode()), plain, body))
+                    cases.append((request(path, method=method, more=lines.encode()), expected, body))
         with patch.object(house.service.app, "_meters") as meters:
             async with connected(app) as (reader, writer):
                 for _ in range(100):
-                    pipeline = chance.choices(cases, k=3)
+                    pipeline = rng.choices(cases, k=3)
                     writer.write(b"".join(sent for sent, _, _ in pipeline))
-                    for _, plain, body in pipeline:
+                    for _, expected, body in pipeline:
                         status, headers, _ = await read(reader, bodiless=True)
                         trace_ids.add(headers.pop("x-trace-id"))
                         del headers["date"]
-                        assert headers == {name: value.lower() for name, value in plain.headers.items()}
-                        assert (status, await reader.readexactly(len(body))) == (plain.status_code, body)
+                        assert headers == {name: value.lower() for name, value in expected.headers.items()}
+                        assert (status, await reader.readexactly(len(body))) == (expected.status_code, body)
     assert len(seen) < len(trace_ids) == meters.answered.call_count == 300
 
 
-async def test_a_repeated_service_worker_keeps_its_rate_limit():
-    """Each request takes one token."""
+async def test_cached_service_worker_is_still_rate_limited():
     async with (
         a_house(quick(rate_per_address_per_s=0.001, rate_burst_per_address=5)) as house,
         connected(house.service.app) as (reader, writer),

@@ -1,4 +1,6 @@
-"""Registration takes nothing in for a ledger that cannot decide it."""
+"""The registration service accepts no commands while the command log does not match the ledger (the
+database of decided commands).
+"""
 
 from __future__ import annotations
 
@@ -23,48 +25,42 @@ from veltrix.ports.log import LogIdentity
 @pytest.fixture
 async def bench() -> Bench:
     """A partition in which an event was decided."""
-    made = Bench()
-    made.partition.create(event_spec())
-    await made.run_until_decided(await made.processor(), await made.append_asked())
-    return made
+    new_bench = Bench()
+    new_bench.partition.create(event_spec())
+    await new_bench.run_until_decided(await new_bench.processor(), await new_bench.append_asked())
+    return new_bench
 
 
 @dataclass
 class State:
-    """The servers of a log, as a test sets them."""
+    """The health of the log's brokers, as set by a test."""
 
     error: PortError | None = None
-    few: str = ""
+    shortage_reason: str = ""
 
     async def check(self) -> None:
-        """Raises the error."""
         if self.error is not None:
             raise self.error
 
     async def shortage(self) -> str:
-        """Why nothing can be appended."""
-        return self.few
+        return self.shortage_reason
 
 
 def another_log(bench: Bench) -> None:
-    """The log is lost, and a new one is in its place."""
     bench.log._identity = LogIdentity("another", 1, 0)
 
 
 def a_shorter_log(bench: Bench) -> None:
-    """The log is from an older backup."""
+    """Simulate a log that was restored from an older backup."""
     bench.log._records[0].pop()
 
 
 def another_record(bench: Bench) -> None:
-    """Under the same name the log holds something else."""
     records = bench.log._records[0]
     records[-1] = replace(records[-1], value=records[-1].value + b" ")
 
 
-async def test_a_log_that_is_gone_halts_what_was_compared_before(bench: Bench) -> None:
-    """A topic that is deleted while registration runs halts every partition, with the reason, although the
-    ledger has not moved since the last comparison."""
+async def test_deleted_topic_halts_partitions_that_were_already_checked(bench: Bench) -> None:
     state = State()
     queries: Any = bench.ledger
     check = LogCheck(bench.log, queries, state=state)
@@ -79,40 +75,37 @@ async def test_a_log_that_is_gone_halts_what_was_compared_before(bench: Bench) -
 
 
 async def test_only_a_shortage_of_brokers_stops_all_partitions(bench: Bench) -> None:
-    """A partition without an answer is no reason to refuse commands for the others; too few brokers are."""
     state = State()
     queries: Any = bench.ledger
     check = LogCheck(bench.log, queries, state=state)
-    for error, few, expected in (
+    for error, shortage, expected in (
         (Unavailable("no leader"), "", ""),
         (Unavailable("no leader"), "1 of 3", "1 of 3"),
         (None, "1 of 3", ""),
     ):
-        state.error, state.few = error, few
+        state.error, state.shortage_reason = error, shortage
         await check.check()
         assert (check.shortage, check.halted) == (expected, {})
 
 
 @pytest.mark.parametrize(
-    ("replaced", "said"),
+    ("corrupt", "reason"),
     [
         (another_log, "veltrix restore --new-log"),
         (a_shorter_log, "the ledger is at offset"),
         (another_record, "is not the one that was decided"),
     ],
 )
-async def test_a_log_that_is_not_the_ledgers_takes_nothing_in(
-    bench: Bench, monkeypatch: pytest.MonkeyPatch, replaced: Callable[[Bench], None], said: str
+async def test_mismatched_log_halts_partition_with_reason(
+    bench: Bench, monkeypatch: pytest.MonkeyPatch, corrupt: Callable[[Bench], None], reason: str
 ) -> None:
-    """Each way in which they do not belong together halts the partition, and says which; a process that finds
-    the right log there lets it go on."""
     monkeypatch.setattr("veltrix.app.log_check._RETRY_S", 0.0)
     queries: Any = bench.ledger
     records, identity = list(bench.log._records[0]), bench.log.identity
-    replaced(bench)
+    corrupt(bench)
     wrong = LogCheck(bench.log, queries)
     await wrong.check()
-    assert said in wrong.halted[0]
+    assert reason in wrong.halted[0]
     bench.log._records[0][:], bench.log._identity = records, identity
     right = LogCheck(bench.log, queries)
     await right.check()
@@ -120,13 +113,13 @@ async def test_a_log_that_is_not_the_ledgers_takes_nothing_in(
 
 
 async def test_a_platform_with_an_older_log_takes_no_request(tmp_path: Path):
-    """Not even the first one, before processing has found out."""
+    """Even the first request is refused, before processing has noticed the mismatch."""
     config = config_of(tmp_path)
     log, older = config.data.directory / "log.db", tmp_path / "older"
     headers = {"authorization": f"Bearer {await new_key(config, 'acme', EVERYTHING)}"}
     async with served(config) as connect:
-        made = await connect(**headers).post("/v1/events", json=EVENT)
-        path = f"/v1/events/{made.json()['id']}"
+        created = await connect(**headers).post("/v1/events", json=EVENT)
+        path = f"/v1/events/{created.json()['id']}"
         await connect(**headers).post(f"{path}/open")
     shutil.copyfile(log, older)
 

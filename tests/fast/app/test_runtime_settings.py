@@ -1,4 +1,4 @@
-"""Cluster settings reach what runs, as they change."""
+"""Running processes apply changes of the cluster settings."""
 
 from __future__ import annotations
 
@@ -14,22 +14,20 @@ CONFIG = load(environ={"HOME": "/home/nobody"}).config
 
 
 class Applied:
-    """What was applied, and a signal of it."""
+    """A callback that queues each applied configuration."""
 
     def __init__(self) -> None:
         self.configs: asyncio.Queue[Config] = asyncio.Queue()
 
     def __call__(self, config: Config) -> None:
-        """Apply."""
         self.configs.put_nowait(config)
 
     async def next(self) -> Config:
-        """The next configuration, within the two seconds that are promised."""
+        """Return the next applied configuration, which must arrive within the promised two seconds."""
         return await asyncio.wait_for(self.configs.get(), 2.0)
 
 
-async def test_what_stands_is_applied_before_anything_runs_and_each_change_after():
-    """The block begins with the cluster's values; each change is applied once, and back again."""
+async def test_settings_are_applied_at_startup_and_on_each_change():
     store = MemorySettingsStore()
     writer, applied = MemoryClusterSettings(store), Applied()
     await writer.set(SettingsDocument(1, {"http.rate_burst": 70_000}))
@@ -43,15 +41,13 @@ async def test_what_stands_is_applied_before_anything_runs_and_each_change_after
         assert await applied.next() == CONFIG
 
 
-async def test_nothing_set_changes_nothing():
-    """Without cluster settings nothing is applied."""
+async def test_nothing_is_applied_without_cluster_settings():
     applied = Applied()
     async with following_settings(MemoryClusterSettings(), CONFIG, applied):
         assert applied.configs.empty()
 
 
-async def test_what_cannot_be_applied_keeps_nothing_else_out():
-    """A value that this version does not know is told and left out; a version that fails is passed over."""
+async def test_failed_update_and_unknown_key_do_not_block_other_settings():
     store, fail = MemorySettingsStore(), True
     writer, applied = MemoryClusterSettings(store), Applied()
 
@@ -72,22 +68,20 @@ async def test_what_cannot_be_applied_keeps_nothing_else_out():
     assert any(line["message"] == "cluster_setting_wrong" for line in lines)
 
 
-async def test_an_etcd_that_is_away_delays_nothing_for_long(monkeypatch):
-    """Where nobody says what stands, the process begins with its own configuration."""
+async def test_process_starts_with_local_config_when_etcd_does_not_respond(monkeypatch):
 
-    class Silent(MemoryClusterSettings):
+    class UnresponsiveSettings(MemoryClusterSettings):
         async def watch(self):
             await asyncio.Event().wait()
             yield SettingsDocument()
 
     monkeypatch.setattr("veltrix.app.runtime_settings._FIRST_S", 0.01)
     applied = Applied()
-    async with asyncio.timeout(2.0), following_settings(Silent(), CONFIG, applied):
+    async with asyncio.timeout(2.0), following_settings(UnresponsiveSettings(), CONFIG, applied):
         assert applied.configs.empty()
 
 
-def test_the_level_of_logs_changes():
-    """A new level counts for the next line."""
+def test_new_log_level_takes_effect_immediately():
     with logging.captured(logging.INFO) as lines:
         log = logging.get_logger("tests")
         log.debug("one")

@@ -1,4 +1,4 @@
-"""What adapters are told, seen at what they do."""
+"""Mail settings from the configuration reach the SMTP adapter and the registration service."""
 
 from __future__ import annotations
 
@@ -15,7 +15,7 @@ MAIL = Mail("ntc_" + "a" * 32, "tickets@example.org", "ada@example.org", b"Subje
 
 
 def configured(port: int, **smtp: str) -> Config:
-    """A configuration that sends to a relay on this machine."""
+    """Return a configuration that sends mail to a local relay."""
     variables = {
         "HOME": "/home/nobody",
         "VELTRIX_NOTIFICATION_CHANNEL": "smtp",
@@ -29,7 +29,6 @@ def configured(port: int, **smtp: str) -> Config:
 
 
 async def sent(config: Config) -> Attempt:
-    """What becomes of a mail."""
     channel = channel_of(config)
     try:
         return await channel.send(MAIL)
@@ -37,34 +36,30 @@ async def sent(config: Config) -> Attempt:
         await channel.close()
 
 
-async def test_a_relay_with_an_authority_of_its_own(tmp_path):
-    """`smtp.ca_file` names who vouches for the relay; the system's authorities do not."""
-    for_server, _ = certificate(tmp_path)
+async def test_relay_with_private_ca_requires_ca_file(tmp_path):
+    server_tls, _ = certificate(tmp_path)
     login = {"username": "tickets", "password": "secret"}
-    async with serving(MailServer(), tls=for_server, login=True) as relay:
+    async with serving(MailServer(), tls=server_tls, login=True) as relay:
         assert (await sent(configured(relay.port, **login))).sent is Sent.NOT_SENT
         assert relay.accepted == []
-        given = configured(relay.port, ca_file=str(tmp_path / "mail.pem"), **login)
-        assert (await sent(given)).sent is Sent.ACCEPTED
+        config = configured(relay.port, ca_file=str(tmp_path / "mail.pem"), **login)
+        assert (await sent(config)).sent is Sent.ACCEPTED
 
 
-async def test_the_name_for_the_mail_server():
-    """`smtp.hello_name` is the name that the mail server gets in EHLO."""
+async def test_hello_name_is_sent_in_ehlo():
     async with serving(MailServer()) as relay:
-        given = configured(relay.port, security="none", hello_name="tickets.example.org")
-        assert (await sent(given)).sent is Sent.ACCEPTED
+        config = configured(relay.port, security="none", hello_name="tickets.example.org")
+        assert (await sent(config)).sent is Sent.ACCEPTED
         assert relay.hello == "tickets.example.org"
 
 
 @pytest.mark.parametrize("name", ["two words", "-x.example.org", "a.example.org\u00df", "[127.0.0.1"])
-def test_a_name_that_no_mail_server_takes(name):
-    """The error names the setting and shows what to write."""
+def test_invalid_hello_name_is_refused_with_example(name):
     with pytest.raises(ConfigError, match=r"smtp\.hello_name.*tickets\.example\.org"):
         configured(25, hello_name=name)
 
 
-def test_mail_goes_where_the_sender_is():
-    """Domains of a private network are those that were named, and the sender's."""
+def test_private_domains_include_sender_domain():
     variables = {
         "HOME": "/home/nobody",
         "VELTRIX_NOTIFICATION_SENDER": "Tickets <tickets@office.local>",
@@ -74,8 +69,7 @@ def test_mail_goes_where_the_sender_is():
     assert settings.private_domains == ("xn--mller-kva.internal", "lab", "office.local")
 
 
-def test_a_file_without_certificates_is_told(tmp_path):
-    """Before any mail is due, with the setting and the file."""
+def test_ca_file_without_certificates_is_rejected_before_sending(tmp_path):
     (tmp_path / "ca.pem").write_text("no certificate")
     with pytest.raises(Rejected, match=r"smtp\.ca_file: .*ca\.pem contains no certificates"):
         channel_of(configured(25, ca_file=str(tmp_path / "ca.pem")))

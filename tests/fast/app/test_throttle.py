@@ -1,4 +1,4 @@
-"""Notification gives way to those who wait for an answer, and does not give way for ever."""
+"""Mail sending pauses, for a limited time, while many requests wait for a response."""
 
 from __future__ import annotations
 
@@ -10,27 +10,25 @@ from veltrix.domain import limits
 
 
 class Moved(SystemClock):
-    """Time that passes only when a test says so."""
+    """A clock that advances only when a test sets `ahead_s`."""
 
     ahead_s = 0.0
 
     def monotonic_s(self) -> float:
-        """Seconds since some moment."""
         return self.ahead_s
 
 
 class Crowd:
-    """So many people wait for their answers."""
+    """The number of waiting requests, initially just enough to pause mail."""
 
     waiting = limits.CROWD_HELD
 
     def held(self) -> int:
-        """How many."""
         return self.waiting
 
 
 async def _sends(throttle: MailThrottle) -> bool:
-    """Whether sending may begin soon."""
+    """Return whether the throttle allows sending within 0.3 seconds."""
     try:
         async with asyncio.timeout(0.3):
             await throttle.before_sending()
@@ -39,29 +37,28 @@ async def _sends(throttle: MailThrottle) -> bool:
     return True
 
 
-async def test_a_crowd_is_answered_before_anything_is_sent() -> None:
-    """Sending begins when fewer wait, and not only for a moment."""
-    crowd, clock = Crowd(), Moved()
-    throttle = MailThrottle(clock, crowd.held)
+async def test_mail_waits_until_load_stays_below_threshold() -> None:
+    requests, clock = Crowd(), Moved()
+    throttle = MailThrottle(clock, requests.held)
     async with asyncio.timeout(2):
         await throttle.between()
     assert not await _sends(throttle)
-    crowd.waiting -= 1
+    requests.waiting -= 1
     assert throttle.requests_first()
     clock.ahead_s += 2 * CALM_S
     assert await _sends(throttle)
 
 
-async def test_a_crowd_that_stays_does_not_keep_mails_back_for_ever() -> None:
-    """After a while both have their share; another crowd, later, goes first again."""
-    crowd, clock = Crowd(), Moved()
-    throttle = MailThrottle(clock, crowd.held)
+async def test_sustained_load_delays_mail_only_for_a_limited_time() -> None:
+    """A later burst pauses mail again."""
+    requests, clock = Crowd(), Moved()
+    throttle = MailThrottle(clock, requests.held)
     assert not await _sends(throttle)
     clock.ahead_s += limits.RUSH_DELAY_S
     assert await _sends(throttle)
     assert await _sends(throttle)
-    crowd.waiting = 0
+    requests.waiting = 0
     clock.ahead_s += 2 * CALM_S
     assert await _sends(throttle)
-    crowd.waiting = limits.CROWD_HELD
+    requests.waiting = limits.CROWD_HELD
     assert not await _sends(throttle)

@@ -1,4 +1,6 @@
-"""What people read of an audit, and its exit code."""
+"""Output and exit code of `veltrix audit`, which replays the command log and compares the result with the
+ledger (the stored state).
+"""
 
 import pytest
 
@@ -9,7 +11,7 @@ from veltrix.ops.vault_audit import VaultReport
 
 @pytest.fixture
 def audited(here, tmp_path, monkeypatch):
-    """`audited(report, *arguments)` runs `veltrix audit` with that result."""
+    """A function that runs `veltrix audit` with a prepared audit report."""
     data = tmp_path / ".local/share/veltrix"
     data.mkdir(parents=True)
     (data / "log.db").touch()
@@ -26,18 +28,16 @@ def audited(here, tmp_path, monkeypatch):
     return run
 
 
-def test_a_sound_ledger_passes(audited):
-    """What was replayed and compared, then the verdict; exit code 0."""
-    ended = audited(AuditReport(partitions=1, commands=12_345, rows={"events": 2, "seats": 7_000}))
-    replayed, compared, verdict = ended.stdout.splitlines()
+def test_matching_ledger_prints_summary_and_passes(audited):
+    result = audited(AuditReport(partitions=1, commands=12_345, rows={"events": 2, "seats": 7_000}))
+    replayed, compared, verdict = result.stdout.splitlines()
     assert replayed.startswith("Replayed 12,345 commands of 1 partition(s) in ")
     assert compared == "Compared 2 events, 7,000 seats"
     assert verdict == "VERDICT PASS: the ledger matches the log"
-    assert (ended.returncode, ended.stderr) == (0, "")
+    assert (result.returncode, result.stderr) == (0, "")
 
 
-def test_a_difference_is_shown(audited):
-    """Both rows as they are, however they look, and the verdict last; exit code 1."""
+def test_difference_prints_both_rows_verbatim_and_fails(audited):
     report = AuditReport(
         partitions=1,
         commands=3,
@@ -45,19 +45,17 @@ def test_a_difference_is_shown(audited):
         difference=Difference("seats", "seats('evt_1', 7, '[bold]taken')", None),
         reason="ledger and replay differ in table seats",
     )
-    ended = audited(report)
-    assert "1 quarantined" in ended.stdout
-    assert "  ledger: seats('evt_1', 7, '[bold]taken')\n  replay: (no such row)\n" in ended.stdout
-    assert ended.stdout.endswith("VERDICT FAIL: ledger and replay differ in table seats\n")
-    assert ended.returncode == 1
+    result = audited(report)
+    assert "1 quarantined" in result.stdout
+    assert "  ledger: seats('evt_1', 7, '[bold]taken')\n  replay: (no such row)\n" in result.stdout
+    assert result.stdout.endswith("VERDICT FAIL: ledger and replay differ in table seats\n")
+    assert result.returncode == 1
 
 
-def test_an_empty_ledger_is_sound(audited):
-    """A platform that was never used passes."""
+def test_empty_ledger_is_reported_as_empty(audited):
     assert "Compared nothing: the ledger is empty" in audited(AuditReport()).stdout
 
 
 def test_the_verdict_claims_nothing_about_a_vault_that_was_not_checked(audited):
-    """The reason is shown instead."""
     output = audited(AuditReport(vault=VaultReport(skipped="vault.db does not exist"))).stdout
     assert output.endswith("not checked: vault.db does not exist\nVERDICT PASS: the ledger matches the log\n")

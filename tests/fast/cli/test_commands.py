@@ -1,4 +1,4 @@
-"""The commands as processes: help, exit codes, JSON, and that no error shows a traceback."""
+"""General CLI behaviour: help, exit codes, JSON output, and errors without tracebacks."""
 
 import json
 
@@ -41,32 +41,29 @@ COMMANDS = [
 
 
 def test_help_lists_commands_and_exit_codes(here):
-    """`veltrix --help` names every command and every exit code."""
-    ended = here("--help")
-    assert ended.returncode == 0
+    result = here("--help")
+    assert result.returncode == 0
     for command in COMMANDS:
-        assert f"\n  {command.split()[0]} " in ended.stdout
+        assert f"\n  {command.split()[0]} " in result.stdout
     for code, meaning in MEANINGS.items():
-        assert f"{code:>5}  {meaning}" in ended.stdout
-    assert here("-h").stdout == ended.stdout
+        assert f"{code:>5}  {meaning}" in result.stdout
+    assert here("-h").stdout == result.stdout
 
 
 @pytest.mark.parametrize("command", COMMANDS)
-def test_every_command_explains_itself(command):
-    """Each command has a help of its own that says what it does."""
-    ended = CliRunner().invoke(app, [*command.split(), "--help"], prog_name="veltrix")
-    assert ended.exit_code == 0, ended.output
-    assert len(ended.stdout.splitlines()[2].strip()) > 10
+def test_every_command_has_help_text(command):
+    result = CliRunner().invoke(app, [*command.split(), "--help"], prog_name="veltrix")
+    assert result.exit_code == 0, result.output
+    assert len(result.stdout.splitlines()[2].strip()) > 10
 
 
 def variables(command):
-    """The environment variables that a command and those below it read for their options."""
+    """Return the environment variables that the options of a command and its subcommands read."""
     own = [variable for option in command.params for variable in [option.envvar] if variable]
-    return {*own, *(one for below in getattr(command, "commands", {}).values() for one in variables(below))}
+    return {*own, *(name for child in getattr(command, "commands", {}).values() for name in variables(child))}
 
 
-def test_variables_of_one_command_disturb_no_other():
-    """Whoever exports what an option reads may go on using the commands that read the configuration."""
+def test_option_variables_are_not_rejected_as_unknown_settings():
     known = variables(get_command(app))
     assert "VELTRIX_CLUSTER_DIRECTORY" in known
     named = {*known, "VELTRIX_ENGINES", "VELTRIX_ENGINES_SYSTEM", "VELTRIX_REQUIRE_ENGINES"}
@@ -108,16 +105,14 @@ def test_variables_of_one_command_disturb_no_other():
     ],
     ids=" ".join,
 )
-def test_wrong_usage_ends_with_2(here, arguments):
-    """Wrong arguments and wrong configuration say what is wrong and end with exit code 2."""
-    ended = here(*arguments)
-    assert ended.returncode == 2, ended.stderr
-    assert "Traceback" not in ended.stderr
-    assert ended.stderr.strip() or not arguments
+def test_usage_error_exits_with_2_without_traceback(here, arguments):
+    result = here(*arguments)
+    assert result.returncode == 2, result.stderr
+    assert "Traceback" not in result.stderr
+    assert result.stderr.strip() or not arguments
 
 
-def test_config_show_tells_value_and_origin(here, tmp_path):
-    """Each effective value with where it came from; as a table and as JSON; secrets as stars."""
+def test_config_show_prints_values_and_origins_and_masks_secrets(here, tmp_path):
     file = tmp_path / "veltrix.toml"
     file.write_text("[http]\nport = 9000\n[smtp]\nusername = 'me'\n", encoding="utf-8")
     variables = {"VELTRIX_SMTP_PASSWORD": "hunter2", "VELTRIX_CONFIG": str(file)}
@@ -126,8 +121,8 @@ def test_config_show_tells_value_and_origin(here, tmp_path):
     assert f"File: {file}\n" in table.stdout
     (line,) = [line for line in table.stdout.splitlines() if line.startswith("http.port")]
     assert line.split() == ["http.port", "9000", f"{file}:2"]
-    shown = json.loads(here("config", "show", "--json", **variables).stdout)
-    settings = {setting["key"]: setting for setting in shown["settings"]}
+    document = json.loads(here("config", "show", "--json", **variables).stdout)
+    settings = {setting["key"]: setting for setting in document["settings"]}
     assert settings["smtp.password"] == {
         "key": "smtp.password",
         "value": "********",
@@ -142,11 +137,10 @@ def test_config_show_tells_value_and_origin(here, tmp_path):
     }
     assert settings["http.wait_default"]["value"] == "10 s"
     assert settings["http.public_url"]["value"] is None
-    assert "hunter2" not in table.stdout + json.dumps(shown)
+    assert "hunter2" not in table.stdout + json.dumps(document)
 
 
-def test_config_check_says_yes_or_what_is_wrong(here):
-    """Exit code 0 for a configuration that can be used, 1 with every problem for one that cannot."""
+def test_config_check_passes_or_lists_every_problem(here):
     good = here("config", "check", VELTRIX_SMTP_HOST="mail.example.org")
     assert good.returncode == 0
     assert "Note: smtp.host is set, but notification.channel is spool" in good.stderr
@@ -164,30 +158,27 @@ def test_config_check_says_yes_or_what_is_wrong(here):
 
 
 def test_a_wrong_configuration_stops_every_command(here):
-    """Commands that need the configuration end with 2 and the problems, not with a traceback."""
     for command in (["serve"], ["audit"], ["key", "list"], ["config", "show"]):
-        ended = here(*command, VELTRIX_HTTP_PORT="x")
-        assert ended.returncode == 2
-        assert 'VELTRIX_HTTP_PORT: http.port = "x" is not a whole number' in ended.stderr
+        result = here(*command, VELTRIX_HTTP_PORT="x")
+        assert result.returncode == 2
+        assert 'VELTRIX_HTTP_PORT: http.port = "x" is not a whole number' in result.stderr
 
 
-def test_production_is_judged_with_what_why_and_what_to_do(here):
-    """`config check --production` shows each finding in full, and ends with 1 where it is not fit."""
-    ended = here("config", "check", "--production", "--json")
-    assert ended.returncode == 1
-    answer = json.loads(ended.stdout)
-    assert answer["ok"] is False
-    found = {finding["code"]: finding for finding in answer["findings"]}
-    assert found["public_url"]["level"] == "danger"
-    assert found["single_machine"]["level"] == "advice"
-    assert all(found[code][part] for code in found for part in ("what", "value", "why", "remedy"))
+def test_production_check_prints_findings_with_reason_and_remedy(here):
+    result = here("config", "check", "--production", "--json")
+    assert result.returncode == 1
+    report = json.loads(result.stdout)
+    assert report["ok"] is False
+    findings = {finding["code"]: finding for finding in report["findings"]}
+    assert findings["public_url"]["level"] == "danger"
+    assert findings["single_machine"]["level"] == "advice"
+    assert all(findings[code][part] for code in findings for part in ("what", "value", "why", "remedy"))
     table = here("config", "check", "--production").stdout
-    assert all(finding["remedy"] in table for finding in found.values())
+    assert all(finding["remedy"] in table for finding in findings.values())
     assert "not fit for production" in table
 
 
-def test_production_is_judged_only_of_a_configuration_that_can_be_used(here):
-    """A configuration that no process starts with is told as ever, also to programs."""
-    ended = here("config", "check", "--production", "--json", VELTRIX_HTTP_PORT="x")
-    assert ended.returncode == 1
-    assert json.loads(ended.stdout)["problems"]
+def test_production_check_reports_invalid_configuration_as_json(here):
+    result = here("config", "check", "--production", "--json", VELTRIX_HTTP_PORT="x")
+    assert result.returncode == 1
+    assert json.loads(result.stdout)["problems"]

@@ -1,4 +1,6 @@
-"""`veltrix draw verify` repeats a draw offline."""
+"""`veltrix draw verify` recomputes a ticket lottery (draw) offline from its published proof and entry
+list.
+"""
 
 import gzip
 import json
@@ -41,23 +43,22 @@ def verify(here, tmp_path):
 
 
 @pytest.mark.parametrize("name", CASES)
-def test_each_variation_gets_its_verdict(verify, name):
-    """In JSON and in words. A weaker proof passes, and says so."""
+def test_each_proof_variant_gets_its_verdict_in_json_and_text(verify, name):
     case = CASES[name]
     report = json.loads(
         verify("--json", proof=case.proof, entries=file_of(case.lines), results=case.results).stdout
     )
     assert (list(report["failures"]), report["weaknesses"]) == (case.failures, case.weaknesses)
-    ended = verify(proof=case.proof, entries=file_of(case.lines), results=case.results)
+    result = verify(proof=case.proof, entries=file_of(case.lines), results=case.results)
     verdict = "FAIL:" if case.failures else "PASS, BUT WEAKER:" if case.weaknesses else "PASS:"
-    assert f"VERDICT {verdict}" in ended.stdout
-    assert ended.stdout.count("\nWEAKER ") == len(case.weaknesses)
-    assert ended.returncode == (1 if case.failures else 0)
+    assert f"VERDICT {verdict}" in result.stdout
+    assert result.stdout.count("\nWEAKER ") == len(case.weaknesses)
+    assert result.returncode == (1 if case.failures else 0)
     assert (report["seed"] is None) == bool(set(case.failures) - {"winners"})
 
 
 def test_the_winners_are_recomputed(verify):
-    """The output has seats and interventions. Without the results it claims only the order."""
+    """Without the results file, only the order of the entries is verified."""
     files = {"proof": PROOF_2, "entries": file_of(LINES_2)}
     for entry, outcome in map(str.split, RESULTS.splitlines()):
         report = json.loads(verify("--entry", entry, "--json", **files, results=RESULTS).stdout)
@@ -70,8 +71,7 @@ def test_the_winners_are_recomputed(verify):
     assert verify(**files, results=files["entries"]).returncode == 2
 
 
-def test_an_entry_is_found_by_any_of_its_names(verify):
-    """Its id, its registration, and its short form however it is typed."""
+def test_entry_is_found_by_id_registration_or_short_code(verify):
     for vector in ENTRIES:
         typed = vector.short.lower().replace("-", "").replace("0", "o").replace("1", "l")
         for name in (vector.entry, vector.entry.upper(), vector.registration, vector.short, f" {typed} "):
@@ -85,30 +85,29 @@ def test_an_entry_is_found_by_any_of_its_names(verify):
 
 def test_a_real_signature_of_another_round_fails(verify):
     """The operator cannot pick a round."""
-    ended = verify(proof=PROOF | {"signature": REAL_ROUNDS[123]})
-    assert (ended.returncode, "did not sign round 1000" in ended.stdout) == (1, True)
-    ended = verify(proof=PROOF | {"signature": REAL_ROUNDS[123], "round": 123})
-    assert (ended.returncode, "round 1000 had to decide" in ended.stdout) == (1, True)
+    result = verify(proof=PROOF | {"signature": REAL_ROUNDS[123]})
+    assert (result.returncode, "did not sign round 1000" in result.stdout) == (1, True)
+    result = verify(proof=PROOF | {"signature": REAL_ROUNDS[123], "round": 123})
+    assert (result.returncode, "round 1000 had to decide" in result.stdout) == (1, True)
 
 
 def test_a_test_beacon_never_passes_as_drand(verify):
-    """Whichever key the proof names. With the key given, the proof is only a weaker one."""
+    """Even with `--test-beacon-key`, the proof passes only as a weaker one."""
     proof = PROOF | {"signature": sign(1000), "public_key": PUBLIC_KEY}
     assert verify(proof=proof).returncode == 1
     assert verify(proof=proof | {"public_key": PROOF["public_key"]}).returncode == 1
-    ended = verify("--test-beacon-key", PUBLIC_KEY, proof=proof)
-    assert (ended.returncode, "WEAKER  the beacon was not drand" in ended.stdout) == (0, True)
+    result = verify("--test-beacon-key", PUBLIC_KEY, proof=proof)
+    assert (result.returncode, "WEAKER  the beacon was not drand" in result.stdout) == (0, True)
 
 
 def test_before_the_draw_only_the_list_is_checked(verify):
-    """That is no pass."""
-    ended = verify("--entry", ENTRIES[0].short, proof=PROOF | {"secret": None, "signature": None})
-    assert ended.returncode == 1
-    assert all(words in ended.stdout for words in ("ok      list", "is in the file", "VERDICT INCOMPLETE"))
+    result = verify("--entry", ENTRIES[0].short, proof=PROOF | {"secret": None, "signature": None})
+    assert result.returncode == 1
+    assert all(words in result.stdout for words in ("ok      list", "is in the file", "VERDICT INCOMPLETE"))
 
 
 @pytest.mark.parametrize(
-    "saved",
+    "encode",
     [
         lambda text: text.replace("\n", "\r\n").encode("utf-8-sig"),
         lambda text: text.replace("\n", "\r\n").encode("utf-16"),
@@ -118,11 +117,10 @@ def test_before_the_draw_only_the_list_is_checked(verify):
     ],
     ids=["notepad", "powershell", "no last line feed", "blank lines", "still compressed"],
 )
-def test_files_are_read_as_people_save_them(verify, saved):
-    """The list's hash is that of its entries as they were published. The output admits the difference."""
-    ended = verify(proof=saved(PROOF_TEXT), entries=(file := saved(LIST_TEXT)))
-    assert (ended.returncode, sha256(file).hexdigest() in ended.stdout) == (0, True)
-    assert "NOTE" in ended.stdout and "NOTE" not in verify().stdout
+def test_reencoded_or_compressed_files_pass_with_a_note(verify, encode):
+    result = verify(proof=encode(PROOF_TEXT), entries=(file := encode(LIST_TEXT)))
+    assert (result.returncode, sha256(file).hexdigest() in result.stdout) == (0, True)
+    assert "NOTE" in result.stdout and "NOTE" not in verify().stdout
 
 
 UNUSABLE = {
@@ -146,14 +144,12 @@ UNUSABLE = {
 
 @pytest.mark.parametrize("name", UNUSABLE)
 def test_unusable_files_are_explained(verify, name):
-    """With exit code 2, and no verdict about the draw."""
     files, message = UNUSABLE[name]
-    ended = verify(**files)
-    assert (ended.returncode, ended.stdout) == (2, "")
-    assert message in " ".join(ended.stderr.split())
+    result = verify(**files)
+    assert (result.returncode, result.stdout) == (2, "")
+    assert message in " ".join(result.stderr.split())
 
 
 def test_a_missing_file_is_named(here):
-    """Nothing is created."""
-    ended = here("draw", "verify", "nothing.json", "list")
-    assert (ended.returncode, "nothing.json cannot be read" in ended.stderr) == (2, True)
+    result = here("draw", "verify", "nothing.json", "list")
+    assert (result.returncode, "nothing.json cannot be read" in result.stderr) == (2, True)

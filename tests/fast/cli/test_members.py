@@ -1,17 +1,17 @@
-"""`veltrix member` lets people into the console."""
+"""`veltrix member` manages the team members who can sign in to the console."""
 
 import json
 
 
 def test_inviting_an_address_again_gives_a_new_link_to_the_same_member(here, tmp_path):
-    """The team has one Ada, with the last role; who has no address is a new member each time."""
+    """The last role wins. An invitation without an address always creates a new member."""
 
     data = ("--data", str(tmp_path / "data"))
 
-    def invite(role, *more, organizer="acme"):
-        done = here("member", "invite", "--organizer", organizer, "--role", role, *more, *data, "--json")
-        assert done.returncode == 0, done.stderr
-        return json.loads(done.stdout)["url"]
+    def invite(role, *options, organizer="acme"):
+        result = here("member", "invite", "--organizer", organizer, "--role", role, *options, *data, "--json")
+        assert result.returncode == 0, result.stderr
+        return json.loads(result.stdout)["url"]
 
     links = {
         invite("owner", "--name", "Ada", "--email", "ada@example.org"),
@@ -22,7 +22,11 @@ def test_inviting_an_address_again_gives_a_new_link_to_the_same_member(here, tmp
     }
     assert len(links) == 5
     team = json.loads(here("member", "list", "--organizer", "acme", *data, "--json").stdout)
-    assert [(each["role"], each["name"]) for each in team] == [("viewer", "Ada"), ("door", ""), ("door", "")]
+    assert [(member["role"], member["name"]) for member in team] == [
+        ("viewer", "Ada"),
+        ("door", ""),
+        ("door", ""),
+    ]
     removed = here("member", "remove", team[0]["id"], *data)
     assert removed.returncode == 0
     assert here("member", "remove", team[0]["id"], *data).returncode == 1

@@ -1,4 +1,4 @@
-"""`veltrix plan` with invented measurements: its words, its options, and when it measures."""
+"""Output, options and calibration of the capacity planner `veltrix plan`, with fake measurements."""
 
 import json
 import re
@@ -15,7 +15,7 @@ SALE = ("plan", "--people", "100000", "--seats", "2000")
 
 @pytest.fixture
 def measurements(monkeypatch):
-    """What the next measurements give; None is a rush."""
+    """The queue of fake measurement results. None means that the platform is too busy to measure."""
     results = [COSTS]
 
     async def measure(config):
@@ -26,12 +26,11 @@ def measurements(monkeypatch):
     return results
 
 
-def test_the_answer_is_a_sentence_a_table_a_failure_and_changes(here, measurements):
-    """With an RSA key, handshakes come first."""
-    ended = here(*SALE, "--tls", "rsa", "--payment", "online")
-    assert ended.returncode == 0
+def test_output_has_verdict_timings_failure_impact_and_suggestions(here, measurements):
+    result = here(*SALE, "--tls", "rsa", "--payment", "online")
+    assert result.returncode == 0
     assert re.match(
-        r"It holds: the longest wait, for an answer, is about 127 s \(\d+ to \d+ s\)", ended.stdout
+        r"It holds: the longest wait, for an answer, is about 127 s \(\d+ to \d+ s\)", result.stdout
     )
     for words in (
         "seats gone",
@@ -40,8 +39,8 @@ def test_the_answer_is_a_sentence_a_table_a_failure_and_changes(here, measuremen
         "people wait about 3.0 s longer",
         "Use an ECDSA certificate",
     ):
-        assert words in ended.stdout
-    assert "xtrapolated" not in ended.stdout
+        assert words in result.stdout
+    assert "xtrapolated" not in result.stdout
 
 
 @pytest.mark.parametrize(
@@ -53,21 +52,18 @@ def test_the_answer_is_a_sentence_a_table_a_failure_and_changes(here, measuremen
         ("--bandwidth 50", "for an answer, is about 6"),
     ],
 )
-def test_the_sentence_names_the_worst_that_people_meet(here, measurements, options, worst):
-    """Nothing fails in these sales."""
-    ended = here(*SALE, *options.split())
-    sentence = " ".join(ended.stdout.partition("\n\n")[0].split())
+def test_slow_verdict_names_the_worst_delay(here, measurements, options, worst):
+    result = here(*SALE, *options.split())
+    sentence = " ".join(result.stdout.partition("\n\n")[0].split())
     assert sentence.startswith("It is slow") and worst in sentence
-    assert ended.returncode == 1 and "It holds" not in ended.stdout
+    assert result.returncode == 1 and "It holds" not in result.stdout
 
 
-def test_people_who_come_slowly_are_told_their_longest_wait(here, measurements):
-    """That the last one is answered after ten minutes would say nothing."""
+def test_spread_out_arrivals_report_longest_wait_instead_of_total_time(here, measurements):
     assert here(*SALE, "--over", "600").stdout.startswith("It holds: nobody waits as long as a second.")
 
 
-def test_a_race_comes_with_the_suggestion_of_a_draw(here, measurements):
-    """With enough seats there is none."""
+def test_draw_is_suggested_only_when_seats_are_scarce(here, measurements):
     assert re.search(
         r"Suggest a draw.*the longest wait is .* instead of", " ".join(here(*SALE).stdout.split())
     )
@@ -75,29 +71,29 @@ def test_a_race_comes_with_the_suggestion_of_a_draw(here, measurements):
 
 
 @pytest.mark.parametrize("option", ["--over", "--typing", "--bandwidth"])
-def test_nan_is_not_a_number(here, measurements, option):
-    """The message names the option."""
-    ended = here(*SALE, option, "nan")
-    assert (ended.returncode, option in ended.stderr, "not a number" in ended.stderr) == (2, True, True)
+def test_nan_is_refused_with_option_name(here, measurements, option):
+    result = here(*SALE, option, "nan")
+    assert (result.returncode, option in result.stderr, "not a number" in result.stderr) == (2, True, True)
 
 
-def test_what_does_not_hold_has_exit_code_1(here, measurements):
-    """The first suggestion is the memory that it takes."""
-    ended = here("plan", "--people", "400000", "--seats", "2000")
-    assert ended.returncode == 1
-    assert ended.stdout.startswith("It does not hold for about 49 % of the people: memory")
-    assert "1. Use 10 GiB of memory" in ended.stdout
+def test_overloaded_setup_exits_with_1_and_suggests_more_memory(here, measurements):
+    result = here("plan", "--people", "400000", "--seats", "2000")
+    assert result.returncode == 1
+    assert result.stdout.startswith("It does not hold for about 49 % of the people: memory")
+    assert "1. Use 10 GiB of memory" in result.stdout
 
 
-@pytest.mark.parametrize("given", [("--processes", "0"), ("--tls", "rsa", "--memory", "1")])
-def test_a_change_is_exactly_the_options_that_it_names(here, measurements, given):
-    """With them, the answer has the promised wait and verdict."""
-    named = re.findall(r"^\d\. .*\((--.*)\)", here(*SALE, *given).stdout, re.MULTILINE)
-    changes = json.loads(here(*SALE, *given, "--json").stdout)["changes"]
+@pytest.mark.parametrize("base_options", [("--processes", "0"), ("--tls", "rsa", "--memory", "1")])
+def test_suggested_options_give_the_promised_wait_and_verdict(here, measurements, base_options):
+    suggestions = re.findall(r"^\d\. .*\((--.*)\)", here(*SALE, *base_options).stdout, re.MULTILINE)
+    changes = json.loads(here(*SALE, *base_options, "--json").stdout)["changes"]
     assert changes
-    for options, change in zip(named, changes, strict=True):
-        then = json.loads(here(*SALE, *given, *options.split(), "--json").stdout)
-        assert (then["longest_wait_s"]["likely"], then["verdict"]) == (change["after_s"], change["verdict"])
+    for options, change in zip(suggestions, changes, strict=True):
+        changed_plan = json.loads(here(*SALE, *base_options, *options.split(), "--json").stdout)
+        assert (changed_plan["longest_wait_s"]["likely"], changed_plan["verdict"]) == (
+            change["after_s"],
+            change["verdict"],
+        )
 
 
 def test_processes_that_alone_fill_the_memory_are_named(here, measurements):
@@ -124,8 +120,7 @@ def test_the_open_file_limit_is_named_when_people_exceed_it(here, measurements):
     assert "--open-files" not in here("plan", "--people", "9", "--seats", "9").stdout
 
 
-def test_no_seats_are_gone_already(here, measurements):
-    """Not after 0.0 s."""
+def test_zero_seats_are_reported_as_already_gone(here, measurements):
     assert re.search(r"seats gone +already", here("plan", "--people", "1", "--seats", "0").stdout)
 
 
@@ -155,8 +150,9 @@ def test_facts_about_the_proxy_are_kept_on_request(here, measurements):
 
 
 @pytest.mark.parametrize("changed", ["__version__", "machine_name", "--calibrate"])
-def test_it_measures_once_until_something_changes(here, measurements, monkeypatch, changed):
-    """Another version, another machine, or the option."""
+def test_measurement_is_reused_until_version_or_machine_changes_or_forced(
+    here, measurements, monkeypatch, changed
+):
     here(*SALE)
     measurements.append(COSTS)
     here(*SALE)
@@ -167,8 +163,7 @@ def test_it_measures_once_until_something_changes(here, measurements, monkeypatc
     assert measurements == []
 
 
-def test_a_rush_leaves_the_old_measurements_or_no_answer(here, measurements, monkeypatch):
-    """Both are said."""
+def test_busy_platform_falls_back_to_old_measurements_or_fails(here, measurements, monkeypatch):
     measurements[:] = [None, COSTS, None]
     refused = here(*SALE)
     assert (refused.returncode, "the platform is busy" in refused.stderr) == (3, True)
@@ -188,7 +183,7 @@ def test_rehearsed_times_replace_the_published_ones(here, measurements, tmp_path
 
 
 @pytest.mark.parametrize(
-    ("arguments", "said"),
+    ("arguments", "message"),
     [
         (("--people", "5"), "name an event, or give --seats"),
         (("--people", "0", "--seats", "5"), "--people"),
@@ -200,7 +195,6 @@ def test_rehearsed_times_replace_the_published_ones(here, measurements, tmp_path
         ((*SALE[1:], "--keep"), "nothing to keep"),
     ],
 )
-def test_wrong_arguments_are_refused_before_measuring(here, measurements, arguments, said):
-    """With exit code 2."""
-    ended = here("plan", *arguments)
-    assert (ended.returncode, said in ended.stderr, measurements) == (2, True, [COSTS])
+def test_wrong_arguments_are_refused_before_measuring(here, measurements, arguments, message):
+    result = here("plan", *arguments)
+    assert (result.returncode, message in result.stderr, measurements) == (2, True, [COSTS])

@@ -1,4 +1,6 @@
-"""Listing records that were set aside and skipping one, on the data of a stopped `veltrix serve`."""
+"""`veltrix record` lists quarantined records of the command log and skips a record, while the server is
+stopped.
+"""
 
 from __future__ import annotations
 
@@ -18,13 +20,13 @@ from veltrix.ports.log import Record
 @pytest.fixture
 def data(tmp_path: Path) -> Path:
     """A data directory whose log has three records, none of them decided."""
-    made = tmp_path / "data"
+    directory = tmp_path / "data"
 
     async def prepare() -> None:
         partition = Partition()
         partition.register(partition.create(event_spec()))
-        log = await SqliteLog.open(made / "log.db")
-        ledger = await SqliteLedger.open(made / "ledger.db")
+        log = await SqliteLog.open(directory / "log.db")
+        ledger = await SqliteLedger.open(directory / "ledger.db")
         for envelope, _ in partition.log:
             await log.append(0, Record(encode_command(envelope)))
         await ledger.take_over(0, Term(1, 1), "owner", log.identity)
@@ -32,33 +34,32 @@ def data(tmp_path: Path) -> Path:
         await ledger.close()
 
     asyncio.run(prepare())
-    return made
+    return directory
 
 
 def test_a_skipped_record_is_listed_and_the_audit_passes(here, data):
     """The reason is stored with the decision, and a replay skips the same record."""
-    where = ("--data", str(data))
-    assert here("record", "list", *where).stdout == "No record was set aside.\n"
-    ended = here("record", "skip", "0", "0", "--reason", "it kills the server", *where)
-    assert ended.stdout == (
+    data_option = ("--data", str(data))
+    assert here("record", "list", *data_option).stdout == "No record was set aside.\n"
+    result = here("record", "skip", "0", "0", "--reason", "it kills the server", *data_option)
+    assert result.stdout == (
         "Skipped record 0 of partition 0 (create_event). The partition continues after it.\n"
     )
-    assert here("record", "list", *where).stdout.splitlines()[1].split(None, 2) == [
+    assert here("record", "list", *data_option).stdout.splitlines()[1].split(None, 2) == [
         *("0", "0", "skipped by an operator: it kills the server"),
     ]
-    shown = json.loads(here("record", "skip", "0", "1", "--json", *where).stdout)
-    assert (shown["kind"], shown["reason"]) == ("open_event", "skipped by an operator")
-    assert len(json.loads(here("record", "list", "--json", *where).stdout)) == 2
-    audited = here("audit", *where)
+    skipped = json.loads(here("record", "skip", "0", "1", "--json", *data_option).stdout)
+    assert (skipped["kind"], skipped["reason"]) == ("open_event", "skipped by an operator")
+    assert len(json.loads(here("record", "list", "--json", *data_option).stdout)) == 2
+    audited = here("audit", *data_option)
     assert "2 quarantined" in audited.stdout
     assert audited.returncode == 0
 
 
 def test_only_the_next_record_can_be_skipped(here, data):
-    """Another offset is refused with the one that the partition is at, and nothing is written."""
-    ended = here("record", "skip", "0", "2", "--data", str(data))
-    assert "record 2 is not the next one: partition 0 is at record 0" in ended.stderr
-    assert ended.returncode == 3
+    result = here("record", "skip", "0", "2", "--data", str(data))
+    assert "record 2 is not the next one: partition 0 is at record 0" in result.stderr
+    assert result.returncode == 3
     assert "they are 0 to 0" in here("record", "skip", "7", "0", "--data", str(data)).stderr
     assert here("record", "list", "--data", str(data)).stdout == "No record was set aside.\n"
 
@@ -66,12 +67,11 @@ def test_only_the_next_record_can_be_skipped(here, data):
 def test_a_running_platform_must_be_stopped_first(here, data):
     """One process writes a data directory at a time."""
     with DataDirectoryLock(data):
-        ended = here("record", "skip", "0", "0", "--data", str(data))
-    assert "is in use by process" in ended.stderr
+        result = here("record", "skip", "0", "0", "--data", str(data))
+    assert "is in use by process" in result.stderr
 
 
 def test_without_data_there_is_nothing_to_skip(here, tmp_path):
-    """The directory is named, and not created."""
-    ended = here("record", "skip", "0", "0", "--data", str(tmp_path / "none"))
-    assert "there is no data in" in ended.stderr
+    result = here("record", "skip", "0", "0", "--data", str(tmp_path / "none"))
+    assert "there is no data in" in result.stderr
     assert not (tmp_path / "none").exists()

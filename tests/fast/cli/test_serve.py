@@ -1,16 +1,15 @@
-"""`veltrix serve`, `key` and `audit` as real processes on a real data directory."""
+"""`veltrix key` creates, lists and revokes API keys."""
 
 import json
 import re
 
 
-def test_keys_are_made_listed_and_revoked(here):
-    """The key is printed once; the list shows what it is for, not the key; revoking works once."""
-    made = here("key", "create", "--organizer", "acme", "--scope", "check-in", "--label", "door")
-    assert made.returncode == 0, made.stderr
-    (key,) = set(re.findall(r"vk_\S+_[\w-]+", made.stdout))
-    assert f"curl -H 'Authorization: Bearer {key}'" in made.stdout
-    assert "\x1b" not in made.stdout
+def test_key_is_printed_once_listed_without_secret_and_revoked_by_id(here):
+    created = here("key", "create", "--organizer", "acme", "--scope", "check-in", "--label", "door")
+    assert created.returncode == 0, created.stderr
+    (key,) = set(re.findall(r"vk_\S+_[\w-]+", created.stdout))
+    assert f"curl -H 'Authorization: Bearer {key}'" in created.stdout
+    assert "\x1b" not in created.stdout
     listed = here("key", "list")
     assert key not in listed.stdout
     (entry,) = json.loads(here("key", "list", "--json").stdout)
@@ -18,15 +17,14 @@ def test_keys_are_made_listed_and_revoked(here):
     assert entry["id"] in listed.stdout
     assert here("key", "revoke", key).returncode == 1
     assert here("key", "revoke", entry["id"]).returncode == 0
-    again = here("key", "revoke", entry["id"])
-    assert again.returncode == 1
-    assert "Nothing revoked" in again.stderr
+    repeated = here("key", "revoke", entry["id"])
+    assert repeated.returncode == 1
+    assert "Nothing revoked" in repeated.stderr
     assert json.loads(here("key", "list", "--json").stdout) == []
 
 
-def test_keys_as_json(here):
-    """For scripts: the key and what it may do; `write` when nothing is asked for."""
-    made = json.loads(here("key", "create", "--organizer", "acme", "--json").stdout)
-    assert made["scopes"] == ["write"]
-    assert made["key"].startswith("vk_")
-    assert made["id"].startswith("key_")
+def test_key_create_prints_json_with_default_write_scope(here):
+    created = json.loads(here("key", "create", "--organizer", "acme", "--json").stdout)
+    assert created["scopes"] == ["write"]
+    assert created["key"].startswith("vk_")
+    assert created["id"].startswith("key_")

@@ -1,4 +1,6 @@
-"""`veltrix suppression` and `veltrix bounce`, at the command line."""
+"""`veltrix suppression` manages addresses that get no mail, and `veltrix bounce` adds them from bounce
+reports.
+"""
 
 import io
 import json
@@ -34,7 +36,7 @@ TERM = Term(1, 1)
 
 @pytest.fixture
 def piped(here, monkeypatch):
-    """`piped(raw, *arguments)` runs a command with these bytes on its standard input."""
+    """A function that runs a command with the given bytes on its standard input."""
 
     def run(raw, *arguments):
         with monkeypatch.context() as patch:
@@ -44,47 +46,44 @@ def piped(here, monkeypatch):
     return run
 
 
-def test_suppressions_at_the_command_line(here):
-    """Added, listed and taken back; the address itself is in nothing that is kept."""
-    where = ("--organizer", "acme", "--data", "d", "--json")
-    added = json.loads(here("suppression", "add", "ADA@example.org", *where).stdout)
+def test_suppressions_are_added_listed_and_removed(here):
+    options = ("--organizer", "acme", "--data", "d", "--json")
+    added = json.loads(here("suppression", "add", "ADA@example.org", *options).stdout)
     assert (added["category"], added["reason"], added["new"]) == ("*", "manual", True)
-    assert json.loads(here("suppression", "add", "ada@example.org", *where).stdout)["new"] is False
-    here("suppression", "add", "ada@example.org", "--category", "reminder", *where)
-    listed = json.loads(here("suppression", "list", *where).stdout)
-    assert [each["category"] for each in listed] == ["*", "reminder"]
-    assert {each["address"] for each in listed} == {added["address"]}
-    assert json.loads(here("suppression", "remove", "ada@example.org", *where).stdout) == {"removed": True}
-    gone = here("suppression", "remove", "ada@example.org", *where)
+    assert json.loads(here("suppression", "add", "ada@example.org", *options).stdout)["new"] is False
+    here("suppression", "add", "ada@example.org", "--category", "reminder", *options)
+    listed = json.loads(here("suppression", "list", *options).stdout)
+    assert [row["category"] for row in listed] == ["*", "reminder"]
+    assert {row["address"] for row in listed} == {added["address"]}
+    assert json.loads(here("suppression", "remove", "ada@example.org", *options).stdout) == {"removed": True}
+    gone = here("suppression", "remove", "ada@example.org", *options)
     assert gone.returncode == ExitCode.NEGATIVE
-    left = json.loads(here("suppression", "list", "--email", "ada@example.org", *where).stdout)
-    assert [each["category"] for each in left] == ["reminder"]
+    remaining = json.loads(here("suppression", "list", "--email", "ada@example.org", *options).stdout)
+    assert [row["category"] for row in remaining] == ["reminder"]
 
 
-def test_what_people_read_of_suppressions(here):
-    """Sentences and a table, without JSON."""
-    where = ("--organizer", "acme", "--data", "d")
-    assert "acme has no suppressed addresses" in here("suppression", "list", *where).stdout
+def test_suppression_commands_print_text_without_json_option(here):
+    options = ("--organizer", "acme", "--data", "d")
+    assert "acme has no suppressed addresses" in here("suppression", "list", *options).stdout
     assert (
-        "nothing is sent to ada@example.org" in here("suppression", "add", "ada@example.org", *where).stdout
+        "nothing is sent to ada@example.org" in here("suppression", "add", "ada@example.org", *options).stdout
     )
-    assert "manual" in here("suppression", "list", *where).stdout
-    assert "gets mail again" in here("suppression", "remove", "ada@example.org", *where).stdout
+    assert "manual" in here("suppression", "list", *options).stdout
+    assert "gets mail again" in here("suppression", "remove", "ada@example.org", *options).stdout
 
 
 @pytest.mark.parametrize(
     ("email", "category"), [("nobody", "*"), ("a" * 400 + "@example.org", "*"), ("ada@example.org", "news")]
 )
-def test_what_cannot_be_suppressed(here, email, category):
-    """What is wrong is said with its remedy, and the exit code is that of a wrong argument."""
-    ended = here("suppression", "add", email, "--category", category, "--organizer", "acme", "--data", "d")
-    assert ended.returncode == ExitCode.USAGE
-    assert "give" in ended.stderr or "choose" in ended.stderr or "use" in ended.stderr
-    assert "Traceback" not in ended.stderr
+def test_invalid_address_or_category_is_a_usage_error(here, email, category):
+    result = here("suppression", "add", email, "--category", category, "--organizer", "acme", "--data", "d")
+    assert result.returncode == ExitCode.USAGE
+    assert "give" in result.stderr or "choose" in result.stderr or "use" in result.stderr
+    assert "Traceback" not in result.stderr
 
 
 async def made(directory) -> str:
-    """A data directory with one registration and its notice; returns the notice's id."""
+    """Create a data directory with one registration and its mail notice, and return the notice's id."""
     directory.mkdir()
     create_master_key(directory / "master.key")
     log = await SqliteLog.open(directory / "log.db")
@@ -121,29 +120,28 @@ async def made(directory) -> str:
     return identity
 
 
-async def test_a_report_from_a_pipe(tmp_path, piped):
-    """The stores that a platform uses: the notice is found, its box opened, and its address suppressed."""
+async def test_hard_bounce_on_stdin_suppresses_the_address(tmp_path, piped):
     import asyncio
 
     notice = await made(tmp_path / "d")
     raw = dsn(failed()).replace(b"ntc_" + b"cd" * 16, notice.encode())
-    ended = await asyncio.to_thread(piped, raw, "bounce", "--data", "d", "--json")
-    assert ended.returncode == 0, ended.stderr
-    assert json.loads(ended.stdout) == {
+    result = await asyncio.to_thread(piped, raw, "bounce", "--data", "d", "--json")
+    assert result.returncode == 0, result.stderr
+    assert json.loads(result.stdout) == {
         "notice": notice, "said": "hard", "status": "5.1.1", "suppressed": True,
     }  # fmt: skip
     signer = Signer(derive(read_master_key(tmp_path / "d" / "master.key"), "links"))
     notification_settings = SqlNotificationSettings(await OutreachFile.open(tmp_path / "d" / "outreach.db"))
-    [kept] = await notification_settings.suppressions("acme", None, 10)
+    [suppression] = await notification_settings.suppressions("acme", None, 10)
     await notification_settings.close()
-    assert kept.address == AddressHashes.from_secret(signer.secret).of("acme", "ada@example.org")
-    assert kept.reason == "bounce"
-    told = await asyncio.to_thread(piped, raw, "bounce", "--data", "d")
-    assert "the mailbox does not exist (5.1.1); the address is suppressed now" in told.stdout
+    assert suppression.address == AddressHashes.from_secret(signer.secret).of("acme", "ada@example.org")
+    assert suppression.reason == "bounce"
+    text_result = await asyncio.to_thread(piped, raw, "bounce", "--data", "d")
+    assert "the mailbox does not exist (5.1.1); the address is suppressed now" in text_result.stdout
 
 
 @pytest.mark.parametrize(
-    ("raw", "said"),
+    ("raw", "message"),
     [
         (b"", "the report is empty"),
         (b"Subject: hello\r\n\r\nhello\r\n", "the report is not a bounce report"),
@@ -152,18 +150,18 @@ async def test_a_report_from_a_pipe(tmp_path, piped):
         (dsn(failed()), "No such notice"),
     ],
 )
-async def test_a_report_that_cannot_be_used(tmp_path, piped, raw, said):
-    """A mail server is told not to try again (sysexits' 65), and why."""
+async def test_unusable_bounce_report_fails_permanently(tmp_path, piped, raw, message):
+    """Exit code 65 (sysexits) tells the mail server not to retry."""
     import asyncio
 
     await made(tmp_path / "d")
-    ended = await asyncio.to_thread(piped, raw, "bounce", "--data", "d")
-    assert ended.returncode == ExitCode.UNUSABLE
-    assert said in ended.stderr
+    result = await asyncio.to_thread(piped, raw, "bounce", "--data", "d")
+    assert result.returncode == ExitCode.UNUSABLE
+    assert message in result.stderr
 
 
-def test_a_report_that_comes_too_early(tmp_path, piped):
-    """Where there is no platform (yet), a mail server keeps the report and tries again (sysexits' 75)."""
-    ended = piped(dsn(failed()), "bounce", "--data", "d")
-    assert ended.returncode == ExitCode.TRY_LATER
+def test_bounce_without_data_directory_fails_temporarily(tmp_path, piped):
+    """Exit code 75 (sysexits) tells the mail server to retry."""
+    result = piped(dsn(failed()), "bounce", "--data", "d")
+    assert result.returncode == ExitCode.TRY_LATER
     assert not (tmp_path / "d").exists()

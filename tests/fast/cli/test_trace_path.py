@@ -1,4 +1,4 @@
-"""The steps of a registration's path, and the time that each took."""
+"""Step durations in the trace of a registration, from the request to its notices (mails and webhooks)."""
 
 from __future__ import annotations
 
@@ -7,28 +7,25 @@ from veltrix.domain.outcomes import Decision, Outcome
 from veltrix.ports.notification.notices import AttemptRow
 
 
-def walk(*told: Told, committed_ms: int | None = 110, published_ms: int | None = 120) -> Walk:
-    """A registration that was asked for at 100."""
+def walk(*notices: Told, committed_ms: int | None = 110, published_ms: int | None = 120) -> Walk:
+    """Return the trace of a registration that was requested at 100 ms."""
     decision = Decision(0, 7, Outcome.ACCEPTED, 100, 1, "cmd", "register", first_seq=3, facts=1)
     return Walk(
-        *(7, "register", "cmd", "", 100, 101, decision, True, list(told)),
+        *(7, "register", "cmd", "", 100, 101, decision, True, list(notices)),
         committed_ms=committed_ms,
         published_ms=published_ms,
     )
 
 
 def told(planned_ms: int | None, *attempts: AttemptRow) -> Told:
-    """A notice with its attempts."""
     return Told("ntc", "confirmed", "email", "accepted", "", planned_ms, list(attempts))
 
 
 def after(steps: list[Step]) -> list[tuple[str, int | None]]:
-    """The steps with the time that each took."""
     return [(step.name, after_ms) for step, after_ms in timed(steps)]
 
 
-def test_notices_do_not_wait_for_each_other():
-    """Each was planned so long after the facts went out, however long the one before it was on its way."""
+def test_each_notice_is_timed_from_publication_not_from_previous_notice():
     first = told(130, AttemptRow(1, 140, 5_000, "accepted", 250, ""))
     second = told(131, AttemptRow(1, 150, 152, "accepted", 200, ""))
     assert after(walk(first, second).steps()) == [
@@ -38,8 +35,7 @@ def test_notices_do_not_wait_for_each_other():
     ]
 
 
-def test_what_has_no_time_is_part_of_the_next_step():
-    """Steps whose time nobody kept share that of the next one that has one."""
+def test_step_without_timestamp_is_included_in_next_timed_step():
     old = told(None, AttemptRow(1, 140, 141, "accepted", 250, ""))
     assert after(walk(old, committed_ms=None, published_ms=None).steps()) == [
         *(("asked", None), ("appended", 1), ("decided", None), ("published", None)),

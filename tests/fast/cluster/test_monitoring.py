@@ -1,4 +1,4 @@
-"""Prometheus beside a local cluster: started, asked everything under load, sees a fault, is stopped."""
+"""The Grafana and Prometheus configuration of a local cluster."""
 
 from __future__ import annotations
 
@@ -14,9 +14,8 @@ from veltrix.lab.cluster.tools import Tools
 from veltrix.ops.cluster_files.topology import Kind
 
 
-def test_grafana_is_started_for_this_machine_alone(tmp_path: Path):
-    """Grafana is told its port, its provisioning and that nobody needs to log in; both of its programs' names
-    do. It is not opened here: no Debian package has it."""
+def test_grafana_command_binds_to_loopback_for_both_executable_names(tmp_path: Path):
+    """Grafana is not started, because Debian has no package for it."""
     (tmp_path / "bin").mkdir()
     (tmp_path / "public").mkdir()
     command, environment = grafana_command(tmp_path / "bin" / "grafana", tmp_path / "watching", 3000)

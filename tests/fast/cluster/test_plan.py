@@ -1,4 +1,7 @@
-"""What a cluster consists of, and the files that its processes get: all of it before anything is started."""
+"""The plan of a local cluster and the configuration files generated from it. Nothing is started.
+
+Engines are the external servers (Kafka, etcd, PostgreSQL); services are Veltrix's own processes.
+"""
 
 import json
 import tomllib
@@ -19,19 +22,18 @@ HERE = Tools(Path("/nowhere"), system=False)
 
 
 def small() -> Plan:
-    """One of each, with ports as they might be chosen."""
+    """Return a plan with one node of each kind."""
     return with_ports(
         make_plan(Profile.SMALL, 0, identity="0a1b2c"), lambda count: range(20_000, 20_000 + count)
     )
 
 
 def high() -> Plan:
-    """Three of each on test hosts of their own."""
+    """Return a high-availability plan on three test hosts."""
     return make_plan(Profile.HA, 3, "10.77.9", "0a1b2c")
 
 
-def test_profiles_have_as_many_of_each_as_they_say():
-    """`small` has one of each; `ha` three of each engine and two of each service."""
+def test_profiles_have_expected_node_counts():
     assert {kind: len(small().of(kind)) for kind in Kind} == dict.fromkeys(Kind, 1)
     plan = with_ports(make_plan(Profile.HA, 0), free_ports)
     assert {kind: len(plan.of(kind)) for kind in ENGINES} == dict.fromkeys(ENGINES, 3)
@@ -39,25 +41,22 @@ def test_profiles_have_as_many_of_each_as_they_say():
 
 
 def test_no_two_processes_of_an_address_have_the_same_port():
-    """On the loopback and on each test host every port is given once."""
     for plan in (
         small(),
         high(),
         with_ports(make_plan(Profile.HA, 0), free_ports),
         make_plan(Profile.HA, 2, "10.77.9"),
     ):
-        given = [(node.address, port) for node in plan.nodes for port in node.ports.values()]
-        assert len(given) == len(set(given))
+        endpoints = [(node.address, port) for node in plan.nodes for port in node.ports.values()]
+        assert len(endpoints) == len(set(endpoints))
 
 
-def test_each_test_host_has_a_third_of_everything():
-    """A broker, an etcd member, a PostgreSQL node and one of each service are on each of three hosts."""
+def test_each_test_host_runs_one_node_of_every_kind():
     for host in high().hosts:
         assert [node.kind for node in high().named(host.name)] == [*ENGINES, *SERVICES]
 
 
-def test_a_plan_is_the_same_when_it_is_read_again(tmp_path: Path):
-    """A second start finds the ports and hosts of the first."""
+def test_plan_round_trips_through_file_and_unknown_format_is_refused(tmp_path: Path):
     for plan in (small(), high()):
         plan.write(tmp_path / "cluster.json")
         assert Plan.read(tmp_path / "cluster.json") == plan
@@ -66,45 +65,42 @@ def test_a_plan_is_the_same_when_it_is_read_again(tmp_path: Path):
         Plan.read(tmp_path / "cluster.json")
 
 
-def test_names_mean_a_process_a_kind_a_host_or_all():
-    """Faults can name one process, all of a kind, all on a host, or everything; other names are refused."""
+def test_name_selects_a_node_a_kind_a_host_or_all():
     plan = high()
     assert [node.name for node in plan.named("kafka-2")] == ["kafka-2"]
     assert plan.named("processing") == plan.of(Kind.PROCESSING)
     assert {node.host for node in plan.named("host-3")} == {"host-3"}
     assert plan.named("all") == list(plan.nodes)
-    for nothing in ("", "kafka-4"):
+    for unknown in ("", "kafka-4"):
         with pytest.raises(KeyError):
-            plan.named(nothing)
+            plan.named(unknown)
     with pytest.raises(KeyError):
         small().named("")
 
 
-def test_brokers_lose_nothing_that_a_majority_has(tmp_path: Path):
-    """Three brokers want two in-sync replicas and no unclean election; all name the same voters."""
+def test_broker_settings_require_majority_replication(tmp_path: Path):
     launcher = Launcher(high(), tmp_path, HERE)
     launcher.write_configuration()
     files = [launcher.generator.kafka_files(node)["server.properties"] for node in high().of(Kind.KAFKA)]
-    written = [dict(line.split("=", 1) for line in file.splitlines()) for file in files]
-    assert {one["min.insync.replicas"] for one in written} == {"2"}
-    assert {one["default.replication.factor"] for one in written} == {"3"}
-    assert {one["unclean.leader.election.enable"] for one in written} == {"false"}
-    assert {one["controller.quorum.voters"] for one in written} == {
+    configs = [dict(line.split("=", 1) for line in file.splitlines()) for file in files]
+    assert {config["min.insync.replicas"] for config in configs} == {"2"}
+    assert {config["default.replication.factor"] for config in configs} == {"3"}
+    assert {config["unclean.leader.election.enable"] for config in configs} == {"false"}
+    assert {config["controller.quorum.voters"] for config in configs} == {
         "1@10.77.9.1:9093,2@10.77.9.2:9093,3@10.77.9.3:9093"
     }
     broker = kafka.KafkaNode(1, "127.0.0.1", 9092, 9093, tmp_path)
-    alone = kafka.properties(broker, [broker])
-    assert (alone["min.insync.replicas"], alone["default.replication.factor"]) == ("1", "1")
+    single_broker = kafka.properties(broker, [broker])
+    assert (single_broker["min.insync.replicas"], single_broker["default.replication.factor"]) == ("1", "1")
 
 
-def test_primaries_commit_on_two_nodes_or_not_at_all(tmp_path: Path):
-    """Patroni runs in strict quorum mode, and its times fit each other."""
+def test_patroni_uses_strict_quorum_commit_and_consistent_timeouts(tmp_path: Path):
     generator = Generator(high(), None, lambda _: tmp_path, lambda _: tmp_path)
     settings = json.loads(generator.patroni_files(high().of(Kind.POSTGRES)[0], tmp_path, {})["patroni.yml"])
-    agreed = settings["bootstrap"]["dcs"]
-    assert (agreed["synchronous_mode"], agreed["synchronous_mode_strict"]) == ("quorum", True)
-    assert agreed["ttl"] >= agreed["loop_wait"] + 2 * agreed["retry_timeout"]
-    assert agreed["postgresql"]["parameters"]["synchronous_commit"] == "on"
+    dcs = settings["bootstrap"]["dcs"]
+    assert (dcs["synchronous_mode"], dcs["synchronous_mode_strict"]) == ("quorum", True)
+    assert dcs["ttl"] >= dcs["loop_wait"] + 2 * dcs["retry_timeout"]
+    assert dcs["postgresql"]["parameters"]["synchronous_commit"] == "on"
     assert settings["etcd3"]["hosts"] == ["10.77.9.1:2379", "10.77.9.2:2379", "10.77.9.3:2379"]
 
 
@@ -121,18 +117,17 @@ def test_new_ha_cluster_is_secured_and_an_earlier_one_stays_open(tmp_path: Path)
 
 
 def test_each_service_gets_a_file_with_its_engines_and_its_own_role(tmp_path: Path):
-    """Every process finds all engines, listens where the plan says, and has its own service's rights."""
     Launcher(high(), tmp_path, HERE).write_configuration()
     roles = {}
     for node in high().of(*SERVICES):
-        written = tomllib.loads((tmp_path / node.name / "veltrix.toml").read_text())
-        assert written["kafka"]["bootstrap_servers"] == high().endpoints(Kind.KAFKA)
-        assert (written["kafka"]["replication"], written["kafka"]["min_insync"]) == (3, 2)
-        assert written["postgres"]["hosts"] == high().endpoints(Kind.POSTGRES)
-        assert written["etcd"]["endpoints"] == high().endpoints(Kind.ETCD)
-        listens = written["http" if node.kind is Kind.REGISTRATION else "operations"]
-        assert f"{listens['host']}:{listens['port']}" == node.endpoint(*node.ports)
-        roles[node.kind] = written["postgres"]["user"]
+        config = tomllib.loads((tmp_path / node.name / "veltrix.toml").read_text())
+        assert config["kafka"]["bootstrap_servers"] == high().endpoints(Kind.KAFKA)
+        assert (config["kafka"]["replication"], config["kafka"]["min_insync"]) == (3, 2)
+        assert config["postgres"]["hosts"] == high().endpoints(Kind.POSTGRES)
+        assert config["etcd"]["endpoints"] == high().endpoints(Kind.ETCD)
+        listener = config["http" if node.kind is Kind.REGISTRATION else "operations"]
+        assert f"{listener['host']}:{listener['port']}" == node.endpoint(*node.ports)
+        roles[node.kind] = config["postgres"]["user"]
     assert roles == {
         Kind.PROCESSING: "veltrix_processing",
         Kind.TICKER: "veltrix_processing",
@@ -141,8 +136,7 @@ def test_each_service_gets_a_file_with_its_engines_and_its_own_role(tmp_path: Pa
     }
 
 
-def test_a_missing_engine_is_named_with_what_to_do():
-    """Without engines each program's absence names the engine and how to get it."""
+def test_missing_engine_error_names_engine_and_install_command():
     for find, engine in (
         (HERE.kafka, "Kafka"),
         (HERE.etcd, "etcd"),
@@ -154,8 +148,7 @@ def test_a_missing_engine_is_named_with_what_to_do():
         assert raised.value.engine == engine
 
 
-def test_the_newest_of_debians_versions_is_taken(tmp_path: Path, monkeypatch):
-    """Among several versions of PostgreSQL the highest number wins, not the last in the alphabet."""
+def test_numerically_highest_debian_postgres_version_is_used(tmp_path: Path, monkeypatch):
     for version in ("9", "15", "17"):
         (tmp_path / version / "bin").mkdir(parents=True)
         for program in ("initdb", "pg_ctl"):
@@ -171,8 +164,7 @@ def test_engines_and_dashboards_are_looked_for_in_the_checkout():
     assert deployed() == ROOT / "deploy"
 
 
-def test_a_plan_knows_whether_it_is_what_is_asked_for():
-    """Another profile or another number of test hosts is another cluster; who asks for nothing gets it."""
+def test_plan_rejects_different_profile_or_host_count():
     plan = make_plan(Profile.HA, 3, "10.0.0")
     for profile, hosts in ((None, 0), ("ha", 0), (None, 3)):
         plan.check_is(profile, hosts)

@@ -1,12 +1,11 @@
-"""Processes that outlive the command that started them."""
+"""The registry of PID files and logs of a local cluster's background processes."""
 
 from pathlib import Path
 
 from veltrix.lab.cluster.processes import Registry
 
 
-def test_a_damaged_pid_file_names_nobody(tmp_path: Path):
-    """What cannot be read is as good as absent."""
+def test_damaged_pid_file_is_treated_as_missing(tmp_path: Path):
     registry = Registry(tmp_path)
     (tmp_path / "run").mkdir()
     for text in ("", "[]", '{"pid": "x"}', '{"pid": 1}'):
@@ -14,8 +13,7 @@ def test_a_damaged_pid_file_names_nobody(tmp_path: Path):
         assert registry.find("odd") is None
 
 
-def test_the_last_words_of_a_log_are_its_end(tmp_path: Path):
-    """Of a long log the last lines are shown, and of none nothing."""
+def test_log_tail_returns_last_lines_or_empty_text(tmp_path: Path):
     registry = Registry(tmp_path)
     assert registry.log_tail("nobody") == ""
     registry.log("loud").parent.mkdir()

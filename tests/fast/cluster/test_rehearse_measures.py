@@ -1,4 +1,4 @@
-"""What a rehearsal makes of what it saw: pauses, evidence, verdicts, the page. No engine is needed."""
+"""Measurements, verdicts and reports of a rehearsal, which injects a fault into a cluster under load."""
 
 from dataclasses import replace
 from types import SimpleNamespace
@@ -40,36 +40,34 @@ GOOD = Result(
 @pytest.mark.parametrize(
     ("pairs", "stall_s"),
     [
-        ([(0.0, 0.1), (1.0, 1.1), (2.0, 2.1), (9.0, 9.1)], 0.0),  # nobody asked in between
+        ([(0.0, 0.1), (1.0, 1.1), (2.0, 2.1), (9.0, 9.1)], 0.0),  # no requests in the gaps
         ([(0.0, 0.1), (1.0, 4.5), (2.0, 4.6), (5.0, 5.1)], 3.5),  # from the fault at 1 s on
         ([(0.0, 0.1), (0.5, 4.5), (2.0, 4.6)], 3.5),  # a stall that began before the fault
         ([(0.0, 0.1), (1.2, 1.3), (1.4, 3.0), (2.0, 3.1)], 1.6),  # begins later than the fault
-        ([(0.0, 0.1), (1.0, 1.2), (1.2, 1.4)], 0.0),  # too short to be one
-        ([(0.0, 0.1), (30.0, 38.0), (31.0, 39.0)], 0.0),  # begins after it was mended
+        ([(0.0, 0.1), (1.0, 1.2), (1.2, 1.4)], 0.0),  # too short to count
+        ([(0.0, 0.1), (30.0, 38.0), (31.0, 39.0)], 0.0),  # begins after the repair
         ([], 0.0),
     ],
 )
-def test_a_stall_is_when_somebody_waits_and_nobody_is_answered(pairs, stall_s):
-    """The fault is at 1 s and mended at 20 s; quiet without anybody asking is no outage."""
+def test_stall_is_a_period_with_pending_requests_and_no_responses(pairs, stall_s):
+    """Each pair is (sent, answered) in seconds. The fault lasts from 1 s to 20 s."""
     if pairs and pairs[-1][0] > 20:
         pairs = [*pairs, *((second, second + 0.1) for second in range(1, 30))]
     assert longest_stall(pairs, 1.0, 20.0) == pytest.approx(stall_s)
 
 
 def attempt(key: str, sent_s: float, read_s: float | None, **changes: Any) -> Attempt:
-    """A request for one seat."""
-    made = Attempt(
+    request = Attempt(
         0, 0, Asked.REGISTER, key, "a@example.org", "a", ("std",), round(sent_s * 1e9), Outcome.ACCEPTED
     )
-    made.received_ns = None if read_s is None else round(read_s * 1e9)
+    request.received_ns = None if read_s is None else round(read_s * 1e9)
     for name, value in changes.items():
-        setattr(made, name, value)
-    return made
+        setattr(request, name, value)
+    return request
 
 
-def test_a_command_is_as_late_as_its_first_try_is_early():
-    """Repeated requests are one command: it waits from the first try to the first decision that was read;
-    a 202 counts as taken in, for those who asked not to wait."""
+def test_latency_of_retried_command_counts_from_first_attempt():
+    """For clients that do not wait for the decision, a 202 marks the time of acceptance."""
     answer = Answer(0, 1)
     history = History(
         EventRules("evt", {}, {}),
@@ -84,8 +82,7 @@ def test_a_command_is_as_late_as_its_first_try_is_early():
     assert acceptance_times(history) == [(1.0, 2.5)]
 
 
-def test_a_metrics_page_is_read():
-    """next_offset by partition, and what is fenced and owned."""
+def test_metrics_sample_has_offsets_fenced_and_owned_counts():
     sample = read_sample(
         b'veltrix_next_offset{partition="3"} 17.0\nveltrix_next_offset{partition="11"} 1e3\n'
         b"veltrix_fenced_total 2.0\nveltrix_terms_held 4.0\nother 1.0\n"
@@ -94,7 +91,7 @@ def test_a_metrics_page_is_read():
 
 
 def looked(**seen: list[tuple[float, dict[int, int]]]) -> OffsetWatcher:
-    """Looks at processes, by name."""
+    """Return a watcher with the given (time, offsets) samples for each process name."""
     plan = make_plan(Profile.SMALL, 0, processing=2)
     samples = {
         name.replace("_", "-"): [MetricsSample(at_s, offsets, 0, 1) for at_s, offsets in rows]
@@ -104,7 +101,10 @@ def looked(**seen: list[tuple[float, dict[int, int]]]) -> OffsetWatcher:
 
 
 def test_the_pause_of_a_partition_is_seen_across_its_owners():
-    """A partition moves when anybody moves it further than ever; who did last is its decider."""
+    """A partition advances when any process reports a new highest offset.
+
+    The last to do so is its decider.
+    """
     offsets = looked(
         processing_1=[(1.0, {5: 10}), (2.0, {5: 20}), (3.0, {5: 20})],
         processing_2=[(2.5, {5: 15}), (6.0, {5: 21}), (6.5, {5: 30})],
@@ -116,16 +116,15 @@ def test_the_pause_of_a_partition_is_seen_across_its_owners():
 
 
 @pytest.mark.parametrize(
-    ("after", "log", "broken"),
+    ("after", "log", "expected"),
     [
         (10, "", []),
         (10, '{"message":"fenced","partition":5}\n', []),
         (12, "", ["processing-1 went on deciding partition 5 beyond 10"]),
-        (12, '{"message":"partition_taken","partition":5}\n', []),  # it got it back, in order
+        (12, '{"message":"partition_taken","partition":5}\n', []),  # legitimately took the partition back
     ],
 )
-def test_a_process_that_was_pushed_aside_must_stand_still(tmp_path, after, log, broken):
-    """Whoever's partition was taken and who decides on without having taken it back is named."""
+def test_fenced_process_that_keeps_deciding_is_reported(tmp_path, after, log, expected):
     offsets = looked(processing_1=[(1.0, {5: 10}), (9.0, {5: after})], processing_2=[(2.0, {5: 11})])
     registry = Registry(tmp_path)
     (tmp_path / "logs").mkdir()
@@ -135,8 +134,8 @@ def test_a_process_that_was_pushed_aside_must_stand_still(tmp_path, after, log, 
     )
     cluster: Any = SimpleNamespace(registry=registry)
     context = FaultContext(cluster, (5,), offsets, sidelined=[offsets.nodes[0]])
-    evidence, found = fencing_evidence(context, Moments(struck_s=1.5, healing_s=8.0))
-    assert found == broken
+    evidence, violations = fencing_evidence(context, Moments(struck_s=1.5, healing_s=8.0))
+    assert violations == expected
     assert any("took partitions under higher terms" in text for text in evidence)
     assert ("processing-1 left partition 5 at 10, taken at 10" in evidence) == (after == 10)
     registry.log("processing-2").write_text("")
@@ -146,8 +145,7 @@ def test_a_process_that_was_pushed_aside_must_stand_still(tmp_path, after, log, 
     )
 
 
-def test_the_verdict_tells_a_broken_promise_from_a_missed_goal():
-    """PASS needs all promises, the audit and the goal; a slow recovery alone is SLOW."""
+def test_verdict_is_fail_for_violations_and_slow_for_missed_goals():
     assert GOOD.verdict == "PASS"
     assert replace(GOOD, deciding_s=3.5).verdict == "SLOW"
     assert replace(GOOD, goal_s=None, deciding_s=60.0).verdict == "PASS"
@@ -161,8 +159,7 @@ def test_the_verdict_tells_a_broken_promise_from_a_missed_goal():
     assert report.as_json([GOOD, replace(GOOD, deciding_s=9.0)])["verdict"] == "FAIL"
 
 
-def test_results_are_kept_and_printed_between_the_marks(tmp_path):
-    """Results come back as they were; the table has min, median and max, and replaces what is marked."""
+def test_results_round_trip_and_table_replaces_marked_section(tmp_path):
     results = [replace(GOOD, deciding_s=seconds, victims=("a",)) for seconds in (1.0, 4.0, 2.0)]
     for result in results:
         report.append_result(tmp_path / "kept", result)
@@ -198,7 +195,10 @@ def test_every_fault_has_a_name_and_a_goal():
 
 
 def test_waits_exclude_the_time_at_the_provider():
-    """A buyer who pays waits twice, and only a wait that the recovery finds counts after the recovery."""
+    """A buyer waits before and after paying.
+
+    Only a wait in progress at the recovery counts as waiting after it.
+    """
     payer = SimpleNamespace(arrived_ns=1e9, provider_ns=(22e9, 30e9), seen_ns=31e9)
     latecomer = SimpleNamespace(arrived_ns=40e9, provider_ns=(), seen_ns=41e9)
     assert longest_wait_s([payer, latecomer]) == 22

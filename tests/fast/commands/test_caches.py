@@ -1,4 +1,6 @@
-"""Caches that are kept current by facts: waitlists and events, also when facts are lost."""
+"""The waitlist and event caches, which are updated from published facts (domain events) and must cope with
+lost facts.
+"""
 
 from __future__ import annotations
 
@@ -23,7 +25,6 @@ WAITING, CONFIRMED = RegistrationStatus.WAITLISTED, RegistrationStatus.CONFIRMED
 
 
 def waiting(arrival, status=WAITING):
-    """A registration with that arrival number."""
     identity = entity_id(REGISTRATION, arrival, 0, str(arrival))
     return Registration(
         identity, EVENT_ID, arrival, status, "p", EncryptedPayload("k", "c", 1, b""), (), 0, 0
@@ -31,105 +32,100 @@ def waiting(arrival, status=WAITING):
 
 
 def told(registration):
-    """A fact about it."""
     fact = Fact(FactKind.REGISTRATION_WAITLISTED, EVENT_ID, "acme", registration=registration)
     return NumberedFact(0, 1, registration.arrival, "c", 0, "", fact)
 
 
 class Slow:
-    """Queries that are asked and answer when told."""
+    """Fake ledger queries that set `started` and then block until `release` is set."""
 
     def __init__(self, known):
         self.known = known
-        self.asked = asyncio.Event()
-        self.answer = asyncio.Event()
+        self.started = asyncio.Event()
+        self.release = asyncio.Event()
 
     async def registrations(self, wanted, after, limit):
-        """Those who wait."""
-        self.asked.set()
-        await self.answer.wait()
-        return [each for each in self.known if each.arrival > after][:limit]
+        self.started.set()
+        await self.release.wait()
+        return [row for row in self.known if row.arrival > after][:limit]
 
     async def waiting_ahead(self, registration):
-        """The ledger's own count."""
+        """Return a sentinel that shows that the cache fell back to the ledger."""
         return -1
 
 
 async def test_changes_while_a_waitlist_is_read_are_not_lost():
-    """Who came or went during the first reading is counted right afterwards; others wait for one reading."""
     queries = Slow([waiting(1), waiting(2), waiting(3)])
-    lines = WaitlistPositions(queries)  # type: ignore[arg-type]  # the two methods that it asks
-    asking = [asyncio.create_task(lines.ahead(waiting(9), 0)) for _ in range(3)]
-    await queries.asked.wait()
-    lines.apply(told(waiting(2, CONFIRMED)))
-    lines.apply(told(waiting(4)))
-    lines.apply(told(waiting(4)))
-    queries.answer.set()
-    assert [await task for task in asking] == [3, 3, 3]
-    lines.apply(told(waiting(0)))
-    lines.apply(told(waiting(3, CONFIRMED)))
-    assert await lines.ahead(waiting(9), 0) == 3
-    assert await lines.ahead(waiting(1), 0) == 1
+    positions = WaitlistPositions(queries)  # type: ignore[arg-type]  # a partial fake
+    tasks = [asyncio.create_task(positions.ahead(waiting(9), 0)) for _ in range(3)]
+    await queries.started.wait()
+    positions.apply(told(waiting(2, CONFIRMED)))
+    positions.apply(told(waiting(4)))
+    positions.apply(told(waiting(4)))
+    queries.release.set()
+    assert [await task for task in tasks] == [3, 3, 3]
+    positions.apply(told(waiting(0)))
+    positions.apply(told(waiting(3, CONFIRMED)))
+    assert await positions.ahead(waiting(9), 0) == 3
+    assert await positions.ahead(waiting(1), 0) == 1
 
 
-async def test_a_waitlist_that_cannot_be_read_is_asked_for_again():
-    """A failed reading leaves nothing behind: who waited for it asks the ledger, the next reads anew."""
+async def test_cancelled_waitlist_load_falls_back_to_ledger_and_is_retried():
     queries = Slow([waiting(1)])
-    lines = WaitlistPositions(queries)  # type: ignore[arg-type]  # the two methods that it asks
-    first = asyncio.create_task(lines.ahead(waiting(9), 0))
-    await queries.asked.wait()
-    second = asyncio.create_task(lines.ahead(waiting(9), 0))
+    positions = WaitlistPositions(queries)  # type: ignore[arg-type]  # a partial fake
+    first = asyncio.create_task(positions.ahead(waiting(9), 0))
+    await queries.started.wait()
+    second = asyncio.create_task(positions.ahead(waiting(9), 0))
     await asyncio.sleep(0)
     first.cancel()
     assert await second == -1
-    queries.answer.set()
-    assert await lines.ahead(waiting(9), 0) == 1
+    queries.release.set()
+    assert await positions.ahead(waiting(9), 0) == 1
 
 
-def with_addons(arrival, *asked, status=CONFIRMED):
-    """A registration with add-ons: (seat number, category, arrival number of the request, status)."""
-    made = waiting(arrival, status)
-    made.seats = tuple(
+def with_addons(arrival, *addons, status=CONFIRMED):
+    """Return a registration with add-ons, each given as (ticket number, ticket type, arrival number,
+    status).
+    """
+    registration = waiting(arrival, status)
+    registration.seats = tuple(
         Ticket(number, category, 0, "EUR", addon=AddOn(1, asked_at, AddOnStatus(state)))
-        for number, category, asked_at, state in asked
+        for number, category, asked_at, state in addons
     )
-    return made
+    return registration
 
 
-async def test_an_addon_has_a_place_in_the_line_for_its_category():
-    """It dates from its request, which may come after the registration's. Add-ons that have their place,
-    that were cancelled, or whose ticket waits, are not in line."""
+async def test_addon_waitlist_is_per_ticket_type_and_ordered_by_request():
+    """Add-ons that are granted or cancelled, or whose main ticket is waitlisted, are not counted."""
     first = with_addons(1, (2, "rust", 1, "waiting"), (3, "dinner", 1, "given"))
     second = with_addons(2, (5, "rust", 2, "waiting"), (6, "dinner", 2, "waiting"))
     queries = Slow([first, second, with_addons(3, (8, "rust", 3, "waiting"), status=WAITING)])
-    queries.answer.set()
-    lines = WaitlistPositions(queries)  # type: ignore[arg-type]  # the two methods that it asks
-    assert await lines.addons_ahead(second, 0) == {5: 1, 6: 0}
+    queries.release.set()
+    positions = WaitlistPositions(queries)  # type: ignore[arg-type]  # a partial fake
+    assert await positions.addons_ahead(second, 0) == {5: 1, 6: 0}
     late = with_addons(1, (2, "rust", 1, "waiting"), (3, "dinner", 1, "given"), (9, "dinner", 4, "waiting"))
-    lines.apply(told(late))
-    assert await lines.addons_ahead(late, 0) == {2: 0, 9: 1}
-    lines.apply(told(with_addons(1, (2, "rust", 1, "given"), (9, "dinner", 4, "waiting"))))
-    assert await lines.addons_ahead(second, 0) == {5: 0, 6: 0}
-    lines.apply(told(with_addons(2, (5, "rust", 2, "waiting"), status=RegistrationStatus.CANCELLED)))
-    assert await lines.addons_ahead(late, 0) == {2: 0, 9: 0}
-    assert await lines.addons_ahead(waiting(7), 0) == {}
+    positions.apply(told(late))
+    assert await positions.addons_ahead(late, 0) == {2: 0, 9: 1}
+    positions.apply(told(with_addons(1, (2, "rust", 1, "given"), (9, "dinner", 4, "waiting"))))
+    assert await positions.addons_ahead(second, 0) == {5: 0, 6: 0}
+    positions.apply(told(with_addons(2, (5, "rust", 2, "waiting"), status=RegistrationStatus.CANCELLED)))
+    assert await positions.addons_ahead(late, 0) == {2: 0, 9: 0}
+    assert await positions.addons_ahead(waiting(7), 0) == {}
 
 
-async def test_places_on_the_waitlist_stay_right():
-    """After cancellations and promotions, a newcomer's place is what the ledger counts."""
+async def test_waitlist_position_is_correct_after_cancellations_and_promotions():
     async with a_house() as house:
         event = await house.open_event(pools=[{"key": "main", "capacity": 1}], waitlist={"size": 100})
-        made = [(await house.register(event, person(f"P{n}"))).json() for n in range(8)]
+        orders = [(await house.register(event, person(f"P{n}"))).json() for n in range(8)]
         for number in (0, 3, 5):
-            await house.public.post(f"/v1/registrations/{made[number]['link']}/cancel")
+            await house.public.post(f"/v1/registrations/{orders[number]['link']}/cancel")
         last = (await house.register(event, person("Last"))).json()
         assert last["registration"]["waitlist_ahead"] == 4
-        read = (await house.public.get(f"/v1/registrations/{last['link']}")).json()
-        assert read["registration"]["waitlist_ahead"] == 4
+        fetched = (await house.public.get(f"/v1/registrations/{last['link']}")).json()
+        assert fetched["registration"]["waitlist_ahead"] == 4
 
 
-async def test_a_gap_in_the_facts_empties_what_was_built_from_them():
-    """When published facts go missing, events and waitlists are read anew instead of being believed."""
+async def test_gap_in_facts_marks_cached_event_stale():
     async with a_house() as house:
         event = await house.open_event()
         await house.register(event)
@@ -142,25 +138,24 @@ async def test_a_gap_in_the_facts_empties_what_was_built_from_them():
         assert (await house.register(event, person("Eve"))).status_code == 201
 
 
-async def test_an_event_that_changes_while_it_is_read():
-    """A change published during the first reading of an event wins over what was read."""
+async def test_change_published_during_event_load_wins():
     async with a_house() as house:
         event = await house.open_event()
         base = house.service.base
         base.event_cache._entries.clear()
-        middleware, read = asyncio.Event(), house.ledger.event
+        release, read = asyncio.Event(), house.ledger.event
 
         async def slow(*arguments):
             view = await read(*arguments)
-            await middleware.wait()
+            await release.wait()
             return view
 
         house.ledger.event = slow
-        finding = asyncio.create_task(base.event_cache.find(event))
+        lookup = asyncio.create_task(base.event_cache.find(event))
         await until(lambda: base.event_cache._loading)
         view = await read(event)
         after = replace(view.event, version=view.event.version + 1)
         fact = Fact(FactKind.EVENT_CHANGED, event, "acme", event_after=after)
         base.event_cache.apply(NumberedFact(0, 1, 1, "c", 0, "", fact))
-        middleware.set()
-        assert (await finding).event.version == after.version
+        release.set()
+        assert (await lookup).event.version == after.version

@@ -1,4 +1,7 @@
-"""The command gateway: duplicates, lost replies, unknown outcomes, and the overload limits."""
+"""The command gateway appends requests to the log and waits for their decisions.
+
+These tests cover duplicates, lost replies, unknown outcomes, overload limits and wait estimates.
+"""
 
 from __future__ import annotations
 
@@ -15,63 +18,57 @@ from veltrix.ports.errors import OutcomeUnknown, Unavailable
 
 
 class LossyReplies(MemoryReplies):
-    """Replies that never arrive while `lost`."""
+    """A reply channel that drops all replies while `lost` is set."""
 
     lost = False
 
     def send(self, reply_to, replies):
-        """Drop them, or hand them on."""
         if not self.lost:
             super().send(reply_to, replies)
 
 
-async def test_the_same_request_at_the_same_time_is_one():
-    """Requests under one key that are all in flight have one answer, and one registration."""
+async def test_concurrent_requests_with_same_key_create_one_registration():
     async with a_house() as house:
         event, key = await house.open_event(), strong_key()
-        answers = await asyncio.gather(*(house.register(event, idempotency_key=key) for _ in range(20)))
-        assert len({answer.text for answer in answers}) == 1
-        replayed = [answer.headers.get("idempotent-replayed") for answer in answers]
+        responses = await asyncio.gather(*(house.register(event, idempotency_key=key) for _ in range(20)))
+        assert len({response.text for response in responses}) == 1
+        replayed = [response.headers.get("idempotent-replayed") for response in responses]
         assert replayed.count(None) == 1
         listed = await house.organizer.get(f"/v1/events/{event}/registrations")
         assert len(listed.json()["items"]) == 1
 
 
-async def test_two_bodies_under_one_key_at_the_same_time():
-    """Of two different requests under one key, the first in the log is decided, the other is 422."""
+async def test_concurrent_different_bodies_with_same_key_give_201_and_422():
     async with a_house() as house:
         event, key = await house.open_event(), strong_key()
-        answers = await asyncio.gather(
+        responses = await asyncio.gather(
             *(house.register(event, person(name), idempotency_key=key) for name in ("Ada", "Eve"))
         )
-        assert sorted(answer.status_code for answer in answers) == [201, 422]
+        assert sorted(response.status_code for response in responses) == [201, 422]
 
 
-async def test_a_lost_reply_is_read_back():
-    """When replies go missing, the ledger answers: no request waits for its whole time."""
+async def test_decision_is_read_from_ledger_when_reply_is_lost():
     async with a_house(quick(wait_default_s=60.0), replies=LossyReplies()) as house:
         event = await house.open_event()
         house.replies.lost = True
         async with asyncio.timeout(20 * SWEEP_S):
-            answer = await house.register(event)
-        assert answer.status_code == 201
+            response = await house.register(event)
+        assert response.status_code == 201
 
 
-async def test_a_lost_reply_of_a_replay_is_read_back_too():
-    """The original decision is found for a duplicate whose reply went missing."""
+async def test_original_decision_is_returned_when_reply_to_duplicate_is_lost():
     async with a_house(quick(wait_default_s=60.0), replies=LossyReplies()) as house:
         event, key = await house.open_event(), strong_key()
         first = await house.register(event, idempotency_key=key)
         house.replies.lost = True
-        again = await house.register(event, idempotency_key=key)
-        assert again.json() == first.json()
-        assert again.headers["idempotent-replayed"] == "true"
+        retry = await house.register(event, idempotency_key=key)
+        assert retry.json() == first.json()
+        assert retry.headers["idempotent-replayed"] == "true"
         other = await house.register(event, person("Eve"), idempotency_key=key)
         assert other.json()["type"].endswith("key_reused")
 
 
-async def test_who_is_turned_away_costs_no_key():
-    """Past the bound of undecided commands nothing is sealed: a stampede does not use up the keys."""
+async def test_request_refused_for_overload_uses_no_encryption_key():
     async with a_house(quick(undecided_max=4)) as house:
         event = await house.open_event()
         await house.pause()
@@ -82,68 +79,62 @@ async def test_who_is_turned_away_costs_no_key():
         assert len(house.service.base.submitter.reserve) == keys
 
 
-async def test_an_unknown_outcome_says_where_to_look():
-    """When nobody knows whether it was appended: 503, with Location, and the key to repeat it with."""
+async def test_unknown_outcome_gives_503_with_location_and_idempotency_key():
     async with a_house() as house:
         event = await house.open_event()
         house.service.reconfigure(quick(wait_default_s=0.05))
         house.log.fault = OutcomeUnknown("lost")
-        answer = await house.public.post(f"/v1/events/{event}/registrations", json=person())
-        problem = answer.json()
-        assert (answer.status_code, problem["type"]) == (503, "urn:veltrix:problem:outcome_unknown")
-        assert answer.headers["location"] == problem["location"]
+        response = await house.public.post(f"/v1/events/{event}/registrations", json=person())
+        problem = response.json()
+        assert (response.status_code, problem["type"]) == (503, "urn:veltrix:problem:outcome_unknown")
+        assert response.headers["location"] == problem["location"]
         house.log.fault = None
         house.service.reconfigure(quick())
-        waiting = await house.public.get(answer.headers["location"], headers={"prefer": "wait=0"})
+        waiting = await house.public.get(response.headers["location"], headers={"prefer": "wait=0"})
         assert waiting.status_code == 202
-        again = await house.register(event, idempotency_key=problem["idempotency_key"])
-        assert again.status_code == 201
-        decided = await house.public.get(answer.headers["location"])
-        assert decided.json()["registration"] == again.json()["registration"]
+        retry = await house.register(event, idempotency_key=problem["idempotency_key"])
+        assert retry.status_code == 201
+        decided = await house.public.get(response.headers["location"])
+        assert decided.json()["registration"] == retry.json()["registration"]
 
 
-async def test_an_unknown_outcome_that_was_none():
-    """When the record was appended after all, its reply answers the request as if nothing had been."""
+async def test_request_succeeds_when_unknown_append_did_happen():
     async with a_house() as house:
         event = await house.open_event()
         house.log.fault, house.log.keeps = OutcomeUnknown("lost"), True
-        answer = await house.register(event)
-        assert answer.status_code == 201
-        assert "idempotent-replayed" not in answer.headers
+        response = await house.register(event)
+        assert response.status_code == 201
+        assert "idempotent-replayed" not in response.headers
 
 
-async def test_an_unavailable_log_is_a_503_that_may_be_repeated():
-    """Surely not appended: 503 with Retry-After, and the repetition is a first request."""
+async def test_unavailable_log_gives_503_and_retry_is_not_a_replay():
     async with a_house() as house:
         event, key = await house.open_event(), strong_key()
         house.log.fault = Unavailable("gone")
-        answer = await house.register(event, idempotency_key=key)
-        assert (answer.status_code, answer.headers["retry-after"]) == (503, "1")
+        response = await house.register(event, idempotency_key=key)
+        assert (response.status_code, response.headers["retry-after"]) == (503, "1")
         house.log.fault = None
-        again = await house.register(event, idempotency_key=key)
-        assert again.status_code == 201
-        assert "idempotent-replayed" not in again.headers
+        retry = await house.register(event, idempotency_key=key)
+        assert retry.status_code == 201
+        assert "idempotent-replayed" not in retry.headers
 
 
-async def test_a_log_that_elects_a_leader_is_waited_for_at_the_start():
-    """A partition whose end cannot be read for a moment does not end the process that starts just then."""
+async def test_startup_waits_for_leader_election():
 
-    class Electing(QuickLog):
-        left = 3
+    class ElectingLog(QuickLog):
+        failures_left = 3
 
         async def bounds(self, partition):
-            """Not now."""
-            self.left -= 1
-            if self.left >= 0:
+            self.failures_left -= 1
+            if self.failures_left >= 0:
                 raise Unavailable("leader epoch is newer")
             return await super().bounds(partition)
 
-    async with a_house(log=Electing(2), deciding=False) as house:
-        assert house.log.left < 0
+    async with a_house(log=ElectingLog(2), deciding=False) as house:
+        assert house.log.failures_left < 0
 
 
-async def test_no_more_requests_are_held_than_the_bound():
-    """Past the bound of held requests, the answer is 202 at once; none of them is lost."""
+async def test_requests_beyond_held_limit_get_202_and_are_still_decided():
     async with a_house(quick(held_requests_max=2)) as house:
         event = await house.open_event()
         await house.pause()
@@ -157,55 +148,54 @@ async def test_no_more_requests_are_held_than_the_bound():
         assert house.service.base.submitter.gateway.held == 0
 
 
-async def test_overload_leaves_room_for_what_matters_more():
-    """One event's registrations fill half of the line, all together 80 %; cancelling still gets in,
-    until the line is full."""
+async def test_overload_reserves_queue_space_for_other_events_and_cancellations():
+    """One event's registrations may fill 50% of the queue, all registrations 80%, and cancellations the
+    rest.
+    """
     async with a_house(quick(undecided_max=10)) as house:
         hot, other = await house.open_event(), await house.open_event()
-        mine = (await house.register(other)).json()["link"]
+        link = (await house.register(other)).json()["link"]
         await house.pause()
 
-        async def ask(event):
+        async def register_async(event):
             return await house.register(event, prefer="respond-async")
 
-        assert [(await ask(hot)).status_code for _ in range(6)] == [202] * 5 + [503]
-        assert [(await ask(other)).status_code for _ in range(4)] == [202] * 3 + [503]
+        assert [(await register_async(hot)).status_code for _ in range(6)] == [202] * 5 + [503]
+        assert [(await register_async(other)).status_code for _ in range(4)] == [202] * 3 + [503]
         headers = {"prefer": "respond-async"}
         cancels = [
-            await house.public.post(f"/v1/registrations/{mine}/cancel", headers=headers) for _ in range(3)
+            await house.public.post(f"/v1/registrations/{link}/cancel", headers=headers) for _ in range(3)
         ]
-        assert [answer.status_code for answer in cancels] == [202, 202, 503]
+        assert [response.status_code for response in cancels] == [202, 202, 503]
         assert int(cancels[-1].headers["retry-after"]) >= 1
         await house.decide()
         await until(lambda: not house.service.base.submitter.gateway.progress[0].undecided)
-        assert (await ask(hot)).status_code == 202
+        assert (await register_async(hot)).status_code == 202
 
 
 async def test_requests_in_flight_count_as_undecided():
-    """What is still being appended counts, too: a slow log cannot be flooded."""
     async with a_house(quick(undecided_max=4)) as house:
         event = await house.open_event()
         await house.pause()
-        middleware, append = asyncio.Event(), house.log.append
+        release, append = asyncio.Event(), house.log.append
 
         async def slow(*arguments):
-            await middleware.wait()
+            await release.wait()
             return await append(*arguments)
 
         house.log.append = slow
         tasks = [asyncio.create_task(house.register(event, prefer="respond-async")) for _ in range(4)]
         await until(lambda: house.service.base.submitter.gateway.progress[0].appending == 4)
-        answer = await house.register(event)
-        middleware.set()
+        response = await house.register(event)
+        release.set()
         await asyncio.gather(*tasks)
-        assert answer.status_code == 503
+        assert response.status_code == 503
 
 
-async def test_keys_are_reserved_ahead():
-    """Intake takes keys without waiting for the vault; when it cannot be refilled, the reserve runs out
-    and the answer is 503, and with the vault intake comes back."""
+async def test_reserved_encryption_keys_bridge_a_vault_outage():
+    """When the reserve is empty, the process is unready and requests wait for the vault."""
 
-    class Moody(MemoryVault):
+    class FlakyVault(MemoryVault):
         down = False
 
         async def reserve(self, count):
@@ -213,14 +203,14 @@ async def test_keys_are_reserved_ahead():
                 raise Unavailable("the vault is away")
             return await super().reserve(count)
 
-    async with a_house(quick(key_block=4, keys_reserved_low=3), vault=Moody()) as house:
+    async with a_house(quick(key_block=4, keys_reserved_low=3), vault=FlakyVault()) as house:
         event = await house.open_event(pools=[{"key": "main", "capacity": 100}])
         reserve = house.service.base.submitter.reserve
         await until(lambda: len(reserve) > 3)
         house.vault.down = True
-        left = len(reserve)
-        answers = [await house.register(event, person(f"P{n}")) for n in range(left)]
-        assert {answer.status_code for answer in answers} == {201}
+        reserved_count = len(reserve)
+        responses = [await house.register(event, person(f"P{n}")) for n in range(reserved_count)]
+        assert {response.status_code for response in responses} == {201}
         assert (await house.public.get("/readyz")).status_code == 503
         late = asyncio.create_task(house.register(event, person("Late")))
         await until(lambda: not reserve.ready)
@@ -228,19 +218,17 @@ async def test_keys_are_reserved_ahead():
         assert (await late).status_code == 201
 
 
-async def test_unused_keys_are_destroyed_at_the_end():
-    """What the reserve still holds when the process stops sealed nothing, and does not stay."""
+async def test_unused_encryption_keys_are_destroyed_on_shutdown():
     async with a_house() as house:
         event = await house.open_event()
         await house.register(event)
-        left = [key_id for key_id, _ in house.service.base.submitter.reserve._keys]
+        unused_ids = [key_id for key_id, _ in house.service.base.submitter.reserve._keys]
         await house.service.stop()
-        assert left
-        assert await house.vault.keys(left) == {}
+        assert unused_ids
+        assert await house.vault.keys(unused_ids) == {}
 
 
-async def test_stopping_answers_who_waits():
-    """A graceful stop lets what was asked be answered, and nobody new in."""
+async def test_shutdown_answers_pending_requests_and_refuses_new_ones():
     async with a_house() as house:
         event = await house.open_event()
         await house.pause()
@@ -255,20 +243,18 @@ async def test_stopping_answers_who_waits():
         assert (refused.status_code, refused.headers["connection"]) == (503, "close")
 
 
-async def test_stopping_takes_bounded_time():
-    """Where no decision comes, who waits is answered 202 before the stop's time is over, and it ends."""
+async def test_shutdown_answers_undecided_requests_with_202():
     async with a_house(quick(stop_timeout_s=0.2)) as house:
         event = await house.open_event()
         await house.pause()
         waiting = asyncio.create_task(house.register(event))
         await until(lambda: house.service.base.submitter.gateway.held == 1)
         await house.service.stop()
-        answer = await waiting
-        assert answer.status_code == 202
+        response = await waiting
+        assert response.status_code == 202
 
 
-async def test_events_are_read_once():
-    """No registration reads the ledger for its event; a change reaches intake through its fact."""
+async def test_registrations_use_cached_event_even_after_it_changes():
     async with a_house() as house:
         event = await house.open_event(pools=[{"key": "main", "capacity": 100}])
         await house.register(event)
@@ -289,48 +275,44 @@ async def test_events_are_read_once():
         assert reads == []
 
 
-async def test_a_directory_is_bounded():
-    """The directory keeps the latest used events, and reads the others anew."""
+async def test_registration_works_with_more_events_than_cache_entries():
     async with a_house() as house:
         events = [await house.open_event() for _ in range(4)]
-        directory = house.service.base.event_cache
-        directory._max_entries = 2
+        cache = house.service.base.event_cache
+        cache._max_entries = 2
         for event in events * 2:
             assert (await house.register(event)).status_code == 201
-            assert len(directory) <= 4
-        directory.mark_stale(0)
+            assert len(cache) <= 4
+        cache.mark_stale(0)
         assert (await house.register(events[0], person("Eve"))).status_code in (201, 409)
 
 
-async def test_who_waits_by_a_receipt_hears_when_the_line_has_passed():
-    """Whose reply went elsewhere is not asked to come again: the partition's movement is enough."""
+async def test_receipt_poll_completes_when_partition_advances_despite_lost_reply():
     async with a_house(replies=LossyReplies()) as house:
         event = await house.open_event()
         await house.pause()
         house.replies.lost = True
         queued = await house.register(event, prefer="wait=0")
-        asked = house.public.get(queued.headers["location"], headers={"prefer": "wait=30"})
-        waiting = asyncio.create_task(asked)
+        poll = house.public.get(queued.headers["location"], headers={"prefer": "wait=30"})
+        waiting = asyncio.create_task(poll)
         await until(lambda: house.service.base.submitter.gateway.held == 1)
         await house.decide()
         assert (await waiting).json()["registration"]["status"] == "confirmed"
 
 
-async def test_who_waits_no_more_is_forgotten():
-    """However often somebody asks before the line moves, only who still waits is kept."""
-    line, futures = OffsetWaiters(), [asyncio.get_running_loop().create_future() for _ in range(9)]
+async def test_sweep_drops_cancelled_waiters_and_wakes_passed_offsets():
+    waiters, futures = OffsetWaiters(), [asyncio.get_running_loop().create_future() for _ in range(9)]
     for offset, future in enumerate(futures):
-        line.add(offset % 3, future)
+        waiters.add(offset % 3, future)
     futures[0].cancel()
-    line.sweep(2)
-    assert len(line._heap) == 8
+    waiters.sweep(2)
+    assert len(waiters._heap) == 8
     assert sum(future.done() for future in futures) == 1
-    line.sweep(3)
+    waiters.sweep(3)
     assert [future.done() for future in futures] == [True, True, False] * 3
 
 
-def test_progress_counts_what_is_undecided():
-    """Offsets only rise, whoever mentions them; places and shares follow from them."""
+def test_progress_tracks_undecided_count_and_queue_positions():
     progress = PartitionProgress(0)
     for offset in (3, 1, 2, 0):
         progress.appended(offset, "a" if offset % 2 else "b")
@@ -343,7 +325,6 @@ def test_progress_counts_what_is_undecided():
 
 
 def test_the_wait_is_estimated_from_the_rate():
-    """The estimate is what is ahead, divided by how fast decisions came lately; unknown at first."""
     progress = PartitionProgress(0)
     progress.appended(999)
     assert progress.estimated_wait_s(999) is None
@@ -355,7 +336,10 @@ def test_the_wait_is_estimated_from_the_rate():
 
 
 def test_a_slow_beginning_does_not_make_the_estimated_wait_too_long():
-    """People are still being read in the first seconds. The next rush profits from the last one."""
+    """Decisions are slow at the start of a rush (burst), while requests are still being read.
+
+    The next rush reuses the measured rate.
+    """
     progress = PartitionProgress(0)
     progress.appended(4_999)
     for half_second, decided in enumerate((0, 20, 40, 60, 300, 550, 800, 1_050)):
@@ -368,13 +352,15 @@ def test_a_slow_beginning_does_not_make_the_estimated_wait_too_long():
     progress.update_statistics(20.0)
     progress.decided(5_100)
     progress.update_statistics(20.5)
-    # 900 at 615 a second, as fast as the last rush was, and the rest of as long a beginning.
+    # 900 commands at the last rush's 615 per second, plus the rest of an equally slow start.
     assert 3 < (progress.estimated_wait_s(5_999) or 0) < 4
 
 
-@pytest.mark.parametrize(("usual", "now"), [(400, 100), (100, 400), (0, 100), (400, 400)])
-def test_the_estimated_wait_follows_a_machine_that_is_busier(usual, now):
-    """It is right within a third once a rush lasts some seconds, however fast the last one was."""
+@pytest.mark.parametrize(("previous_rate", "current_rate"), [(400, 100), (100, 400), (0, 100), (400, 400)])
+def test_the_estimated_wait_follows_a_machine_that_is_busier(previous_rate, current_rate):
+    """After a few seconds, the estimate is within a third of the real wait, whatever the previous rate
+    was.
+    """
     progress = PartitionProgress(0)
 
     def rush(begins_s, per_s):
@@ -387,16 +373,16 @@ def test_the_estimated_wait_follows_a_machine_that_is_busier(usual, now):
             progress.decided(min(begin + 6_000, begin + per_s * steps // 4))
         progress.update_statistics(begins_s + steps / 4)
 
-    if usual:
-        assert [*rush(0.0, usual)]
-    lasts_s = 6_000 / now
-    for passed_s, wait_s in rush(1_000.0, now):
+    if previous_rate:
+        assert [*rush(0.0, previous_rate)]
+    lasts_s = 6_000 / current_rate
+    for passed_s, wait_s in rush(1_000.0, current_rate):
         if 6 <= passed_s < lasts_s - 1:
             assert wait_s == pytest.approx(lasts_s - passed_s, rel=1 / 3), passed_s
 
 
-def test_nobody_is_told_a_time_while_the_first_rush_is_being_read():
-    """What was decided before it, one by one, says nothing about its pace."""
+def test_no_wait_is_estimated_while_first_rush_is_still_arriving():
+    """Earlier single decisions say nothing about the rate under load."""
     progress = PartitionProgress(0)
     for second in range(4):
         progress.appended(second)
@@ -427,7 +413,6 @@ def test_no_wait_is_estimated_while_a_partition_hardly_moves():
 
 
 def test_a_partition_is_stuck_when_commands_wait_and_none_is_decided():
-    """An idle one is not, and one that moves again is not either."""
     progress = PartitionProgress(0)
     progress.update_statistics(0.0)
     progress.update_statistics(limits.STANDSTILL_S)
@@ -443,10 +428,10 @@ def test_a_partition_is_stuck_when_commands_wait_and_none_is_decided():
     assert not progress.stuck
 
 
-async def test_a_stuck_partition_is_told_and_requests_are_still_accepted(monkeypatch):
-    """`/readyz` names it, but keeps 200: behind a load balancer, 503 would close all events."""
+async def test_stuck_partition_is_reported_but_readyz_stays_200(monkeypatch):
+    """Behind a load balancer, 503 would close all events."""
     monkeypatch.setattr(limits, "STANDSTILL_S", 0.0)
     async with a_house() as house:
-        answer = await house.public.get("/readyz")
-        assert (answer.status_code, answer.json()["status"]) == (200, "ready")
-        assert answer.json()["checks"]["partitions_sound"] is False
+        response = await house.public.get("/readyz")
+        assert (response.status_code, response.json()["status"]) == (200, "ready")
+        assert response.json()["checks"]["partitions_sound"] is False

@@ -1,4 +1,7 @@
-"""Visitors can cause only a few mails a day to one mailbox, and nobody loses a mail that matters."""
+"""Visitors can trigger only a few mails a day to one mailbox, yet no important mail is lost.
+
+Beyond the limit, one combined mail (of kind "letter") links to a page that lists the orders.
+"""
 
 import asyncio
 from collections import Counter
@@ -36,7 +39,7 @@ async def a_limited_house(**event):
 
 
 def refusals(responses):
-    """How many succeeded, and how many had each problem."""
+    """Count the responses by problem code, with "ok" for successes."""
     return Counter(
         "ok" if response.is_success else response.json()["type"].rpartition(":")[2] for response in responses
     )
@@ -66,13 +69,13 @@ async def delivered(house, event):
 
 
 async def listed(house):
-    """The registrations that the only combined mail leads to."""
+    """Return the registrations listed behind the link of the only combined mail."""
     (proof,) = combined_proofs(house)
     return (await house.public.get(f"/v1/addresses/{proof}/tickets")).json()["registrations"]
 
 
-async def link_of(house, event, name="Ada", **more):
-    response = await house.register(event, person(name, **more))
+async def link_of(house, event, name="Ada", **overrides):
+    response = await house.register(event, person(name, **overrides))
     assert response.is_success, response.text
     return response.json()["link"]
 
@@ -90,8 +93,8 @@ def test_variants_of_an_address_are_one_mailbox(email, mailbox):
     assert mailbox_of(email) == mailbox
 
 
-async def test_changes_go_on_without_receipts():
-    """Afterwards the person still gets what the organizer, money and the waitlist cause."""
+async def test_changes_beyond_limit_succeed_without_mail():
+    """Mails caused by the organizer, a payment or the waitlist are still sent."""
     async with a_limited_house(pools=[{"key": "main", "capacity": 1}], payment={"at_door": True}) as (
         house,
         event,
@@ -111,8 +114,8 @@ async def test_changes_go_on_without_receipts():
         }  # fmt: skip
 
 
-async def test_a_teacher_registers_a_class_and_lifts_the_limit():
-    """The combined mail also leads to later orders. Opening its link changes nothing."""
+async def test_recipient_of_combined_mail_sees_all_orders_and_can_lift_limit():
+    """A teacher registers a class. Only a POST lifts the limit; opening the link does not."""
     async with a_limited_house() as (house, event):
         pupils = [f"Pupil {number}" for number in range(25)]
         for name in pupils:
@@ -137,7 +140,10 @@ async def test_a_teacher_registers_a_class_and_lifts_the_limit():
 
 
 async def test_a_stranger_neither_floods_nor_locks_out():
-    """Tags and cancellations do not help. The owner finds her order, and the next day starts anew."""
+    """Plus tags and cancellations do not evade the limit.
+
+    The owner still finds her order, and the limit resets the next day.
+    """
     async with a_limited_house(payment={"at_door": True}) as (house, event):
         for number in range(3 * FEW):
             assert (await act(house, await link_of(house, event, f"Ada+{number}"), "cancel")).is_success
@@ -162,7 +168,6 @@ async def test_a_changed_order_stays_combined():
 
 
 async def test_offers_and_paid_tickets_are_always_mailed():
-    """Also for an order whose first mail was combined."""
     transfer = {"account_holder": "Acme", "iban": "DE89370400440532013000", "remind_days": 0}
     pools = [{"key": "main", "capacity": FEW}]
     async with a_limited_house(pools=pools, payment={"transfer": transfer}) as (house, event):
@@ -188,7 +193,7 @@ async def test_a_stranger_cannot_flood_an_address_with_offers(monkeypatch):
 
 
 async def test_a_draw_is_entered_through_the_combined_mail():
-    """Its page has the code of the withheld mail."""
+    """The linked page has the confirmation code of the withheld mail."""
     async with a_limited_house() as (house, _):
         draw = await open_draw(house)
         links = [await link_of(house, draw.event, f"Ada+{number}") for number in range(FEW + 1)]
@@ -199,8 +204,7 @@ async def test_a_draw_is_entered_through_the_combined_mail():
         ).is_success
 
 
-async def test_concurrent_requests_are_counted():
-    """Also those that name the stranger as a guest."""
+async def test_concurrent_orders_naming_same_guest_count_towards_limit():
     async with a_limited_house() as (house, event):
         guest = {"category": "std", "attendee": {"name": "Ada", "email": ADA}}
         bodies = [person(f"Host{number}") | {"seats": [guest]} for number in range(15)]
@@ -210,15 +214,17 @@ async def test_concurrent_requests_are_counted():
         assert len(await listed(house)) == 15
 
 
-async def test_many_events_are_fine_up_to_a_limit():
+async def test_ticket_mails_across_events_have_an_overall_limit():
     """A booking counts once, and the paid pass not at all. Transfers and visits count too."""
     async with a_limited_house() as (house, event):
         series, sale = await a_sale(house)
         visit_pass = await a_card(house, sale)
         events = await open_dates(house, [9] * 10)
         assert (await book(house, booking(events))).is_success
-        left = limits.TICKET_MAILS_PER_MAILBOX_MAX - 1
-        assert refusals([await house.register(other) for other in (events * 2)[:left]]) == {"ok": left}
+        remaining = limits.TICKET_MAILS_PER_MAILBOX_MAX - 1
+        assert refusals([await house.register(other) for other in (events * 2)[:remaining]]) == {
+            "ok": remaining
+        }
         giver = await link_of(house, event, "Bob")
         offer = (await act(house, giver, "offers", seat=1)).json()["offer"]
         other_giver = await link_of(house, event, "Cy")
@@ -237,8 +243,7 @@ async def test_many_events_are_fine_up_to_a_limit():
         assert await delivered(house, event) - before == {"handed_over": 2, "letter": 1}
 
 
-async def test_a_rush_stores_nothing_and_refusals_do_not_count():
-    """Whoever tries a sold-out event again and again gets the seat that becomes free."""
+async def test_refused_registrations_are_neither_stored_nor_counted():
     async with a_limited_house(pools=[{"key": "main", "capacity": 1}], waitlist=None) as (house, event):
         link = await link_of(house, event, "Bob")
         assert refusals([await house.register(event) for _ in range(3 * FEW)]) == {"full": 3 * FEW}
@@ -250,8 +255,8 @@ async def test_a_rush_stores_nothing_and_refusals_do_not_count():
         assert not combined_proofs(house)
 
 
-async def test_a_new_address_gets_few_mails_and_no_chosen_greeting():
-    """However many registrations ask for it, and in whichever process."""
+async def test_address_change_mails_are_limited_and_omit_submitted_name():
+    """The limit holds across registrations and processes."""
     async with a_limited_house() as (house, event):
         links = [await link_of(house, event, f"Spam{number}") for number in range(3)]
         responses = [await act(house, link, "address", email=ADA) for link in links * 3]
@@ -265,8 +270,8 @@ async def test_a_new_address_gets_few_mails_and_no_chosen_greeting():
         assert not await other_process.admit(Allowance.ADDRESSES, ADA, "another request")
 
 
-async def test_tickets_are_sent_again_a_few_times():
-    """The answer stays the same. Requests that find no ticket use up nothing."""
+async def test_resending_tickets_is_limited_without_changing_response():
+    """Requests that find no ticket do not count."""
     async with a_limited_house() as (house, event):
         await link_of(house, event)
         other = await house.open_event()
@@ -279,8 +284,7 @@ async def test_tickets_are_sent_again_a_few_times():
         assert sum(action.wanted is None or action.wanted.event != other for action in actions) == FEW
 
 
-async def test_an_invoice_is_rewritten_a_few_times():
-    """The first invoice of an order is never refused."""
+async def test_invoice_corrections_are_limited_but_first_invoice_is_not():
     async with a_limited_house(**TAXED) as (house, event):
         await house.organizer.put("/v1/invoice-details", json=SELLER)
         links = [await link_of(house, event) for _ in range(4)]
@@ -289,8 +293,7 @@ async def test_an_invoice_is_rewritten_a_few_times():
         assert refusals(responses) == {"ok": 4 + FEW, "too_many_mails": 8 - FEW}
 
 
-async def test_changes_of_date_are_limited():
-    """Each mails a ticket."""
+async def test_ticket_mails_for_date_changes_are_limited():
     async with a_limited_house() as (house, _):
         series, _ = await a_sale(house)
         await house.organizer.patch(f"/v1/series/{series}", json={"changeable_until": 1})

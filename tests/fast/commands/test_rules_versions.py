@@ -34,7 +34,6 @@ async def append(house, command):
 
 
 async def test_a_command_that_the_pinned_rules_cannot_decide_is_not_appended(monkeypatch):
-    """It is refused with `upgrade_in_progress`."""
     monkeypatch.setattr(limits, "RULES_ADOPTION_WAIT_S", 0)
     async with a_house(rules_version=10) as house:
         await house.adopted()
@@ -91,7 +90,6 @@ async def test_what_is_new_is_refused_and_never_translated(monkeypatch, pinned, 
 
 
 async def test_the_commands_of_version_11_are_appended_under_its_pin():
-    """They need no newer version, although the legacy rules do not list them."""
     command = LeaveOccurrence(REGISTRATION, "person", "reg_" + "2" * 32, (1,))
     async with a_house(rules_version=11) as house:
         await house.adopted()

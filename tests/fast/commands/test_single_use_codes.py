@@ -1,4 +1,4 @@
-"""Single-use codes: computed, never stored, and recognized however people type them."""
+"""Single-use access codes are derived instead of stored, and tolerate common typing variations."""
 
 from veltrix.commands.single_use_codes import NUMBERS_MAX, derive_batch_codes, find_code
 from veltrix.domain.events.event import AccessCode, CodeBatch
@@ -9,23 +9,24 @@ SPEAKERS = CodeBatch("speakers", 500, AccessCode("", uses=1))
 PRESS = CodeBatch("press", 500, AccessCode("", uses=1))
 
 
-def test_every_code_of_a_batch_is_its_own():
-    """Codes differ, and each names its batch and number."""
+def test_codes_are_unique_and_identify_batch_and_number():
     codes = list(derive_batch_codes(HASHES, SPEAKERS))
     assert len(set(codes)) == 500
-    found = [find_code(HASHES, (PRESS, SPEAKERS), code) for code in codes]
-    assert found == [f"speakers/{number}" for number in range(500)]
+    matches = [find_code(HASHES, (PRESS, SPEAKERS), code) for code in codes]
+    assert matches == [f"speakers/{number}" for number in range(500)]
 
 
-def test_codes_are_read_as_people_type_them():
-    """Lower case, spaces and letters that look like digits are fine."""
-    code = next(each for each in derive_batch_codes(HASHES, SPEAKERS) if "0" in each and "1" in each)
+def test_codes_tolerate_lower_case_spaces_and_lookalike_letters():
+    code = next(
+        candidate
+        for candidate in derive_batch_codes(HASHES, SPEAKERS)
+        if "0" in candidate and "1" in candidate
+    )
     typed = code.lower().replace("-", " ").replace("0", "o").replace("1", "l")
     assert find_code(HASHES, (SPEAKERS,), f" {typed} ") == find_code(HASHES, (SPEAKERS,), code) is not None
 
 
-def test_other_codes_are_unknown():
-    """A code of another event, of a batch that was removed, beyond its count, or mistyped is in no batch."""
+def test_foreign_removed_or_mistyped_codes_are_unknown():
     code = next(iter(derive_batch_codes(HASHES, SPEAKERS)))
     assert find_code(KeyedHashes(b"o" * 32), (SPEAKERS,), code) is None
     assert find_code(HASHES, (PRESS,), code) is None
@@ -38,8 +39,7 @@ def test_other_codes_are_unknown():
         assert find_code(HASHES, (SPEAKERS,), text) is None
 
 
-def test_numbers_fit():
-    """The largest batch that is allowed has numbers that fit into a code."""
+def test_largest_allowed_batch_fits_into_code_number_range():
     from veltrix.domain import limits
 
     assert limits.CODES_PER_BATCH_MAX <= NUMBERS_MAX

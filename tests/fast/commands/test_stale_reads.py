@@ -87,7 +87,7 @@ def test_the_first_concurrent_requests_get_the_current_rules(began_before_adopti
 
 
 async def test_concurrent_callers_get_no_record_that_expired_long_ago():
-    """After a quiet hour, they wait for the first caller's read."""
+    """After an idle hour, all callers wait for the first caller's read."""
     cache, store, clock = await a_cache("old")
     clock.now_s += 3600
     first, read = await store.begin(cache.get("acme", "id"))
@@ -170,12 +170,13 @@ async def test_an_event_stays_stale_if_facts_are_lost_during_its_read(monkeypatc
 
 
 async def test_a_late_reply_puts_nobody_back_on_the_waitlist():
-    """It arrives after the fact about the cancellation."""
     async with a_house() as house:
         event = await house.open_event(pools=[{"key": "main", "capacity": 1}])
-        _, gone, last = [(await house.register(event, person(name))).json() for name in ("Ada", "Bo", "Cy")]
-        waiting = await house.ledger.registration(gone["registration"]["id"])
-        assert (await house.public.post(f"/v1/registrations/{gone['link']}/cancel")).is_success
+        _, cancelled, last = [
+            (await house.register(event, person(name))).json() for name in ("Ada", "Bo", "Cy")
+        ]
+        waiting = await house.ledger.registration(cancelled["registration"]["id"])
+        assert (await house.public.post(f"/v1/registrations/{cancelled['link']}/cancel")).is_success
         fact = Fact(FactKind.REGISTRATION_WAITLISTED, event, "acme", registration=waiting)
         house.service.base.waitlists.apply(NumberedFact(0, 1, 1, "c", 0, "", fact))
         behind = await house.ledger.registration(last["registration"]["id"])
@@ -196,7 +197,6 @@ async def test_a_course_is_not_sold_in_parts_while_its_series_cannot_be_read(mon
 
 
 async def test_a_repeated_registration_is_not_validated_against_a_newer_form():
-    """It gets its first response, although a required question was added."""
     async with a_house() as house:
         event, key = await house.open_event(), strong_key()
         first = await house.register(event, idempotency_key=key)

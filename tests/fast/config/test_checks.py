@@ -1,4 +1,4 @@
-"""Settings that contradict each other, settings that are worth a second look, and the printed reference."""
+"""Contradictory settings, warnings about suspicious settings, and the generated configuration reference."""
 
 import re
 
@@ -14,7 +14,7 @@ HOME = {"HOME": "/home/someone"}
 
 
 def told(**variables):
-    """What is wrong with these variables (without their prefix)."""
+    """Return the error text for these environment variables, given without their prefix."""
     environ = HOME | {f"VELTRIX_{name.upper()}": value for name, value in variables.items()}
     with pytest.raises(ConfigError) as caught:
         load(environ=environ)
@@ -71,8 +71,7 @@ def test_contradictions_name_both_keys_and_values(variables, keys):
     assert "hunter2" not in text
 
 
-def test_a_password_stays_on_this_machine_in_clear():
-    """Without TLS a password may go to this machine itself, a development mail server say."""
+def test_smtp_password_without_tls_is_allowed_for_localhost():
     environ = {
         "VELTRIX_SMTP_USERNAME": "me",
         "VELTRIX_SMTP_PASSWORD": "pw",
@@ -104,7 +103,6 @@ def test_password_and_password_file_exclude_each_other(tmp_path):
     ],
 )
 def test_loopback_is_recognised(host, loopback):
-    """Only what cannot leave this machine counts as loopback."""
     assert is_loopback(host) is loopback
 
 
@@ -120,8 +118,7 @@ def test_loopback_is_recognised(host, loopback):
         ({"VELTRIX_SMTP_HOST": "mail.example.org"}, "mails are written to files, not sent"),
     ],
 )
-def test_remarks_tell_what_was_probably_not_meant(variables, expected):
-    """What is allowed but strange is remarked; what is usual is not."""
+def test_suspicious_but_valid_settings_get_a_remark(variables, expected):
     remarks = load(environ=HOME | variables).remarks
     assert len(remarks) == (0 if expected is None else 1)
     assert expected is None or expected in remarks[0]
@@ -145,7 +142,6 @@ def test_the_reference_has_every_setting():
 
 
 def test_the_example_in_the_reference_works(tmp_path):
-    """The TOML that people copy from the page can be used, but for the password's place."""
     example = re.search(r"```toml\n(.*?)```", reference(), re.DOTALL)
     assert example is not None
     (tmp_path / "password").write_text("hunter2", encoding="utf-8")
@@ -159,8 +155,7 @@ def test_the_example_in_the_reference_works(tmp_path):
 @pytest.mark.parametrize(
     "sender", ["a@b.example", "Tickets <tickets@example.org>", '"A, B" <a@b.example>', "Ü <ü@ü.example>"]
 )
-def test_senders_that_pass_can_stand_in_mails(sender):
-    """What the configuration takes as a sender, notification takes too."""
+def test_valid_sender_is_also_accepted_by_notification_service(sender):
     from veltrix.domain.credentials import Signer
     from veltrix.notification.config import NotificationConfig
 
@@ -170,12 +165,11 @@ def test_senders_that_pass_can_stand_in_mails(sender):
 
 
 def test_every_setting_is_used():
-    """No setting is only talk: what puts the platform together, or the command line, reads each of them."""
     files = {f"{section}.password_file" for section in WITH_PASSWORDS}
-    used_here = {"http.public_url"} | files  # by `Http.url` and by the reader itself
+    used_internally = {"http.public_url"} | files  # by `Http.url` and by the reader itself
     source = ROOT / "src/veltrix"
     sources = [*source.glob("app/**/*.py"), *source.glob("cli/**/*.py")]
     text = "\n".join(path.read_text(encoding="utf-8") for path in sources)
     names = {setting.key: setting.attribute for setting in SETTINGS.values()}
     unused = {key for key, name in names.items() if not re.search(rf"\.{name}\b", text)}
-    assert unused - used_here == set()
+    assert unused - used_internally == set()

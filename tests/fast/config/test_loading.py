@@ -1,4 +1,4 @@
-"""Where configuration comes from, who wins, and that everything wrong is told at once, with a remedy."""
+"""Configuration sources, their precedence, and error reporting."""
 
 from pathlib import Path
 
@@ -13,27 +13,24 @@ HOME = {"HOME": "/home/someone"}
 
 
 def write(tmp_path, text, name="veltrix.toml"):
-    """A configuration file with that text."""
     path = tmp_path / name
     path.write_text(text, encoding="utf-8")
     return path
 
 
 def problems(file=None, overrides=None, environ=None):
-    """What `load` finds wrong."""
     with pytest.raises(ConfigError) as caught:
         load(file, overrides, HOME | (environ or {}))
     return caught.value.problems
 
 
-def only(found):
-    """The one problem there is, as people see it."""
-    assert len(found) == 1, found
-    return str(found[0])
+def only(errors):
+    """Assert that there is exactly one problem, and return its text."""
+    assert len(errors) == 1, errors
+    return str(errors[0])
 
 
-def test_defaults_are_complete():
-    """Without any source there is a configuration, with the data below the home directory."""
+def test_defaults_alone_give_a_complete_configuration():
     loaded = load(environ=HOME)
     assert loaded.config.http.port == 8080
     assert loaded.config.http.body_max_bytes == 64 * 1024
@@ -44,7 +41,6 @@ def test_defaults_are_complete():
 
 
 def test_every_default_passes_its_own_check(tmp_path):
-    """Each default, as the configuration shows it, may be written into a file."""
     import json
 
     lines, section = [], ""
@@ -59,15 +55,13 @@ def test_every_default_passes_its_own_check(tmp_path):
 
 
 def test_the_configuration_is_frozen():
-    """Nobody changes a setting after it was read."""
     config = load(environ=HOME).config
     for owner, name in ((config.http, "port"), (config, "http")):
         with pytest.raises(AttributeError):
             setattr(owner, name, 1)
 
 
-def test_later_sources_win(tmp_path):
-    """Defaults < file < variables < options; each value's origin is known, a file's with its line."""
+def test_options_override_variables_which_override_file_and_defaults(tmp_path):
     file = write(tmp_path, "[http]\nhost = '10.0.0.1'\nport = 1001\nbacklog = 100\n")
     loaded = load(
         file,
@@ -83,11 +77,10 @@ def test_later_sources_win(tmp_path):
     assert origins["http.rate_burst"] == (Source.DEFAULT, "")
 
 
-def test_the_file_is_found(tmp_path):
-    """The named file, else that of VELTRIX_CONFIG, else the user's own, when it is there."""
-    own = tmp_path / "xdg" / "veltrix"
-    own.mkdir(parents=True)
-    write(own, "[http]\nport = 1\n")
+def test_explicit_file_overrides_variable_which_overrides_user_file(tmp_path):
+    user_directory = tmp_path / "xdg" / "veltrix"
+    user_directory.mkdir(parents=True)
+    write(user_directory, "[http]\nport = 1\n")
     second = write(tmp_path, "[http]\nport = 2\n", "second.toml")
     third = write(tmp_path, "[http]\nport = 3\n", "third.toml")
     environ = HOME | {"XDG_CONFIG_HOME": str(tmp_path / "xdg")}
@@ -107,8 +100,7 @@ def test_xdg_directories_are_honoured():
     assert state_directory({}) is None
 
 
-def test_without_a_home_the_data_needs_a_name():
-    """No home directory and no data directory: an error that says how to name one."""
+def test_data_directory_is_required_without_home_directory():
     with pytest.raises(
         ConfigError, match=r"data\.directory has no default without a home directory; set a directory"
     ):
@@ -127,18 +119,17 @@ def test_relative_paths_start_at_the_file(tmp_path, monkeypatch):
     assert load(file, overrides, HOME).config.data.directory == tmp_path / "here" / "data"
 
 
-def test_everything_wrong_is_told_at_once(tmp_path):
-    """Problems of all sources come in one error."""
+def test_problems_of_all_sources_are_reported_together(tmp_path):
     file = write(tmp_path, "[http]\nprot = 8080\nbacklog = 'many'\n[smpt]\nhost = 'x'\n")
-    found = problems(file, {"http.port": ("--port", "x")}, {"VELTRIX_LOG_LEVEL": "info"})
-    assert [problem.key for problem in found] == [
+    errors = problems(file, {"http.port": ("--port", "x")}, {"VELTRIX_LOG_LEVEL": "info"})
+    assert [problem.key for problem in errors] == [
         "http.prot",
         "[smpt]",
         "VELTRIX_LOG_LEVEL",
         "http.port",
         "http.backlog",
     ]
-    assert all(problem.remedy for problem in found)
+    assert all(problem.remedy for problem in errors)
 
 
 @pytest.mark.parametrize(
@@ -161,7 +152,7 @@ def test_everything_wrong_is_told_at_once(tmp_path):
         ("[http]\nbody_max = 65536", ":2: http.body_max = 65536 has no unit"),
         ("[http]\nbody_max = '1 MiB'", ':2: http.body_max = "1 MiB" is too large; use 1 KiB to 64 KiB'),
         ("[http]\nhost = ''", ':2: http.host = "" is empty'),
-        ("[http]\nhost = 'a\\u0000b'", "stands"),
+        ("[http]\nhost = 'a\\u0000b'", "raw NUL"),
         ('[http]\nhost = "a\\u001bb"', "contains a line break or another control character"),
         ("[http]\nhost = ['a']", ':2: http.host = ["a"] is a list, not text'),
         ("[http]\nhost = 2026-01-01", "is a TOML date, not text"),
@@ -206,18 +197,16 @@ def test_everything_wrong_is_told_at_once(tmp_path):
     ],
 )
 def test_problems_of_a_file_name_place_value_and_remedy(tmp_path, text, expected):
-    """Every wrong line is told with file, line, key, value and what to do instead."""
-    if expected == "stands":
+    if expected == "raw NUL":
         expected = "the file is not valid TOML"  # a NUL cannot even be written into TOML
         text = text.replace("\\u0000", "\0")
     file = write(tmp_path, text)
-    told = only(problems(file))
-    assert expected in told
-    assert str(file) in told
+    message = only(problems(file))
+    assert expected in message
+    assert str(file) in message
 
 
-def test_files_that_cannot_be_read_are_told(tmp_path):
-    """A missing file, a directory, a file that is no text, or one far too large: an error, no traceback."""
+def test_unreadable_config_file_is_reported(tmp_path):
     assert "does not exist" in only(problems(tmp_path / "none.toml"))
     assert "is a directory" in only(problems(tmp_path))
     binary = tmp_path / "binary.toml"
@@ -229,8 +218,7 @@ def test_files_that_cannot_be_read_are_told(tmp_path):
     assert "does not exist" in only(problems(environ={"VELTRIX_CONFIG": str(tmp_path / "none.toml")}))
 
 
-def test_a_byte_order_mark_is_no_error(tmp_path):
-    """Editors on Windows put one before the text."""
+def test_byte_order_mark_is_accepted(tmp_path):
     file = tmp_path / "bom.toml"
     file.write_bytes(b"\xef\xbb\xbf[http]\nport = 7\n")
     assert load(file, environ=HOME).config.http.port == 7
@@ -252,17 +240,15 @@ def test_a_byte_order_mark_is_no_error(tmp_path):
         ("VELTRIX_SMTP_PASSWORT", "hunter2", "VELTRIX_SMTP_PASSWORT = ********"),
     ],
 )
-def test_problems_of_variables_name_them(variable, text, expected):
-    """A wrong or unknown variable is told by its name, with what was probably meant."""
-    told = only(problems(environ={variable: text}))
-    assert expected in told
-    assert variable in told
-    assert "hunter2" not in told
-    assert len(told) < 400
+def test_invalid_variable_is_named_with_suggestion(variable, text, expected):
+    message = only(problems(environ={variable: text}))
+    assert expected in message
+    assert variable in message
+    assert "hunter2" not in message
+    assert len(message) < 400
 
 
-def test_variables_have_the_types_of_the_file():
-    """Numbers, booleans, lists, durations and paths are read from text."""
+def test_variables_are_parsed_into_typed_values():
     config = load(
         environ=HOME
         | {
@@ -282,13 +268,11 @@ def test_variables_have_the_types_of_the_file():
     assert config.http.public_url == "https://tickets.example.org"
 
 
-def test_other_programs_variables_are_let_be():
-    """Only names that begin with VELTRIX_ are Veltrix' own."""
+def test_variables_without_veltrix_prefix_are_ignored():
     load(environ=HOME | {"VELTRIXX": "1", "MY_VELTRIX_HTTP_PROT": "1", "_VELTRIX_COMPLETE": "bash_source"})
 
 
-def test_secrets_are_never_shown(tmp_path):
-    """A password shows stars wherever it is printed, and is there for who asks for it by name."""
+def test_secrets_are_masked_unless_revealed(tmp_path):
     environ = HOME | {"VELTRIX_SMTP_PASSWORD": "hunter2", "VELTRIX_SMTP_USERNAME": "me"}
     config = load(environ=environ).config
     assert config.smtp.password == Secret("hunter2")
@@ -316,19 +300,17 @@ def test_a_password_file_is_read(tmp_path):
         ("x" * 5000, "one line"),
     ],
 )
-def test_bad_password_files_are_told(tmp_path, content, expected):
-    """A missing, empty or strange password file is an error that does not show what is in it."""
+def test_bad_password_file_is_reported_without_its_content(tmp_path, content, expected):
     path = tmp_path / "password"
     if content is not None:
         path.write_text(content, encoding="utf-8")
     environ = {"VELTRIX_SMTP_USERNAME": "me", "VELTRIX_SMTP_PASSWORD_FILE": str(path)}
-    told = "\n".join(map(str, problems(environ=environ)))
-    assert expected in told
-    assert "xxxx" not in told
+    message = "\n".join(map(str, problems(environ=environ)))
+    assert expected in message
+    assert "xxxx" not in message
 
 
-def test_smtp_port_follows_security():
-    """Without a port the server's usual one for that security is taken; a given one stays."""
+def test_default_smtp_port_depends_on_security_mode():
     for security, port in (("none", 25), ("starttls", 587), ("tls", 465)):
         assert load(environ=HOME | {"VELTRIX_SMTP_SECURITY": security}).config.smtp.port == port
     environ = HOME | {"VELTRIX_SMTP_SECURITY": "tls", "VELTRIX_SMTP_PORT": "2525"}
@@ -353,8 +335,7 @@ def test_urls_are_derived(host, public, url, local):
 
 
 @given(st.dictionaries(st.sampled_from(sorted(s.variable for s in SETTINGS.values())), st.text(max_size=30)))
-def test_no_text_breaks_the_reader(environ):
-    """Whatever variables hold, there is a configuration or an error with remedies, nothing else."""
+def test_arbitrary_variables_give_config_or_config_error(environ):
     try:
         loaded = load(environ=HOME | {k: v.replace("\0", "") for k, v in environ.items()})
     except ConfigError as error:
@@ -364,8 +345,7 @@ def test_no_text_breaks_the_reader(environ):
 
 
 @given(st.text(max_size=200))
-def test_no_file_breaks_the_reader(tmp_path_factory, text):
-    """Whatever a file holds, there is a configuration or an error with remedies, nothing else."""
+def test_arbitrary_file_gives_config_or_config_error(tmp_path_factory, text):
     path = tmp_path_factory.getbasetemp() / "hostile.toml"
     path.write_bytes(f"[http]\n{text}".encode("utf-8", "surrogatepass"))
     try:

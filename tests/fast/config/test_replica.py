@@ -1,4 +1,4 @@
-"""The settings of the replica."""
+"""Validation of the destination to which the data directory is replicated."""
 
 import pytest
 
@@ -11,7 +11,6 @@ def loaded(tmp_path, text):
 
 
 def test_a_directory_is_relative_to_the_file(tmp_path):
-    """It needs no other setting."""
     assert loaded(tmp_path, 'replica.url = "copy"').replica.url == str(tmp_path / "copy")
 
 

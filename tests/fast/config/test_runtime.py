@@ -1,4 +1,4 @@
-"""What can change while processes run, and how a change is checked."""
+"""Validation of cluster settings, which can change while processes run."""
 
 from __future__ import annotations
 
@@ -12,53 +12,48 @@ CONFIG = load(environ={"HOME": "/home/nobody"}).config
 
 
 def problems_of(*assignments: str, standing: dict[str, object] | None = None) -> list[str]:
-    """What is wrong with assignments, a line each."""
+    """Return the error lines for these assignments."""
     with pytest.raises(ConfigError) as caught:
         changed(CONFIG, standing or {}, assignments)
     return str(caught.value).splitlines()
 
 
-def test_everything_changeable_is_a_setting():
-    """Each key is one of the configuration's, and its default can be set again as it is shown."""
+def test_every_changeable_setting_accepts_its_displayed_default():
     for key in CHANGEABLE:
         setting = SETTINGS[key]
         shown = setting.kind.show(getattr(getattr(CONFIG, setting.section), setting.attribute))
         assert changed(CONFIG, {}, [f"{key}={shown}"]) == {key: shown}
 
 
-def test_a_change_stands_on_what_stood():
-    """Values are added and replaced, and an empty one goes back to the configuration."""
-    standing = {"http.rate_burst": 70_000, "logging.level": "debug"}
-    values = changed(CONFIG, standing, ["logging.level=", "http.wait_default = 2500 ms"])
+def test_assignments_update_current_values_and_empty_value_resets():
+    current = {"http.rate_burst": 70_000, "logging.level": "debug"}
+    values = changed(CONFIG, current, ["logging.level=", "http.wait_default = 2500 ms"])
     assert values == {"http.rate_burst": 70_000, "http.wait_default": "2500 ms"}
     overlay = checked(CONFIG, values)
     assert (overlay.http.wait_default_s, overlay.http.rate_burst) == (2.5, 70_000)
     assert overlay.logging == CONFIG.logging
-    assert standing == {"http.rate_burst": 70_000, "logging.level": "debug"}
+    assert current == {"http.rate_burst": 70_000, "logging.level": "debug"}
 
 
-def test_everything_wrong_is_told_at_once_with_key_fault_and_remedy():
-    """Unknown keys, keys that need a restart, values of the wrong kind and what is not an assignment."""
-    told = problems_of(
+def test_all_invalid_assignments_are_reported_with_remedy():
+    errors = problems_of(
         "http.rate_brust=1", "http.port=8081", "processing.batch_max=many", "http.wait_default=5", "nonsense"
     )
-    assert told[0] == "http.rate_brust is not a cluster setting; did you mean http.rate_burst?"
-    assert told[1].startswith("http.port cannot change while processes run; change the configuration and")
-    assert told[2].startswith('processing.batch_max = "many" is not a whole number; choose a number from 1')
-    assert told[3].startswith('http.wait_default = "5" has no unit')
-    assert told[4] == "nonsense is not an assignment; write it as KEY=VALUE"
+    assert errors[0] == "http.rate_brust is not a cluster setting; did you mean http.rate_burst?"
+    assert errors[1].startswith("http.port cannot change while processes run; change the configuration and")
+    assert errors[2].startswith('processing.batch_max = "many" is not a whole number; choose a number from 1')
+    assert errors[3].startswith('http.wait_default = "5" has no unit')
+    assert errors[4] == "nonsense is not an assignment; write it as KEY=VALUE"
 
 
 def test_contradictions_with_the_configuration_are_refused():
-    """What contradicts another cluster setting, or what is configured, is refused with both."""
-    [told] = problems_of("http.rate_per_address=60000")
-    assert "http.rate_per_address" in told
-    assert "http.rate_burst" in told
+    [error] = problems_of("http.rate_per_address=60000")
+    assert "http.rate_per_address" in error
+    assert "http.rate_burst" in error
     assert changed(CONFIG, {}, ["http.rate_per_address=60000", "http.rate_burst=70000"])
 
 
-def test_a_process_takes_over_what_it_can():
-    """Keys and values of another version are left out and told; the rest is used."""
+def test_overlay_applies_valid_values_and_reports_the_rest():
     overlay, problems = overlaid(
         CONFIG, {"http.rate_burst": 70_000, "http.new_thing": 1, "logging.level": "loud", "http.port": 1}
     )

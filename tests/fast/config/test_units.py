@@ -1,4 +1,4 @@
-"""Amounts with units: what is understood, what is refused, and that what is shown can be read again."""
+"""Parsing and formatting of durations and sizes with units."""
 
 import pytest
 from hypothesis import given
@@ -19,8 +19,7 @@ from veltrix.config import units
         (" 1 d ", 86_400.0),
     ],
 )
-def test_durations_are_read(text, seconds):
-    """A number and a unit are a duration, with or without a space between."""
+def test_duration_is_parsed_with_or_without_space(text, seconds):
     assert units.parse_duration_s(text) == seconds
 
 
@@ -44,8 +43,7 @@ def test_durations_are_read(text, seconds):
         "9" * 13 + " s",
     ],
 )
-def test_what_is_no_duration_is_refused(text):
-    """No unit, an unknown unit, a sign, other digits or too many of them: refused."""
+def test_invalid_duration_is_refused(text):
     with pytest.raises(units.WrongAmount):
         units.parse_duration_s(text)
 
@@ -53,27 +51,23 @@ def test_what_is_no_duration_is_refused(text):
 @pytest.mark.parametrize(
     ("text", "size"), [("64 KiB", 65_536), ("1 MiB", 1_048_576), ("10 kB", 10_000), ("512B", 512)]
 )
-def test_sizes_are_read(text, size):
-    """Binary and decimal units are told apart."""
+def test_size_is_parsed_in_binary_and_decimal_units(text, size):
     assert units.parse_size_bytes(text) == size
 
 
 @pytest.mark.parametrize("text", ["64", "64 K", "64 kib", "0.5 B", "1 Mb", "-1 KiB"])
-def test_what_is_no_size_is_refused(text):
-    """An ambiguous unit, or half a byte, is refused."""
+def test_invalid_size_is_refused(text):
     with pytest.raises(units.WrongAmount):
         units.parse_size_bytes(text)
 
 
 @given(st.integers(0, 10**9))
-def test_durations_survive_being_shown(milliseconds):
-    """What is shown of a duration reads as the same duration."""
+def test_formatted_duration_round_trips(milliseconds):
     seconds = milliseconds / 1000
     assert units.parse_duration_s(units.show_duration(seconds)) == seconds
 
 
 @given(st.integers(0, 2**40))
-def test_sizes_survive_being_shown(size):
-    """What is shown of a size reads as the same size."""
+def test_formatted_size_round_trips(size):
     if len(str(size)) <= 12:
         assert units.parse_size_bytes(units.show_size(size)) == size

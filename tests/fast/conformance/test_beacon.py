@@ -1,4 +1,4 @@
-"""The suite of the port `Beacon`, in memory and over HTTP. No adapter needs an engine."""
+"""Conformance tests for `Beacon`, the public source of randomness for draws, in memory and over HTTP."""
 
 from types import SimpleNamespace
 
@@ -32,8 +32,8 @@ def source(request):
         )
 
 
-async def test_each_round_has_one_signature_of_its_own(source):
-    """48 bytes in lower-case hex, and the same however much later it is requested."""
+async def test_each_round_has_a_stable_unique_signature(source):
+    """A signature is 48 bytes in lower-case hex."""
     signature = await source.beacon.signature(ROUND)
     assert (len(signature), bytes.fromhex(signature).hex()) == (96, signature)
     source.clock.ms += 10**10
@@ -50,8 +50,7 @@ async def test_a_round_is_unavailable_before_its_time(source):
     assert await source.beacon.signature(ROUND + 1)
 
 
-async def test_an_outage_ends(source):
-    """It is reported as `Unavailable`, and leaves nothing behind."""
+async def test_beacon_is_unavailable_during_outage_and_recovers(source):
     source.set_down(True)
     with pytest.raises(Unavailable):
         await source.beacon.signature(ROUND)

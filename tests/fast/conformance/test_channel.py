@@ -1,4 +1,6 @@
-"""The port `MailTransport`: makes one attempt, and reports failures of the server without raising."""
+"""Conformance tests for `MailTransport`, which makes one delivery attempt and reports failures without
+raising.
+"""
 
 from __future__ import annotations
 
@@ -14,12 +16,10 @@ CONTENT = (
 
 
 def mail(notice: str = "ntc_1", recipient: str = "anna@example.org") -> Mail:
-    """A finished message."""
     return Mail(notice, "conf@example.org", recipient, CONTENT)
 
 
-async def test_it_carries_mail(channel: Subject[MailTransport]):
-    """Its name is that of every channel for mail, and a message is accepted."""
+async def test_transport_is_named_email_and_accepts_mail(channel: Subject[MailTransport]):
     assert channel.it.name == "email"
     attempt = await channel.it.send(mail())
     assert attempt.sent is Sent.ACCEPTED
@@ -32,16 +32,14 @@ async def test_the_same_notice_may_be_sent_again(channel: Subject[MailTransport]
     assert [attempt.sent for attempt in attempts] == [Sent.ACCEPTED, Sent.ACCEPTED]
 
 
-async def test_details_hold_no_personal_data(channel: Subject[MailTransport]):
-    """What is told the operator names neither the recipient nor the text."""
+async def test_attempt_detail_contains_no_personal_data(channel: Subject[MailTransport]):
     for recipient in ("anna@example.org", "no address at all"):
         attempt = await channel.it.send(mail("ntc_2", recipient))
         assert recipient not in attempt.detail
         assert "Anna" not in attempt.detail
 
 
-async def test_forgetting_is_harmless(channel: Subject[MailTransport]):
-    """Notices may be forgotten that were sent, that never were, and none; and sent again afterwards."""
+async def test_forget_accepts_any_ids_and_allows_resending(channel: Subject[MailTransport]):
     await channel.it.send(mail())
     await channel.it.forget(["ntc_1", "ntc_none"])
     await channel.it.forget([])
@@ -55,14 +53,13 @@ async def test_closing_twice_is_harmless(channel: Subject[MailTransport]):
     await channel.it.close()
 
 
-async def test_the_mailbox_follows_its_script():
-    """Scripted outcomes come in turn, then all is accepted; what did not arrive is not in the box."""
-    box = MemoryMailbox()
+async def test_memory_mailbox_returns_scripted_outcomes_then_accepts():
+    mailbox = MemoryMailbox()
     later = Attempt(Sent.NOT_SENT, "try later", 3.0)
-    box.script(Sent.REFUSED, later, Sent.UNKNOWN)
-    attempts = [await box.send(mail(f"ntc_{number}")) for number in range(4)]
+    mailbox.script(Sent.REFUSED, later, Sent.UNKNOWN)
+    attempts = [await mailbox.send(mail(f"ntc_{number}")) for number in range(4)]
     assert attempts == [Attempt(Sent.REFUSED), later, Attempt(Sent.UNKNOWN), Attempt(Sent.ACCEPTED)]
-    assert list(box.sent) == ["ntc_2", "ntc_3"]
-    assert len(box.tries) == 4
-    await box.forget(["ntc_3"])
-    assert list(box.sent) == ["ntc_2"]
+    assert list(mailbox.sent) == ["ntc_2", "ntc_3"]
+    assert len(mailbox.tries) == 4
+    await mailbox.forget(["ntc_3"])
+    assert list(mailbox.sent) == ["ntc_2"]

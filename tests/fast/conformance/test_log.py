@@ -1,3 +1,6 @@
-"""Runs the shared suite on adapters that need no engine."""
+"""Runs the imported conformance suite against the adapters that need no external server.
+
+The system suite runs the cases that need Kafka, PostgreSQL or etcd.
+"""
 
 from tests.support.conformance.suites.log import *  # noqa: F403 - pytest collects the tests from here

@@ -1,4 +1,4 @@
-"""The port `PaymentProvider`: whatever fails, a payment is made once, and money goes back once."""
+"""Conformance tests for `PaymentProvider`: payments and refunds happen at most once, whatever fails."""
 
 from __future__ import annotations
 
@@ -23,52 +23,48 @@ GOES_BACK = (RefundState.ON_ITS_WAY, RefundState.DONE)
 
 @pytest.fixture
 def at(payment_provider: Subject[AtProvider]) -> AtProvider:
-    """A provider with the people who pay there."""
+    """A provider adapter with controls that simulate the payer."""
     return payment_provider.it
 
 
 @pytest.fixture
 def failing(at: AtProvider) -> AtProvider:
-    """A provider that can fail."""
+    """The harness of a provider that supports fault injection."""
     if not at.fails:
         pytest.skip("it has no faults")
     return at
 
 
-async def test_whoever_pays_has_paid_it_all(at: AtProvider):
-    """An open payment has a page, one that was made has the money and what refunds name."""
-    made = await at.it.open(at.account, opening())
-    assert (made.state, made.paid_minor) == (ProviderPaymentState.OPEN, 0)
-    assert made.url.startswith("http")
-    assert await at.it.look(at.account, made.id) == replace(made, reference=made.reference)
-    await at.pay(made.id)
-    found = await at.it.look(at.account, made.id)
-    assert (found.state, found.paid_minor, found.url) == (ProviderPaymentState.PAID, 30_000, "")
-    assert found.reference
-    assert found.fee_minor is None or 0 <= found.fee_minor < 30_000
+async def test_open_payment_has_url_and_paid_one_has_amount_and_reference(at: AtProvider):
+    opened = await at.it.open(at.account, opening())
+    assert (opened.state, opened.paid_minor) == (ProviderPaymentState.OPEN, 0)
+    assert opened.url.startswith("http")
+    assert await at.it.look(at.account, opened.id) == replace(opened, reference=opened.reference)
+    await at.pay(opened.id)
+    payment = await at.it.look(at.account, opened.id)
+    assert (payment.state, payment.paid_minor, payment.url) == (ProviderPaymentState.PAID, 30_000, "")
+    assert payment.reference
+    assert payment.fee_minor is None or 0 <= payment.fee_minor < 30_000
 
 
-async def test_opening_twice_is_opening_once(at: AtProvider):
-    """A process may have died before it heard of the first time."""
-    same = opening()
-    assert (await at.it.open(at.account, same)).id == (await at.it.open(at.account, same)).id
+async def test_opening_a_payment_is_idempotent(at: AtProvider):
+    request = opening()
+    assert (await at.it.open(at.account, request)).id == (await at.it.open(at.account, request)).id
 
 
-async def test_a_closed_payment_cannot_be_made(at: AtProvider):
-    """And one that was made cannot be closed: it counts."""
+async def test_closed_payment_cannot_be_paid_and_paid_one_cannot_be_closed(at: AtProvider):
     at.account = replace(at.account, methods=at.closable_methods)
-    made = await at.it.open(at.account, opening())
+    opened = await at.it.open(at.account, opening())
     for _ in range(2):
-        assert (await at.it.close(at.account, made.id)).state is ProviderPaymentState.CLOSED
-    await at.pay(made.id)
-    assert (await at.it.look(at.account, made.id)).state is ProviderPaymentState.CLOSED
+        assert (await at.it.close(at.account, opened.id)).state is ProviderPaymentState.CLOSED
+    await at.pay(opened.id)
+    assert (await at.it.look(at.account, opened.id)).state is ProviderPaymentState.CLOSED
     other = await paid(at, id="pay_" + "2" * 32)
-    found = await at.it.close(at.account, other.id)
-    assert (found.state, found.paid_minor) == (ProviderPaymentState.PAID, 30_000)
+    payment = await at.it.close(at.account, other.id)
+    assert (payment.state, payment.paid_minor) == (ProviderPaymentState.PAID, 30_000)
 
 
-async def test_money_goes_back_in_parts(at: AtProvider):
-    """Each order once, and never more than was paid."""
+async def test_partial_refunds_are_idempotent_and_limited_to_amount_paid(at: AtProvider):
     payment = await paid(at)
     order = replace(ORDER, reference=payment.reference)
     first = await at.it.refund(at.account, order)
@@ -87,44 +83,44 @@ async def test_money_goes_back_in_parts(at: AtProvider):
     assert (await at.it.look(at.account, payment.id)).refunded_minor == 30_000
 
 
-async def test_a_busy_provider_has_done_nothing(failing: AtProvider):
-    """It is asked again later, in the same words."""
-    at = failing
-    at.disturb(Fault.BUSY)
+async def test_busy_provider_raises_unavailable_and_retry_succeeds(failing: AtProvider):
+    provider = failing
+    provider.disturb(Fault.BUSY)
     with pytest.raises(Unavailable):
-        await at.it.open(at.account, opening())
-    order = replace(ORDER, reference=(await paid(at)).reference)
-    at.disturb(Fault.BUSY)
+        await provider.it.open(provider.account, opening())
+    order = replace(ORDER, reference=(await paid(provider)).reference)
+    provider.disturb(Fault.BUSY)
     with pytest.raises(Unavailable):
-        await at.it.refund(at.account, order)
-    assert (await at.it.refund(at.account, order)).state in GOES_BACK
+        await provider.it.refund(provider.account, order)
+    assert (await provider.it.refund(provider.account, order)).state in GOES_BACK
 
 
 @pytest.mark.parametrize("fault", [Fault.FAILED, Fault.LOST])
-async def test_after_an_unknown_outcome_things_happen_once(failing: AtProvider, fault: Fault):
-    """The next attempt opens a page that can be paid, and finds the refund that was made."""
-    at = failing
-    at.disturb(fault)
+async def test_retry_after_unknown_outcome_pays_and_refunds_once(failing: AtProvider, fault: Fault):
+    provider = failing
+    provider.disturb(fault)
     with pytest.raises(OutcomeUnknown):
-        await at.it.open(at.account, opening())
-    found = await paid(at, attempt=2)
-    assert found.state is ProviderPaymentState.PAID
-    order = replace(ORDER, reference=found.reference, amount_minor=14_000)
-    at.disturb(fault)
+        await provider.it.open(provider.account, opening())
+    payment = await paid(provider, attempt=2)
+    assert payment.state is ProviderPaymentState.PAID
+    order = replace(ORDER, reference=payment.reference, amount_minor=14_000)
+    provider.disturb(fault)
     with pytest.raises(OutcomeUnknown):
-        await at.it.refund(at.account, order)
-    await _until_known(at, order)
+        await provider.it.refund(provider.account, order)
+    await _until_known(provider, order)
     rest = replace(order, id=OPENING.id + "-2", amount_minor=16_000)
     assert (
-        await at.it.refund(at.account, rest)
-    ).state in GOES_BACK  # there was one refund, or this were too much
+        await provider.it.refund(provider.account, rest)
+    ).state in GOES_BACK  # would exceed the payment after a duplicate refund
 
 
-async def _until_known(at: AtProvider, order: RefundOrder) -> None:
-    """Repeat an order, with another attempt after each unknown outcome."""
+async def _until_known(provider: AtProvider, order: RefundOrder) -> None:
+    """Retry a refund until its outcome is known."""
     for attempt in range(2, 5):
         try:
-            assert (await at.it.refund(at.account, replace(order, attempt=attempt))).state in GOES_BACK
+            assert (
+                await provider.it.refund(provider.account, replace(order, attempt=attempt))
+            ).state in GOES_BACK
         except OutcomeUnknown:
             continue
         return
@@ -132,31 +128,27 @@ async def _until_known(at: AtProvider, order: RefundOrder) -> None:
 
 
 async def test_a_refund_that_fails_later_is_seen(failing: AtProvider):
-    """A card may be closed."""
-    at = failing
-    order = replace(ORDER, reference=(await paid(at)).reference)
-    made = await at.it.refund(at.account, order)
-    at.fail_refund(made.id)
-    (listed,) = await at.it.refunds(at.account, order.reference, order.currency)
+    provider = failing
+    order = replace(ORDER, reference=(await paid(provider)).reference)
+    refund = await provider.it.refund(provider.account, order)
+    provider.fail_refund(refund.id)
+    (listed,) = await provider.it.refunds(provider.account, order.reference, order.currency)
     assert listed.state is RefundState.FAILED
 
 
-async def test_only_a_good_key_is_taken(failing: AtProvider):
-    """It says whether anybody pays real money."""
-    at = failing
-    assert (await at.it.check(at.account)).test is False
+async def test_account_check_reports_live_mode_and_rejects_wrong_key(failing: AtProvider):
+    provider = failing
+    assert (await provider.it.check(provider.account)).test is False
     with pytest.raises(Rejected):
-        await at.it.check(ProviderAccount("wrong"))
+        await provider.it.check(ProviderAccount("wrong"))
 
 
-async def test_what_is_unknown_is_rejected(at: AtProvider):
-    """No payment of somebody else's is found by chance."""
+async def test_unknown_payment_id_is_rejected(at: AtProvider):
     with pytest.raises(Rejected):
         await at.it.look(at.account, "unknown")
 
 
 async def test_closing_connections_twice_is_harmless(at: AtProvider):
-    """Used or not."""
     await at.it.open(at.account, opening())
     await at.it.close_connections()
     await at.it.close_connections()

@@ -1,4 +1,6 @@
-"""What is special about Stripe and Mollie: their units, signatures, keys and languages."""
+"""Stripe- and Mollie-specific behaviour, tested against fake servers: currency units, webhook signatures,
+API keys, payment methods and locales.
+"""
 
 from dataclasses import replace
 
@@ -19,60 +21,55 @@ OTHER_UNITS = {"ISK": (500, 50_000), "MGA": (50_000, 500), "UGX": (500, 50_000)}
 
 @pytest.fixture(params=[AtDouble.stripe, AtDouble.mollie], ids=["stripe", "mollie"])
 async def at(request, tmp_path):
-    """One of the two, with its double."""
-    made = await request.param(tmp_path)
-    yield made
-    await made.close()
+    """The Stripe or Mollie adapter with its fake server."""
+    provider = await request.param(tmp_path)
+    yield provider
+    await provider.close()
 
 
 @pytest.fixture
 async def at_stripe(tmp_path):
-    """Stripe, with its double."""
-    made = await AtDouble.stripe(tmp_path)
-    made.account = ProviderAccount(stripe.KEY, made.double.signing_secret)
-    yield made
-    await made.close()
+    """The Stripe adapter with its fake server and webhook signing secret."""
+    provider = await AtDouble.stripe(tmp_path)
+    provider.account = ProviderAccount(stripe.KEY, provider.double.signing_secret)
+    yield provider
+    await provider.close()
 
 
-def test_which_currencies_stripe_counts_differently():
-    """The next test has them all."""
+def test_all_currencies_with_non_iso_stripe_units_are_covered():
     assert {code for code, digits in stripe.DIGITS.items() if MINOR_DIGITS[code] != digits} == set(
         OTHER_UNITS
     )
 
 
 @pytest.mark.parametrize(
-    ("currency", "ours", "theirs"), [(code, *both) for code, both in OTHER_UNITS.items()]
+    ("currency", "iso_amount", "stripe_amount"), [(code, *both) for code, both in OTHER_UNITS.items()]
 )
-async def test_an_amount_is_the_same_at_stripe(at_stripe, currency, ours, theirs):
-    """500 krónur are 500 krónur, for the payment and its refund."""
-    found = await paid(at_stripe, currency=currency, amount_minor=ours)
-    page = at_stripe.double.payments[found.id]
-    assert page.sent["line_items[0][price_data][unit_amount]"] == str(theirs)
-    assert found.paid_minor == ours
-    order = replace(ORDER, reference=found.reference, currency=currency, amount_minor=ours)
+async def test_amounts_are_converted_to_and_from_stripe_units(at_stripe, currency, iso_amount, stripe_amount):
+    payment = await paid(at_stripe, currency=currency, amount_minor=iso_amount)
+    page = at_stripe.double.payments[payment.id]
+    assert page.sent["line_items[0][price_data][unit_amount]"] == str(stripe_amount)
+    assert payment.paid_minor == iso_amount
+    order = replace(ORDER, reference=payment.reference, currency=currency, amount_minor=iso_amount)
     await at_stripe.it.refund(at_stripe.account, order)
-    assert page.refunded == theirs
+    assert page.refunded == stripe_amount
 
 
 @pytest.mark.parametrize(("currency", "amount_minor"), [("MGA", 50_001), ("KWD", 1_001)])
-async def test_what_stripe_cannot_take_is_refused_before_it_is_asked(at_stripe, currency, amount_minor):
-    """A fifth of an ariary, and a single fils."""
+async def test_amount_too_precise_for_stripe_is_rejected_without_request(at_stripe, currency, amount_minor):
     with pytest.raises(Rejected, match=currency):
         await at_stripe.it.open(at_stripe.account, opening(currency=currency, amount_minor=amount_minor))
     assert at_stripe.double.asked == []
 
 
-async def test_every_currency(at):
-    """What is paid is what was asked for."""
+async def test_paid_amount_matches_in_every_supported_currency(at):
     known = stripe.DIGITS if isinstance(at.double, stripe.StripeDouble) else mollie.DIGITS
     for number, currency in enumerate(known):
-        found = await paid(at, id=f"pay_{number:032d}", currency=currency, amount_minor=1_200)
-        assert (currency, found.paid_minor) == (currency, 1_200)
+        payment = await paid(at, id=f"pay_{number:032d}", currency=currency, amount_minor=1_200)
+        assert (currency, payment.paid_minor) == (currency, 1_200)
 
 
 async def test_a_refund_that_takes_long_happens_once(at):
-    """While the provider still works on it, nobody orders another."""
     order = replace(ORDER, reference=(await paid(at)).reference)
     at.disturb(Fault.SLOW)
     with pytest.raises(OutcomeUnknown):
@@ -85,61 +82,55 @@ async def test_a_refund_that_takes_long_happens_once(at):
     assert len(page.refunds) == 1
 
 
-async def test_a_refund_is_found_after_the_provider_forgot_its_key(at):
-    """The platform was off for days, between the refund and the note about it."""
+async def test_refund_is_not_repeated_after_idempotency_key_expires(at):
     order = replace(ORDER, reference=(await paid(at)).reference)
-    made = await at.it.refund(at.account, order)
+    refund = await at.it.refund(at.account, order)
     at.double.forget_keys()
-    assert (await at.it.refund(at.account, order)).id == made.id
+    assert (await at.it.refund(at.account, order)).id == refund.id
 
 
-async def test_a_dispute_is_seen(at):
-    """Somebody wants the money back from their bank."""
-    found = await paid(at)
-    at.double.dispute(found.id)
-    assert (await at.it.look(at.account, found.id)).disputed is True
+async def test_disputed_payment_is_flagged(at):
+    payment = await paid(at)
+    at.double.dispute(payment.id)
+    assert (await at.it.look(at.account, payment.id)).disputed is True
 
 
 @pytest.mark.parametrize("change", [{"language": "eo"}, {"email": "ada@münchen.example"}, {"email": ""}])
-async def test_what_the_provider_does_not_know_stops_nobody(at, change):
-    """A language that its page lacks, or an address that it takes for wrong."""
+async def test_unsupported_language_or_email_does_not_block_payment(at, change):
     assert (await paid(at, **change)).state is ProviderPaymentState.PAID
 
 
-async def test_a_key_that_may_not_read_fees_is_enough(at_stripe):
-    """The money counts, without the fee."""
+async def test_key_without_fee_permission_reports_payment_without_fee(at_stripe):
     account = ProviderAccount(stripe.NARROW_KEY)
-    made = await at_stripe.it.open(account, opening())
-    await at_stripe.pay(made.id)
-    found = await at_stripe.it.look(account, made.id)
-    assert (found.paid_minor, found.fee_minor) == (30_000, None)
+    opened = await at_stripe.it.open(account, opening())
+    await at_stripe.pay(opened.id)
+    payment = await at_stripe.it.look(account, opened.id)
+    assert (payment.paid_minor, payment.fee_minor) == (30_000, None)
 
 
-async def test_stripes_events_lead_to_our_payment(at_stripe):
-    """That of a payment, of its refund, and of a dispute."""
-    found = await paid(at_stripe)
-    made = await at_stripe.it.refund(at_stripe.account, replace(ORDER, reference=found.reference))
-    at_stripe.double.settle_refund(made.id, "failed")
-    at_stripe.double.dispute(found.id)
+async def test_stripe_payment_refund_and_dispute_webhooks_identify_our_payment(at_stripe):
+    payment = await paid(at_stripe)
+    refund = await at_stripe.it.refund(at_stripe.account, replace(ORDER, reference=payment.reference))
+    at_stripe.double.settle_refund(refund.id, "failed")
+    at_stripe.double.dispute(payment.id)
     assert len(at_stripe.double.notices) == 3
     for _, headers, body in at_stripe.double.notices:
         assert await noticed(at_stripe, headers["stripe-signature"], body) == ORDER.payment
 
 
 async def noticed(at_stripe, signature, body, now_s=None):
-    """What our side makes of an event."""
+    """Pass a Stripe webhook to the adapter, and return the id of our payment."""
     headers = {b"stripe-signature": signature.encode()}
     now_ms = stripe.now_ms() if now_s is None else now_s * 1000
     return await at_stripe.it.noticed(at_stripe.account, headers, body, now_ms)
 
 
-async def test_an_event_that_stripe_did_not_sign_is_refused(at_stripe):
-    """Also an old one that is sent again, and one for an account without a signing secret."""
+async def test_forged_expired_or_unverifiable_stripe_webhook_is_rejected(at_stripe):
     await paid(at_stripe)
     ((_, headers, body),) = at_stripe.double.notices
     good = headers["stripe-signature"]
     late_s = stripe.now_ms() // 1000 + 302
-    for signature, said, now_s in (
+    for signature, payload, now_s in (
         (good, body + b" ", None),
         (good[:-1] + ("0" if good[-1] != "0" else "1"), body, None),
         (good, body, late_s),
@@ -148,22 +139,21 @@ async def test_an_event_that_stripe_did_not_sign_is_refused(at_stripe):
         (at_stripe.double.signature(b"{}"), b"{}", None),
     ):
         with pytest.raises(Rejected):
-            await noticed(at_stripe, signature, said, now_s)
+            await noticed(at_stripe, signature, payload, now_s)
     at_stripe.account = ProviderAccount(stripe.KEY)
     with pytest.raises(Rejected):
         await noticed(at_stripe, good, body)
 
 
-async def test_mollies_notice_leads_to_our_payment(tmp_path):
-    """It has only Mollie's id, and whoever makes one up learns nothing."""
-    at_mollie = await AtDouble.mollie(tmp_path)
-    await paid(at_mollie)
-    ((_, _, body),) = at_mollie.double.notices
-    assert await at_mollie.it.noticed(at_mollie.account, {}, body, 0) == ORDER.payment
-    for made_up in (b"", b"id=tr_99999999", b"id=../profiles/me", b"\xff"):
+async def test_mollie_webhook_identifies_our_payment_and_forged_id_is_rejected(tmp_path):
+    provider = await AtDouble.mollie(tmp_path)
+    await paid(provider)
+    ((_, _, body),) = provider.double.notices
+    assert await provider.it.noticed(provider.account, {}, body, 0) == ORDER.payment
+    for forged in (b"", b"id=tr_99999999", b"id=../profiles/me", b"\xff"):
         with pytest.raises(Rejected):
-            await at_mollie.it.noticed(at_mollie.account, {}, made_up, 0)
-    await at_mollie.close()
+            await provider.it.noticed(provider.account, {}, forged, 0)
+    await provider.close()
 
 
 async def test_without_methods_only_cards_are_offered(at):
@@ -181,21 +171,19 @@ async def test_without_methods_only_cards_are_offered(at):
         (("paypal", "klarna"), "EUR", None),
     ],
 )
-async def test_a_method_that_does_not_fit_stops_no_sale(at, methods, currency, offered):
-    """It is left out. Cards remain if nothing else does, or if the account has not activated a method."""
+async def test_unsuitable_payment_methods_are_dropped_with_cards_as_fallback(at, methods, currency, offered):
     account, order = replace(at.account, methods=methods), opening(currency=currency)
     (page_id,) = {(await at.it.open(account, order)).id for _ in range(2)}
     assert at.double.methods(at.double.payments[page_id]) == (offered or [CARDS[at.double.name]])
 
 
 async def test_mollie_chooses_the_methods_of_an_account_without_cards(tmp_path):
-    """Otherwise it could sell nothing."""
-    at_mollie = await AtDouble.mollie(tmp_path)
-    at_mollie.double.activated = {"ideal": ("EUR",)}
+    provider = await AtDouble.mollie(tmp_path)
+    provider.double.activated = {"ideal": ("EUR",)}
     order = opening()
-    (page_id,) = {(await at_mollie.it.open(at_mollie.account, order)).id for _ in range(2)}
-    assert at_mollie.double.methods(at_mollie.double.payments[page_id]) == ["ideal"]
-    await at_mollie.close()
+    (page_id,) = {(await provider.it.open(provider.account, order)).id for _ in range(2)}
+    assert provider.double.methods(provider.double.payments[page_id]) == ["ideal"]
+    await provider.close()
 
 
 @pytest.mark.parametrize("resource", ["refunds", "checkout"])
@@ -212,10 +200,10 @@ async def test_a_key_that_may_not_write_is_refused_with_stripes_reason(at_stripe
 
 async def test_mollies_access_token_is_no_api_key(tmp_path):
     """Unlike an API key, it may lack the permission to refund."""
-    at_mollie = await AtDouble.mollie(tmp_path)
+    provider = await AtDouble.mollie(tmp_path)
     with pytest.raises(Rejected):
-        await at_mollie.it.check(ProviderAccount(mollie.BOOKS_KEY))
-    await at_mollie.close()
+        await provider.it.check(ProviderAccount(mollie.BOOKS_KEY))
+    await provider.close()
 
 
 @pytest.mark.parametrize(
@@ -224,10 +212,10 @@ async def test_mollies_access_token_is_no_api_key(tmp_path):
 )
 async def test_mollie_gets_only_a_webhook_that_it_can_reach(tmp_path, host, webhooks):
     """Payments also work on one's own computer."""
-    at_mollie = await AtDouble.mollie(tmp_path)
-    assert (await paid(at_mollie, notice_url=f"http://{host}/hook")).state is ProviderPaymentState.PAID
-    assert len(at_mollie.double.notices) == webhooks
-    await at_mollie.close()
+    provider = await AtDouble.mollie(tmp_path)
+    assert (await paid(provider, notice_url=f"http://{host}/hook")).state is ProviderPaymentState.PAID
+    assert len(provider.double.notices) == webhooks
+    await provider.close()
 
 
 @pytest.mark.parametrize(

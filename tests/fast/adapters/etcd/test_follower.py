@@ -26,11 +26,11 @@ class CancelledWatch:
         yield rpc.WatchResponse(canceled=True, cancel_reason=self._reason)
 
     def cancel(self) -> None:
-        """It has ended already."""
+        """Do nothing, because the watch has already ended."""
 
 
 class Client:
-    """Stands in for `EtcdClient`, and keeps what the follower said about its first watch."""
+    """A fake `EtcdClient` that records how the follower reported the end of its first watch."""
 
     def __init__(self, reason: str) -> None:
         self._reason = reason
@@ -38,11 +38,9 @@ class Client:
         self.told = threading.Event()
 
     def watch(self, _: Any) -> CancelledWatch:
-        """A watch that ends."""
         return CancelledWatch(self._reason)
 
     def broke(self, _: CancelledWatch, *, login: bool) -> None:
-        """The follower reports the end of its watch."""
         if not self.told.is_set():
             self.login_is_stale = login
             self.told.set()
@@ -57,8 +55,7 @@ class Client:
         ("etcdserver: mvcc: required revision has been compacted", False),
     ],
 )
-def test_a_watch_ended_for_an_old_login_asks_for_a_new_one(reason: str, stale: bool):
-    """The reason that etcd gives decides whether the client logs in again."""
+def test_cancelled_watch_triggers_new_login_only_for_auth_errors(reason: str, stale: bool):
     client = Client(reason)
     follower = Follower(cast(EtcdClient, client), "/veltrix/", lambda _: None, lambda _: None)
     follower.start()

@@ -5,8 +5,7 @@ from __future__ import annotations
 from tests.support.etcd.generated import PROTO, SOURCE, generated
 
 
-def test_what_is_committed_is_what_is_generated():
-    """The generated modules are those that the locked grpcio-tools make of the .proto."""
+def test_committed_modules_match_grpcio_tools_output():
     folder = (SOURCE / PROTO).parent
     for name, text in generated().items():
         assert (folder / name).read_text(encoding="utf-8") == text, (

@@ -18,7 +18,7 @@ SEEN = 44
 
 
 class Store:
-    """As much of etcd as rounds ask for; it begins at revision 1."""
+    """The subset of the etcd client that the reconciler uses, starting at revision 1."""
 
     prefix = "/veltrix"
 
@@ -32,30 +32,35 @@ class Store:
         then: Sequence[rpc.RequestOp],
         otherwise: Sequence[rpc.RequestOp] = (),
     ) -> Txn:
-        """One transaction."""
         created = {key: entry.create_revision for key, entry in self.keys.items()}
-        holds = all(created.get(each.key.decode(), 0) == each.create_revision for each in conditions)
+        succeeded = all(
+            created.get(condition.key.decode(), 0) == condition.create_revision for condition in conditions
+        )
         reads: list[Entry | None] = []
-        for asked in then if holds else otherwise:
-            if asked.WhichOneof("request") == "request_put":
+        for operation in then if succeeded else otherwise:
+            if operation.WhichOneof("request") == "request_put":
                 self.revision += 1
-                put, at = asked.request_put, self.revision
+                put, revision = operation.request_put, self.revision
                 key = put.key.decode()
-                self.keys[key] = Entry(key, put.value, created.get(key, at), at, put.lease)
-            elif asked.WhichOneof("request") == "request_range":
-                reads.append(self.keys.get(asked.request_range.key.decode()))
-        return Txn(holds, self.revision, tuple(reads))
+                self.keys[key] = Entry(key, put.value, created.get(key, revision), revision, put.lease)
+            elif operation.WhichOneof("request") == "request_range":
+                reads.append(self.keys.get(operation.request_range.key.decode()))
+        return Txn(succeeded, self.revision, tuple(reads))
 
     def together(self, call: Callable[..., Any], arguments: Sequence[tuple[Any, ...]]) -> list[Any]:
-        """One after the other."""
-        return [call(*given) for given in arguments]
+        return [call(*args) for args in arguments]
 
 
-async def test_nothing_is_won_from_an_etcd_that_went_back_in_time_until_it_was_listed():
-    """The watch may tell late that etcd came back empty. Until it does no key is written again and again,
-    which would bring its revision to where it was: a term that was given before would be given once more."""
-    store, loop, asked = Store(), asyncio.get_running_loop(), list[bool]()
-    reconciler = Reconciler(cast("EtcdClient", store), "processing", "me", loop, lambda: asked.append(True))
+async def test_no_claim_is_granted_after_etcd_reset_until_keys_are_listed_again():
+    """The watch may report late that etcd restarted empty.
+
+    Repeated writes in the meantime would raise the revision to its old value, and a term (fencing token)
+    would be issued twice.
+    """
+    store, loop, listing_requests = Store(), asyncio.get_running_loop(), list[bool]()
+    reconciler = Reconciler(
+        cast("EtcdClient", store), "processing", "me", loop, lambda: listing_requests.append(True)
+    )
     reconciler.cache.listed(Listing((), SEEN, 1))
     reconciler.listed = True
     reconciler.lease_begun(7)
@@ -63,11 +68,11 @@ async def test_nothing_is_won_from_an_etcd_that_went_back_in_time_until_it_was_l
     claim = Claim(("slot/1",), loop.create_future())
     try:
         reconciler.claim(claim)
-        await until(lambda: asked)
+        await until(lambda: listing_requests)
         await asyncio.sleep(0.4)  # several retries, none of which may write
         assert not claim.future.done()
         assert store.revision < 5
-        assert asked == [True]
+        assert listing_requests == [True]
         with reconciler.lock:
             reconciler.cache.listed(Listing(tuple(store.keys.values()), store.revision, 2))
             reconciler.listed = True
@@ -80,7 +85,7 @@ async def test_nothing_is_won_from_an_etcd_that_went_back_in_time_until_it_was_l
 
 
 class Losing(Store):
-    """The lease ends while the first answer is under way, and with it what hangs on it."""
+    """A fake etcd whose lease expires, with its keys, while the first response is in flight."""
 
     reconciler: Reconciler | None = None
 
@@ -90,19 +95,18 @@ class Losing(Store):
         then: Sequence[rpc.RequestOp],
         otherwise: Sequence[rpc.RequestOp] = (),
     ) -> Txn:
-        """One transaction."""
-        if self.reconciler is None and any(each.request_put.lease for each in then):
+        if self.reconciler is None and any(operation.request_put.lease for operation in then):
             raise LeaseGone("requested lease not found")
-        done = super().txn(conditions, then, otherwise)
+        result = super().txn(conditions, then, otherwise)
         if self.reconciler is not None:
             self.keys.clear()
             reconciler, self.reconciler = self.reconciler, None
             reconciler.lease_ended(7)
-        return done
+        return result
 
 
-async def test_what_was_planned_under_a_lease_is_not_written_without_one():
-    """A process that was paused past its lease would leave keys that nothing ever takes away."""
+async def test_planned_keys_are_not_written_after_lease_expires():
+    """Otherwise a process that was paused beyond its lease would leave keys that never expire."""
     store, loop = Losing(), asyncio.get_running_loop()
     reconciler = Reconciler(cast("EtcdClient", store), "processing", "me", loop, lambda: None)
     store.reconciler = reconciler
@@ -122,9 +126,8 @@ async def test_what_was_planned_under_a_lease_is_not_written_without_one():
         reconciler.finish()
 
 
-async def test_rules_are_known_that_the_oldest_process_knows():
-    """Each member of any group says which rules it knows; one of an earlier release says nothing, and knows
-    version 2. Once it is gone the others' count."""
+async def test_known_rules_version_is_the_lowest_among_all_members():
+    """A member of an earlier release publishes no version and counts as version 2."""
     store, loop = Store(), asyncio.get_running_loop()
     reconciler = Reconciler(cast("EtcdClient", store), "processing", "me", loop, lambda: None)
     members = "/veltrix/coordination/members"
@@ -136,17 +139,17 @@ async def test_rules_are_known_that_the_oldest_process_knows():
     assert reconciler.rules_known() == NEWEST_RULES
 
 
-async def test_members_tell_each_other_how_wrong_their_clocks_are():
-    """Those of all groups, but not this one's own, and not those of an earlier release, which say nothing."""
+async def test_members_exchange_clock_offsets_across_groups():
+    """The result omits the member's own offset. Members of an earlier release publish none."""
     store, loop = Store(), asyncio.get_running_loop()
     reconciler = Reconciler(cast("EtcdClient", store), "processing", "me", loop, lambda: None)
     members = "/veltrix/coordination/members"
-    told = [
+    entries = [
         Entry(f"{members}/ticker/one", b'{"wants":"","rules":4,"clock":86400}', 2, 2, 7),
         Entry(f"{members}/processing/me", b'{"wants":"","rules":4,"clock":5}', 3, 3, 7),
         Entry(f"{members}/registration/old", b'{"wants":""}', 4, 4, 7),
     ]
-    reconciler.cache.listed(Listing(tuple(told), 4, 1))
+    reconciler.cache.listed(Listing(tuple(entries), 4, 1))
     assert reconciler.tell_clock(-60) == [86400]
     assert json.loads(reconciler._membership(set()))["clock"] == -60
     reconciler.tell_clock(-61)

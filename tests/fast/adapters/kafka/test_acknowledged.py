@@ -1,4 +1,4 @@
-"""Appends with unusual acknowledgements."""
+"""Kafka appends that are acknowledged without an offset."""
 
 from __future__ import annotations
 
@@ -11,9 +11,8 @@ from veltrix.ports.errors import OutcomeUnknown
 from veltrix.ports.log import Record
 
 
-async def test_an_acknowledgement_without_an_offset_is_no_other_topic() -> None:
-    """librdkafka may learn from a later answer that a record is there, and not where: its append is unknown,
-    and the next one goes through."""
+async def test_acknowledgement_without_offset_is_unknown_and_next_append_succeeds() -> None:
+    """librdkafka can learn from a later response that a record was stored without learning its offset."""
     brokers = MockBrokers({"veltrix.commands": 1})
     settings = KafkaSettings((brokers.address,))
     appender = Appender(settings, settings.commands, 1)

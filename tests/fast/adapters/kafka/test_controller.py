@@ -14,7 +14,7 @@ from veltrix.ports.errors import Unavailable
 
 
 class _Client:
-    """Says who the controller is, and must be asked for nothing else."""
+    """A fake admin client that only provides cluster metadata."""
 
     def __init__(self, port: int, controller: int) -> None:
         self.metadata = SimpleNamespace(
@@ -30,14 +30,15 @@ class _Client:
         return self.metadata
 
 
-@pytest.mark.parametrize(("controller", "said"), [(3, "broker 3 .* does not answer"), (-1, "no controller")])
-async def test_a_controller_that_is_gone_is_not_asked(controller: int, said: str) -> None:
-    """Whoever asks is told at once, and may ask again when the cluster has another one."""
+@pytest.mark.parametrize(
+    ("controller", "message"), [(3, "broker 3 .* does not answer"), (-1, "no controller")]
+)
+async def test_missing_controller_raises_unavailable_immediately(controller: int, message: str) -> None:
     admin = Admin(KafkaSettings(("127.0.0.1:1",)))
-    admin._admin = _Client(free_port(), controller)  # type: ignore[assignment]  # it answers what is asked here
-    for question in (admin.cluster(), admin.shape("veltrix.commands")):
-        with pytest.raises(Unavailable, match=said):
-            await question
+    admin._admin = _Client(free_port(), controller)  # type: ignore[assignment]  # a partial fake
+    for request in (admin.cluster(), admin.shape("veltrix.commands")):
+        with pytest.raises(Unavailable, match=message):
+            await request
 
 
 async def test_the_cluster_is_known_from_its_metadata() -> None:
@@ -45,5 +46,5 @@ async def test_the_cluster_is_known_from_its_metadata() -> None:
     with socket.create_server(("127.0.0.1", 0)) as broker:
         port = broker.getsockname()[1]
         admin = Admin(KafkaSettings(("127.0.0.1:1",)))
-        admin._admin = _Client(port, 3)  # type: ignore[assignment]  # it answers what is asked here
+        admin._admin = _Client(port, 3)  # type: ignore[assignment]  # a partial fake
         assert await admin.cluster() == ("ours", (Broker(3, "127.0.0.1", port),))

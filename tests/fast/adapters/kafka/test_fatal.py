@@ -17,8 +17,7 @@ from veltrix.ports.log import Record
 WELL_BEFORE_THE_DEADLINE_S = 20
 
 
-async def test_appends_go_on_after_a_fatal_error() -> None:
-    """What was under way is unknown long before its deadline; what comes later is appended."""
+async def test_fatal_error_fails_pending_append_early_and_next_append_succeeds() -> None:
     brokers = MockBrokers({"veltrix.commands": 1})
     settings = KafkaSettings((brokers.address,), delivery_timeout_s=60.0)
     appender = Appender(settings, settings.commands, 1)
@@ -31,10 +30,9 @@ async def test_appends_go_on_after_a_fatal_error() -> None:
         await appender.close()
 
 
-async def test_facts_are_published_after_a_fatal_error() -> None:
-    """Who publishes is told that it failed, and succeeds later: else nobody would get a mail any more."""
+async def test_fatal_error_fails_publish_and_retry_succeeds() -> None:
     brokers = MockBrokers({"veltrix.facts": 1})
-    admin: Any = None  # it is not asked for anything
+    admin: Any = None  # unused by this test
     feed = KafkaFeed(KafkaSettings((brokers.address,), delivery_timeout_s=60.0), admin, 1)
     await feed.publish(0, [fact(1)], 1)
     brokers.refuse_produce(OUT_OF_ORDER_SEQUENCE_NUMBER)

@@ -14,21 +14,23 @@ from veltrix.ports.client_statistics import ClientFigures
 
 
 async def test_a_consumer_without_partitions_is_polled(monkeypatch: pytest.MonkeyPatch) -> None:
-    """What librdkafka says of itself is taken from it: else it would pile up, for ever in a process that only
-    asks whether Kafka answers. That it has no connection is no reason to replace it later: it needs none."""
+    """Without polling, librdkafka's statistics would pile up in a process that only checks Kafka's health.
+
+    An idle consumer needs no connection, so lacking one must not count towards replacing it.
+    """
     monkeypatch.setattr(threads, "INTERVAL_MS", 100)
-    told: asyncio.Queue[ClientFigures] = asyncio.Queue()
+    statistics: asyncio.Queue[ClientFigures] = asyncio.Queue()
     idle: PolledConsumer[None] = PolledConsumer(
         consumer(KafkaSettings((f"127.0.0.1:{free_port()}",))),
         lambda messages: None,
         lambda burst: None,
         lambda error: None,
-        told.put_nowait,
+        statistics.put_nowait,
     )
     try:
         async with asyncio.timeout(20):
             for _ in range(3):
-                assert not (await told.get()).brokers
+                assert not (await statistics.get()).brokers
         assert idle._deaf == 0
     finally:
         await idle.close()

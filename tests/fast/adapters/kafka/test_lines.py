@@ -7,9 +7,11 @@ import pytest
 from veltrix.adapters.kafka import threads
 
 
-def test_what_is_tried_again_is_no_error(caplog: pytest.LogCaptureFixture):
-    """A broker that is away is a warning: an error in the log wants an operator. One that is still starting
-    is nobody's business, and no command prints a word of it."""
+def test_retried_failures_are_logged_below_error_level(caplog: pytest.LogCaptureFixture):
+    """Errors call for an operator.
+
+    An unreachable broker is only a warning, and a starting broker is normal.
+    """
     with caplog.at_level(logging.INFO):
         threads._librdkafka.error("Connect to 127.0.0.1:9092 failed")
         threads._librdkafka.info("connected")

@@ -1,4 +1,4 @@
-"""Offsets of a partition whose known leader does not answer."""
+"""Offset queries to Kafka when a partition's cached leader does not respond."""
 
 from __future__ import annotations
 
@@ -14,105 +14,109 @@ from veltrix.ports.errors import OutcomeUnknown, Unavailable
 
 
 class _Client:
-    """Knows a leader from when it was made, as a consumer of librdkafka does: `silent` ones never answer."""
+    """A fake consumer that keeps the leader it knew at creation, as librdkafka does.
 
-    made: list[_Client]
-    silent: int
+    The first `failing_count` instances raise `error`. An `outdated` instance knows no partition until its
+    metadata is refreshed.
+    """
+
+    instances: list[_Client]
+    failing_count: int
     error = KafkaError._TIMED_OUT
     outdated = False
-    forlorn = False
+    stays_outdated = False
 
     def __init__(self, config: dict[str, Any]) -> None:
-        self.number = len(self.made)
-        self.made.append(self)
+        self.number = len(self.instances)
+        self.instances.append(self)
 
     def list_topics(self, topic: str, timeout: float) -> None:
-        self.outdated = self.forlorn
+        self.outdated = self.stays_outdated
 
     def get_watermark_offsets(self, partition: Any, timeout: float) -> tuple[int, int]:
         if self.outdated:
             raise KafkaException(KafkaError(KafkaError._UNKNOWN_PARTITION))
-        if self.number < self.silent:
+        if self.number < self.failing_count:
             raise KafkaException(KafkaError(self.error))
         return 3, 7
 
 
 @pytest.fixture
 def clients(monkeypatch: pytest.MonkeyPatch) -> type[_Client]:
-    """Clients that are made from now on."""
+    """Replace the Kafka consumer with a fresh fake class, and return that class."""
 
-    class Made(_Client):
-        made: list[_Client] = []  # noqa: RUF012 - a class a test
-        silent = 0
+    class FakeConsumer(_Client):
+        instances: list[_Client] = []  # noqa: RUF012 - one class per test
+        failing_count = 0
 
-    monkeypatch.setattr(topics, "Consumer", Made)
-    return Made
+    monkeypatch.setattr(topics, "Consumer", FakeConsumer)
+    return FakeConsumer
 
 
-async def test_a_silent_leader_is_looked_for_anew(clients: type[_Client]) -> None:
-    """Metadata stay as they are while a leader is silent, so the client that has them is replaced at once."""
-    clients.silent = 1
+async def test_client_is_replaced_when_leader_times_out(clients: type[_Client]) -> None:
+    """A client does not refresh its metadata after a timeout."""
+    clients.failing_count = 1
     admin = topics.Admin(KafkaSettings(("127.0.0.1:1",)))
     assert await admin.offsets("veltrix.commands", [0, 1], end=True) == {0: 7, 1: 7}
-    assert len(clients.made) == 2, "the second client is kept"
+    assert len(clients.instances) == 2, "the second client is kept"
 
 
-async def test_who_gets_no_answer_twice_is_told(
+async def test_second_timeout_raises_unavailable_and_delays_next_client(
     clients: type[_Client], monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    """Two silent leaders are an outage. However many ask during it, clients are not made again and again:
-    a cluster that is only slow would drown in them. After a while there is a new one."""
+    """A new client for every query would overload a cluster that is only slow."""
     now_s = 1_000.0
     monkeypatch.setattr(topics, "monotonic", lambda: now_s)
-    clients.silent = 2
+    clients.failing_count = 2
     admin = topics.Admin(KafkaSettings(("127.0.0.1:1",)))
-    asked = (admin.offsets("veltrix.commands", [partition], end=True) for partition in range(12))
-    answers = await asyncio.gather(*asked, return_exceptions=True)
-    assert {type(answer) for answer in answers} == {Unavailable}
-    assert len(clients.made) == 2
+    queries = (admin.offsets("veltrix.commands", [partition], end=True) for partition in range(12))
+    results = await asyncio.gather(*queries, return_exceptions=True)
+    assert {type(result) for result in results} == {Unavailable}
+    assert len(clients.instances) == 2
     now_s += 10
     assert await admin.offsets("veltrix.commands", [0], end=False) == {0: 3}
 
 
-async def test_a_leader_that_is_gone_keeps_the_client(clients: type[_Client]) -> None:
-    """A client that is told so looks for the next leader by itself: a new one each time would be a storm of
-    them, at the very moment at which brokers elect."""
-    clients.silent, clients.error = 1, KafkaError._TRANSPORT
+async def test_client_is_kept_after_transport_error(clients: type[_Client]) -> None:
+    """The client finds the next leader itself. New clients would flood the brokers during the election."""
+    clients.failing_count, clients.error = 1, KafkaError._TRANSPORT
     admin = topics.Admin(KafkaSettings(("127.0.0.1:1",)))
     for _ in range(5):
         with pytest.raises(Unavailable):
             await admin.offsets("veltrix.commands", [0], end=True)
-    assert len(clients.made) == 1
+    assert len(clients.instances) == 1
 
 
-async def test_a_partition_that_a_broker_did_not_know_yet_is_looked_for_again(clients: type[_Client]) -> None:
-    """A broker that has just started may not know all: a new owner does not wait until that is forgotten."""
+async def test_unknown_partition_triggers_metadata_refresh(clients: type[_Client]) -> None:
+    """A broker that has just started may not know every partition yet."""
     clients.outdated = True
     admin = topics.Admin(KafkaSettings(("127.0.0.1:1",)))
     assert await admin.offsets("veltrix.commands", [5], end=True) == {5: 7}
-    assert len(clients.made) == 1
+    assert len(clients.instances) == 1
 
 
-async def test_a_client_that_does_not_find_back_is_replaced(clients: type[_Client]) -> None:
-    """One that met a fenced broker named no partition for minutes, though it was told to look again."""
-    clients.outdated = clients.forlorn = True
+async def test_client_is_replaced_when_metadata_refresh_does_not_help(clients: type[_Client]) -> None:
+    """After contacting a fenced broker, a real client knew no partitions for minutes despite refreshes."""
+    clients.outdated = clients.stays_outdated = True
     admin = topics.Admin(KafkaSettings(("127.0.0.1:1",)))
     with pytest.raises(Unavailable):
         await admin.offsets("veltrix.commands", [5], end=True)
     clients.outdated = False
     assert await admin.offsets("veltrix.commands", [5], end=True) == {5: 7}
-    assert len(clients.made) == 2
+    assert len(clients.instances) == 2
 
 
-async def test_one_asks_at_a_time(clients: type[_Client], monkeypatch: pytest.MonkeyPatch) -> None:
-    """The library makes others wait in their threads: all that there are, for everything else too."""
-    asking: list[int] = []
+async def test_offset_queries_run_one_at_a_time(
+    clients: type[_Client], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """Concurrent queries would block inside librdkafka and exhaust the shared thread pool."""
+    running: list[int] = []
 
     async def in_a_thread(function: Any, *args: Any, **options: Any) -> Any:
-        asking.append(1)
+        running.append(1)
         await asyncio.sleep(0)
-        assert len(asking) == 1
-        asking.pop()
+        assert len(running) == 1
+        running.pop()
         return function(*args, **options)
 
     monkeypatch.setattr(asyncio, "to_thread", in_a_thread)
@@ -120,13 +124,12 @@ async def test_one_asks_at_a_time(clients: type[_Client], monkeypatch: pytest.Mo
     await asyncio.gather(*(admin.bounds("veltrix.commands", number) for number in range(12)))
 
 
-def test_what_became_of_a_record_on_a_lost_partition_is_unknown() -> None:
-    """It may have been sent before its partition was gone, and people are not told that it was refused."""
+def test_delivery_to_lost_partition_has_unknown_outcome() -> None:
+    """The record may have been sent before the partition disappeared."""
     assert isinstance(of_delivery(KafkaError(KafkaError._UNKNOWN_PARTITION)), OutcomeUnknown)
 
 
-def test_who_asks_the_same_cluster_shares_a_client() -> None:
-    """Log, facts and replies of a process ask by one client, which goes with the last of them."""
+def test_admin_client_is_shared_per_cluster() -> None:
     settings = KafkaSettings(("127.0.0.1:1",))
     admin = topics.Admin.shared(settings)
     assert topics.Admin.shared(KafkaSettings(("127.0.0.1:1",))) is admin

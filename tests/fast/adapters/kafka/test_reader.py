@@ -1,4 +1,4 @@
-"""The log's reader with mock brokers, and events at inconvenient moments."""
+"""Race conditions in the Kafka log reader, tested with mock brokers."""
 
 from __future__ import annotations
 
@@ -17,13 +17,12 @@ COUNT = 3_000
 
 
 class _Admin:
-    """Knows the bounds, and lets something happen just before it tells them."""
+    """A fake admin client that runs the `before` hook once, just before it returns the offset bounds."""
 
     def __init__(self) -> None:
         self.before: Callable[[], object] = lambda: None
 
     async def bounds(self, topic: str, partition: int) -> tuple[int, int]:
-        """All records that were put there."""
         await asyncio.sleep(0)
         before, self.before = self.before, lambda: None
         before()
@@ -32,7 +31,6 @@ class _Admin:
 
 @pytest.fixture
 def admin() -> _Admin:
-    """What the reader asks for bounds."""
     return _Admin()
 
 
@@ -41,16 +39,19 @@ async def reader(admin: _Admin) -> AsyncIterator[Reader]:
     """A reader of one partition with records."""
     brokers = MockBrokers({"t": 1})
     brokers.fill("t", 0, COUNT)
-    asked: Any = admin
-    reader = Reader(KafkaSettings((brokers.address,)), asked, "t", 1, lambda: None)
+    fake_admin: Any = admin
+    reader = Reader(KafkaSettings((brokers.address,)), fake_admin, "t", 1, lambda: None)
     yield reader
     await reader.close()
 
 
 @pytest.mark.parametrize("paused", [True, False])
-async def test_a_pause_ends_with_its_assignment(reader: Reader, admin: _Admin, paused: bool) -> None:
-    """Fetching is to pause, or to go on, in the round of the loop in which another reader's assignment takes
-    the place of this one: what was assigned is fetched."""
+async def test_pending_pause_or_resume_does_not_affect_new_assignment(
+    reader: Reader, admin: _Admin, paused: bool
+) -> None:
+    """The pause or resume is requested in the same event loop iteration in which the partition is
+    reassigned.
+    """
     assert len(await reader.read(0, 2_000, 100, 10)) == 100
     window = reader._windows[0]
     if not paused:
@@ -60,8 +61,7 @@ async def test_a_pause_ends_with_its_assignment(reader: Reader, admin: _Admin, p
     assert len(await reader.read(0, 0, 100, 10)) == 100
 
 
-async def test_what_nobody_reads_is_not_fetched(reader: Reader) -> None:
-    """Who began to read and was cancelled leaves a partition assigned: it is given up like an idle one."""
+async def test_partition_of_cancelled_read_is_unassigned_as_idle(reader: Reader) -> None:
     reading = asyncio.create_task(reader.read(0, 0, 100, 10))
     while not reader._windows:  # noqa: ASYNC110 - a few rounds of the loop
         await asyncio.sleep(0)
@@ -69,11 +69,11 @@ async def test_what_nobody_reads_is_not_fetched(reader: Reader) -> None:
     await asyncio.gather(reading, return_exceptions=True)
     assigned: list[int] = []
 
-    def look(consumer: Consumer) -> None:
+    def record_assignment_count(consumer: Consumer) -> None:
         assigned.append(len(consumer.assignment()))
 
-    await reader._client.do(look)
+    await reader._client.do(record_assignment_count)
     reader.forget_idle()
     await asyncio.gather(*reader._repairs)
-    await reader._client.do(look)
+    await reader._client.do(record_assignment_count)
     assert assigned == [1, 0]

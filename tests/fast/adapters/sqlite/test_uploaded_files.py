@@ -1,4 +1,4 @@
-"""The content of uploaded files is beside `documents.db`."""
+"""The content of uploaded files is stored in files next to `documents.db`."""
 
 import os
 
@@ -11,7 +11,7 @@ from veltrix.ports.documents import FILE_PART, Document, Selection
 
 
 async def test_an_upload_of_an_earlier_release_moves_out_and_is_deleted_with_its_rows(tmp_path):
-    """It is readable before and after the move, and a move into a cluster gets its content."""
+    """The upload is readable before and after the move, and a dump for a cluster includes its content."""
     parts = [Document("acme", FILE_PART, f"form.{n}", os.urandom(200_000), 1, about="form") for n in (1, 0)]
     earlier = SqlDocuments(await DocumentsFile.open(tmp_path / "documents.db"))
     await earlier.add(parts)

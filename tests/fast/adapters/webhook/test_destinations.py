@@ -1,4 +1,4 @@
-"""URLs that are saved: what is refused at once, and why."""
+"""Validation of a webhook URL when it is saved."""
 
 from __future__ import annotations
 
@@ -17,21 +17,21 @@ KNOWN = {
 
 
 async def look(host, port):
-    """A resolver that knows three names."""
+    """Resolve only the host names in `KNOWN`."""
     if host not in KNOWN:
         raise socket.gaierror(socket.EAI_NONAME, "Name or service not known")
     return [
-        (socket.AF_INET6 if ":" in each else socket.AF_INET, socket.SOCK_STREAM, 6, "", (each, port))
-        for each in KNOWN[host].split()
+        (socket.AF_INET6 if ":" in address else socket.AF_INET, socket.SOCK_STREAM, 6, "", (address, port))
+        for address in KNOWN[host].split()
     ]
 
 
 @pytest.fixture
 async def destinations():
-    """Destinations that look names up in the table above, and allow one network."""
-    made = WebhookDestinations(["10.9.0.0/16"], names=Names(look))
-    yield made
-    await made.close()
+    """A URL validator that uses the fake resolver and allows one private network."""
+    validator = WebhookDestinations(["10.9.0.0/16"], names=Names(look))
+    yield validator
+    await validator.close()
 
 
 @pytest.mark.parametrize(
@@ -42,8 +42,7 @@ async def destinations():
         "http://10.9.1.2/hooks", "https://10.9.1.2/",
     ],
 )  # fmt: skip
-async def test_what_is_public_or_allowed_passes(destinations, url):
-    """Public addresses by https pass, names that do not resolve yet too, and an allowed network by http."""
+async def test_public_unresolved_or_allowlisted_url_is_accepted(destinations, url):
     assert await destinations.judge(url) is None
 
 
@@ -60,8 +59,7 @@ async def test_what_is_public_or_allowed_passes(destinations, url):
         ("https://１２７.0.0.1/", "127.0.0.1"), ("https://10.10.0.1/", "private"),
     ],
 )  # fmt: skip
-async def test_what_leads_inside_is_refused_with_the_address(destinations, url, address):
-    """A URL whose host is, or resolves to, an address that is not public says which and why."""
+async def test_non_public_host_is_refused_and_named(destinations, url, address):
     finding = await destinations.judge(url)
     assert finding is not None
     assert finding.unfit is Unfit.NOT_PUBLIC
@@ -83,8 +81,7 @@ async def test_what_leads_inside_is_refused_with_the_address(destinations, url, 
         ("http://8.8.8.8/", Unfit.NOT_HTTPS),
     ],
 )  # fmt: skip
-async def test_what_is_no_url_to_post_to_is_refused_by_kind(destinations, url, unfit):
-    """Each kind of URL that cannot be used is told apart."""
+async def test_unusable_url_is_refused_with_specific_reason(destinations, url, unfit):
     finding = await destinations.judge(url)
     assert finding is not None
     assert finding.unfit is unfit

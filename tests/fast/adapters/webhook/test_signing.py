@@ -1,4 +1,4 @@
-"""Signatures, with the `standardwebhooks` package and `cryptography` as oracles."""
+"""Webhook signatures, checked against the `standardwebhooks` and `cryptography` packages."""
 
 from __future__ import annotations
 
@@ -23,13 +23,11 @@ ENDPOINT = "ep_ffeeddccbbaa99887766554433221100"
 
 
 def headers(signature: str, at_s: int) -> dict[str, str]:
-    """What a receiver gets beside the body."""
     return {"webhook-id": NOTICE, "webhook-timestamp": str(at_s), "webhook-signature": signature}
 
 
 @given(st.binary(min_size=1, max_size=64), st.text(st.characters(exclude_categories=["Cs"]), max_size=500))
-def test_a_symmetric_signature_is_the_one_that_the_package_verifies(key, text):
-    """Whatever the secret and the body, the reference package verifies what was signed here."""
+def test_reference_library_verifies_symmetric_signature(key, text):
     secret = "whsec_" + base64.b64encode(key).decode()
     at_s, body = int(time.time()), text.encode()
     signed = headers(signatures([secret], ENDPOINT, NOTICE, at_s, body), at_s)
@@ -38,15 +36,15 @@ def test_a_symmetric_signature_is_the_one_that_the_package_verifies(key, text):
         Webhook(secret).verify(body + b"!", signed, json_parse=False)
 
 
-def test_a_known_signature():
-    """The example of Standard Webhooks' own libraries gives the signature that they give."""
+def test_signature_matches_standard_webhooks_example():
     secret = "whsec_MfKQ9r8GKYqrTwjUPD8ILPZIo2LaLaSw"
-    made = signatures([secret], ENDPOINT, "msg_p5jXN8AQM9LWM0D4loKWxJek", 1614265330, b'{"test": 2432232314}')
-    assert made == "v1,g0hM9SsE+OTPJTGt/tmIKtSyZlE3uFJELVlNIOLJ1OE="
+    signature = signatures(
+        [secret], ENDPOINT, "msg_p5jXN8AQM9LWM0D4loKWxJek", 1614265330, b'{"test": 2432232314}'
+    )
+    assert signature == "v1,g0hM9SsE+OTPJTGt/tmIKtSyZlE3uFJELVlNIOLJ1OE="
 
 
 def test_an_asymmetric_signature_verifies_with_the_public_key_alone():
-    """What the owner of an endpoint is shown verifies what its posts carry, and no other body."""
     secret = new_secret(Scheme.V1A, Dice())
     public = verification_key(secret)
     assert public.startswith("whpk_")
@@ -60,21 +58,22 @@ def test_an_asymmetric_signature_verifies_with_the_public_key_alone():
 
 
 @given(st.binary(max_size=500), st.integers(0, 99))
-def test_the_package_verifies_v2a_by_the_public_key(body, seed):
-    """Whatever the key pair and the body, the package verifies the signature, for this endpoint alone."""
+def test_reference_library_verifies_v2a_signature_only_for_its_endpoint(body, seed):
     secret = new_secret(Scheme.V2A, Dice(seed))
     at_s = int(time.time())
-    made = headers(signatures([secret], ENDPOINT, NOTICE, at_s, body), at_s)
+    signed_headers = headers(signatures([secret], ENDPOINT, NOTICE, at_s, body), at_s)
     public = [verification_key(secret)]
-    WebhookAsymmetric(ENDPOINT, public).verify(body, made, json_parse=False)
+    WebhookAsymmetric(ENDPOINT, public).verify(body, signed_headers, json_parse=False)
     with pytest.raises(WebhookVerificationError):
-        WebhookAsymmetric(ENDPOINT, public).verify(body + b"!", made, json_parse=False)
+        WebhookAsymmetric(ENDPOINT, public).verify(body + b"!", signed_headers, json_parse=False)
     with pytest.raises(WebhookVerificationError):
-        WebhookAsymmetric("ep_another", public).verify(body, made, json_parse=False)
+        WebhookAsymmetric("ep_another", public).verify(body, signed_headers, json_parse=False)
 
 
 def test_the_last_release_reads_a_v2a_secret_without_harm():
-    """It finds the right public half, and cannot sign with the pair: the text is not strict base64."""
+    """The previous release derives the right public key, but cannot sign because the secret is not strict
+    base64.
+    """
     secret = new_secret(Scheme.V2A, Dice())
     seed = base64.b64decode(secret.removeprefix("whsk_"))[:32]
     public = Ed25519PrivateKey.from_private_bytes(seed).public_key().public_bytes_raw()
@@ -83,27 +82,24 @@ def test_the_last_release_reads_a_v2a_secret_without_harm():
         base64.b64decode(secret.removeprefix("whsk_"), validate=True)
 
 
-def test_a_secret_tells_its_scheme():
-    """Each new secret is of the scheme that it was made for."""
+def test_scheme_is_recognized_from_secret():
     assert [scheme_of(new_secret(scheme, Dice())) for scheme in Scheme] == list(Scheme)
 
 
-def test_every_secret_in_force_signs():
-    """During an overlap a post carries a signature by each secret, and each of its receivers is content."""
+def test_post_is_signed_with_every_active_secret():
     old, new = new_secret(Scheme.V1, Dice(1)), new_secret(Scheme.V1, Dice(2))
     pair = new_secret(Scheme.V1A, Dice(3))
     at_s = int(time.time())
-    made = signatures([new, old, pair], ENDPOINT, NOTICE, at_s, b"{}")
-    assert [part.split(",")[0] for part in made.split(" ")] == ["v1", "v1", "v1a"]
+    signature = signatures([new, old, pair], ENDPOINT, NOTICE, at_s, b"{}")
+    assert [part.split(",")[0] for part in signature.split(" ")] == ["v1", "v1", "v1a"]
     for secret in (old, new):
-        Webhook(secret).verify(b"{}", headers(made, at_s))
-    stranger = new_secret(Scheme.V1, Dice(4))
+        Webhook(secret).verify(b"{}", headers(signature, at_s))
+    unrelated_secret = new_secret(Scheme.V1, Dice(4))
     with pytest.raises(Exception, match="No matching signature"):
-        Webhook(stranger).verify(b"{}", headers(made, at_s))
+        Webhook(unrelated_secret).verify(b"{}", headers(signature, at_s))
 
 
-def test_new_secrets_have_the_shape_that_the_standard_asks_for():
-    """A symmetric secret has between 24 and 64 random bytes; the receiver of it gets the very secret."""
+def test_new_symmetric_secret_has_standard_format():
     secret = new_secret(Scheme.V1, Dice())
     assert re.fullmatch(r"whsec_[A-Za-z0-9+/]+=*", secret)
     assert 24 <= len(base64.b64decode(secret.removeprefix("whsec_"))) <= 64
@@ -114,8 +110,7 @@ def test_new_secrets_have_the_shape_that_the_standard_asks_for():
 @pytest.mark.parametrize(
     "secret", ["", "whsec_", "whsec_***", "whsk_AAAA", "secret", "whpk_" + "A" * 43 + "="]
 )
-def test_what_is_no_secret_is_refused_without_showing_it(secret):
-    """A text that nothing can be signed with raises, and the error does not repeat it."""
+def test_invalid_secret_raises_error_that_does_not_reveal_it(secret):
     with pytest.raises(BadSecret) as raised:
         signatures([secret], ENDPOINT, NOTICE, 1, b"{}")
     body = secret.partition("_")[2]

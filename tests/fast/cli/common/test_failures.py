@@ -1,4 +1,4 @@
-"""What people are told about errors of the system, of databases and of ports."""
+"""The messages that the CLI shows for operating system, database and adapter errors."""
 
 import errno
 import sqlite3
@@ -46,7 +46,6 @@ from veltrix.ports.errors import Mismatch, Unavailable
     ],
 )
 def test_operating_errors_are_explained(error, message, remedy):
-    """Each gives a message with a remedy and exit code 3."""
     failure = explain(error)
     assert failure is not None
     assert message in failure.message
@@ -64,24 +63,21 @@ def test_operating_errors_are_explained(error, message, remedy):
         ExceptionGroup("g", [OSError(errno.ENOSPC, "x"), KeyError("x")]),
     ],
 )
-def test_defects_are_not_explained_away(error):
-    """What nobody expected is a defect, and is reported as one."""
+def test_unexpected_errors_get_no_explanation(error):
     assert explain(error) is None
 
 
-def test_configuration_problems_come_together():
-    """One problem stands in the sentence, several in a list; the exit code is that of wrong usage."""
+def test_configuration_problems_are_reported_together_as_usage_error():
     problem = Problem("http.port", "0", "a.toml:1", "is wrong", "mend it")
-    one, two = explain(ConfigError([problem])), explain(ConfigError([problem, problem]))
-    assert one is not None
-    assert two is not None
-    assert one.message == "The configuration is invalid. a.toml:1: http.port = 0 is wrong; mend it"
-    assert two.message.count("\n") == 2
-    assert one.code is ExitCode.USAGE
+    single, multiple = explain(ConfigError([problem])), explain(ConfigError([problem, problem]))
+    assert single is not None
+    assert multiple is not None
+    assert single.message == "The configuration is invalid. a.toml:1: http.port = 0 is wrong; mend it"
+    assert multiple.message.count("\n") == 2
+    assert single.code is ExitCode.USAGE
 
 
-def test_a_failure_is_told_as_it_is():
-    """What a command itself found is passed on."""
+def test_failure_is_passed_through_unchanged():
     failure = Failure("no", "yes")
     assert explain(failure) is failure
 
@@ -90,11 +86,11 @@ def test_too_old_sqlite_is_explained(here, monkeypatch, tmp_path):
     """`serve` ends with exit code 3, both versions and the remedy, before it creates any data."""
     monkeypatch.setattr(sqlite3, "sqlite_version_info", (3, 37, 2))
     monkeypatch.setattr(sqlite3, "sqlite_version", "3.37.2")
-    ended = here("serve", "--port", "0", "--data", str(tmp_path / "data"))
-    assert ended.returncode == ExitCode.UNAVAILABLE
-    assert "SQLite 3.37.2 is too old" in ended.stderr
-    assert "needs 3.38 or newer" in ended.stderr
-    assert "use a Python" in ended.stderr
+    result = here("serve", "--port", "0", "--data", str(tmp_path / "data"))
+    assert result.returncode == ExitCode.UNAVAILABLE
+    assert "SQLite 3.37.2 is too old" in result.stderr
+    assert "needs 3.38 or newer" in result.stderr
+    assert "use a Python" in result.stderr
     assert not (tmp_path / "data").exists()
 
 

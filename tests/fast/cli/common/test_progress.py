@@ -1,4 +1,4 @@
-"""Progress of long work: a bar for people, nothing for programs, cheap in between."""
+"""Progress output of long-running commands, with and without a terminal."""
 
 import io
 
@@ -12,15 +12,14 @@ from veltrix.cli.common.output import Progress
 
 @pytest.fixture
 def terminal(monkeypatch):
-    """Standard error as a terminal, kept as text."""
+    """A buffer that captures standard error as if it were a terminal."""
     out = io.StringIO()
     console = Console(file=out, force_terminal=True, width=100)
     monkeypatch.setattr(output, "console", lambda stderr=False: console)
     return out
 
 
-def test_people_see_how_far_it_is(terminal):
-    """On a terminal there is a bar with what is done and what is left."""
+def test_terminal_shows_progress_bar(terminal):
     with Progress("Replaying") as bar:
         bar.reached(10, 40)
         bar.reached(40, 40)
@@ -28,8 +27,7 @@ def test_people_see_how_far_it_is(terminal):
     assert "40/40" in terminal.getvalue()
 
 
-def test_a_bar_is_drawn_now_and_then(terminal, monkeypatch):
-    """However often it is told, it draws about ten times a second, and always at the end."""
+def test_redraws_are_throttled_except_for_the_last(terminal, monkeypatch):
     now_s = [100.0]
     monkeypatch.setattr("time.monotonic", lambda: now_s[0])
     with Progress("Replaying") as bar:
@@ -42,17 +40,15 @@ def test_a_bar_is_drawn_now_and_then(terminal, monkeypatch):
         assert "1000/1000" in terminal.getvalue()
 
 
-def test_where_no_terminal_is_nothing_is_drawn(capsys):
-    """Into a file or a pipe, and with --json, progress stays silent."""
+def test_no_bar_is_drawn_without_terminal(capsys):
     for quiet in (True, False):
         with Progress("Replaying", quiet=quiet) as bar:
             bar.reached(1, 2)
     assert capsys.readouterr() == ("", "")
 
 
-def test_steps_of_a_cluster_are_lines_where_there_is_no_terminal(capsys: pytest.CaptureFixture[str]):
-    """Scripts and logs see what a start waits for, each step once."""
-    with _steps() as tell:
-        for what, done in (("waiting for kafka-1", 0), ("waiting for kafka-1", 0), ("ready", 1)):
-            tell(what, done, 1)
+def test_cluster_steps_are_printed_once_each_without_terminal(capsys: pytest.CaptureFixture[str]):
+    with _steps() as report:
+        for step, done in (("waiting for kafka-1", 0), ("waiting for kafka-1", 0), ("ready", 1)):
+            report(step, done, 1)
     assert capsys.readouterr().err.splitlines() == ["[0/1] waiting for kafka-1", "[1/1] ready"]

@@ -1,4 +1,6 @@
-"""`veltrix top`: what it makes of pages, of processes that are gone, and of what is no process at all."""
+"""`veltrix top` builds its dashboard from the metrics pages of processes, including unreachable and
+invalid ones.
+"""
 
 import json
 import threading
@@ -17,34 +19,31 @@ from veltrix.ports.client_statistics import BrokerFigures, ClientFigures
 
 
 def process(service):
-    """The metrics of one process of a cluster."""
     return Metrics("1", service, catalogue.GROUPS_OF[service] | catalogue.CLUSTER_GROUPS)
 
 
 def page(metrics, at_s, url="http://h:1", started=1.0):
-    """Its page at a moment, as it was read."""
+    """Return the metrics page as if it had been fetched at `at_s`."""
     samples = parsed(metrics.page()[0].decode())
     samples["process_start_time_seconds"] = {(): started}
     return Page(url, at_s, samples, metrics.hot.top(10))
 
 
 def gone(at_s, url="http://h:1"):
-    """Nobody answered."""
     return Page(url, at_s, error="Connection refused")
 
 
-def test_rates_and_latencies_are_of_the_time_between_two_looks():
-    """What happened before the first look counts for nothing; rates are by the second, over all processes."""
-    one, two, view = process("processing"), process("processing"), View()
-    for metrics in (one, two):
+def test_rates_and_latencies_cover_the_interval_between_scrapes():
+    first, second, view = process("processing"), process("processing"), View()
+    for metrics in (first, second):
         metrics.decision_latency(9.0)
         metrics.decided("register", "accepted", "")
-    view.frame([page(one, 0.0, "http://a:1"), page(two, 0.0, "http://b:1")], "t0")
-    for metrics in (one, two):
+    view.frame([page(first, 0.0, "http://a:1"), page(second, 0.0, "http://b:1")], "t0")
+    for metrics in (first, second):
         for _ in range(10):
             metrics.decision_latency(0.004)
             metrics.decided("register", "refused", "full")
-    frame = view.frame([page(one, 2.0, "http://a:1"), page(two, 2.0, "http://b:1")], "t1")
+    frame = view.frame([page(first, 2.0, "http://a:1"), page(second, 2.0, "http://b:1")], "t1")
     assert frame.rates["decided"] == frame.rates["refused"] == 10.0
     assert frame.rates["requests"] is None, "no process of these answers requests"
     median = frame.latencies["decided"]["p50"]
@@ -54,24 +53,23 @@ def test_rates_and_latencies_are_of_the_time_between_two_looks():
 
 
 def test_partitions_have_their_owner_and_their_lag():
-    """An owned partition is told by its owner; one that nobody owns as registration sees it."""
-    owner, edge, view = process("processing"), process("registration"), View()
+    """The figures of an unowned partition come from the registration service."""
+    owner, registration, view = process("processing"), process("registration"), View()
     owner.owned(0, True)
     owner.progress(0, 10, 12)
     owner.oldest_undecided(0, 0.5)
-    edge.line(0, 99, 9.0)
-    edge.line(1, 7, 3.5)
-    view.frame([page(owner, 0.0, "http://o:1"), page(edge, 0.0, "http://e:1")], "t0")
+    registration.line(0, 99, 9.0)
+    registration.line(1, 7, 3.5)
+    view.frame([page(owner, 0.0, "http://o:1"), page(registration, 0.0, "http://e:1")], "t0")
     owner.progress(0, 30, 31)
-    frame = view.frame([page(owner, 2.0, "http://o:1"), page(edge, 2.0, "http://e:1")], "t1")
-    zero, one = frame.partitions
-    assert (zero["owner"], zero["undecided"], zero["oldest_s"]) == ("processing o:1", 1, 0.5)
-    assert (zero["per_second"], zero["next_offset"]) == (10.0, 30)
-    assert (one["owner"], one["undecided"], one["oldest_s"]) == ("", 7, 3.5)
+    frame = view.frame([page(owner, 2.0, "http://o:1"), page(registration, 2.0, "http://e:1")], "t1")
+    owned, unowned = frame.partitions
+    assert (owned["owner"], owned["undecided"], owned["oldest_s"]) == ("processing o:1", 1, 0.5)
+    assert (owned["per_second"], owned["next_offset"]) == (10.0, 30)
+    assert (unowned["owner"], unowned["undecided"], unowned["oldest_s"]) == ("", 7, 3.5)
 
 
-def test_a_process_that_goes_and_comes_is_seen():
-    """Gone, back, started anew and no longer ready: each is an incident, once, the newest first."""
+def test_outage_recovery_restart_and_unreadiness_are_incidents():
     metrics, view, ready = process("ticker"), View(), {"campaigning": True}
     metrics.readiness(lambda: ready)
     view.frame([page(metrics, 0.0)], "t0")
@@ -83,7 +81,7 @@ def test_a_process_that_goes_and_comes_is_seen():
     frame = view.frame([page(metrics, 4.0, started=2.5)], "t4")
     assert frame.services[0] | {"state": "not ready", "why": "campaigning"} == frame.services[0]
     frame = view.frame([page(metrics, 5.0, started=4.5)], "t5")
-    assert [(each["at"], each["what"]) for each in frame.incidents] == [
+    assert [(incident["at"], incident["what"]) for incident in frame.incidents] == [
         ("t5", "was started anew"),
         ("t4", "campaigning is no longer so"),
         ("t3", "answers"),
@@ -91,59 +89,54 @@ def test_a_process_that_goes_and_comes_is_seen():
     ]
 
 
-def test_what_an_operator_wants_to_have_seen_is_an_incident():
-    """Fences, take-overs, failovers, lost leases, violations and errors are told as they are counted."""
+def test_violations_fencing_and_quarantine_are_counted_as_incidents():
     metrics, view = process("notification"), View()
-    more = process("processing")
-    view.frame([page(metrics, 0.0), page(more, 0.0, "http://p:1")], "t0")
+    processing = process("processing")
+    view.frame([page(metrics, 0.0), page(processing, 0.0, "http://p:1")], "t0")
     metrics.checked("pools_balance", 1)
-    more.fenced(0)
-    more.fenced(0)
-    more.decided("register", "quarantined", "quarantined")
-    frame = view.frame([page(metrics, 1.0), page(more, 1.0, "http://p:1")], "t1")
-    said = {each["what"]: each["count"] for each in frame.incidents}
-    assert said == {
+    processing.fenced(0)
+    processing.fenced(0)
+    processing.decided("register", "quarantined", "quarantined")
+    frame = view.frame([page(metrics, 1.0), page(processing, 1.0, "http://p:1")], "t1")
+    counts = {incident["what"]: incident["count"] for incident in frame.incidents}
+    assert counts == {
         "AN INVARIANT IS VIOLATED": 1,
         "fenced: another process took a partition over": 2,
         "a record was quarantined": 1,
     }
 
 
-def test_what_goes_on_does_not_push_out_its_cause():
-    """An engine that is silent is an incident; what fails because of it again and again is one more, with its
-    beginning, its end and how often. A process that was never seen has the name that it was given."""
-    edge, view, up = process("registration"), View({"http://p:1": "processing-1"}), {"log": True}
-    edge.engines_up(lambda: up)
-    view.frame([page(edge, 0.0), gone(0.0, "http://p:1")], "t0")
+def test_repeated_failures_merge_into_one_incident_beside_their_cause():
+    registration, view, up = process("registration"), View({"http://p:1": "processing-1"}), {"log": True}
+    registration.engines_up(lambda: up)
+    view.frame([page(registration, 0.0), gone(0.0, "http://p:1")], "t0")
     up["log"] = False
-    for look in range(1, 30):
-        edge.append_failed("unavailable")
-        view.frame([page(edge, look), gone(look, "http://p:1")], f"t{look}")
-    told = [tuple(each.values()) for each in view.incidents]
-    assert told == [
+    for second in range(1, 30):
+        registration.append_failed("unavailable")
+        view.frame([page(registration, second), gone(second, "http://p:1")], f"t{second}")
+    incidents = [tuple(incident.values()) for incident in view.incidents]
+    assert incidents == [
         ("t1", "t29", "registration h:1", "commands were not appended: 503", 29),
         ("t1", "t1", "registration h:1", "Kafka is silent", 0),
         ("t0", "t0", "processing-1 p:1", "gone: Connection refused", 0),
     ]
 
 
-def test_the_fullest_bounds_come_first_and_hot_events_add_up():
-    """Saturation is a share of what may be; an event is counted over all who decide."""
-    one, two, view = process("processing"), process("processing"), View()
-    one.bound("small", lambda: 9, 10)
-    one.bound("empty", lambda: 0, 10)
-    two.bound("large", lambda: 50, 1000)
-    for metrics, count in ((one, 3), (two, 2)):
+def test_limits_are_sorted_by_saturation_and_hot_events_are_summed():
+    first, second, view = process("processing"), process("processing"), View()
+    first.bound("small", lambda: 9, 10)
+    first.bound("empty", lambda: 0, 10)
+    second.bound("large", lambda: 50, 1000)
+    for metrics, count in ((first, 3), (second, 2)):
         for _ in range(count):
             metrics.decided("register", "accepted", "", "evt_hot")
-    frame = view.frame([page(one, 0.0, "http://a:1"), page(two, 0.0, "http://b:1")], "t0")
+    frame = view.frame([page(first, 0.0, "http://a:1"), page(second, 0.0, "http://b:1")], "t0")
     assert [(row["bound"], row["share"]) for row in frame.bounds] == [("small", 0.9), ("large", 0.05)]
     assert [(row["event"], row["commands"]) for row in frame.hot_events] == [("evt_hot", 5)]
     json.dumps(frame.to_json())
 
 
-def test_quantiles_of_buckets():
-    """As Prometheus interpolates; what lies beyond the last bound is that bound, nothing is nothing."""
+def test_quantiles_interpolate_like_prometheus():
     assert quantile({}, 0.5) is None
     assert quantile({1.0: 0.0, float("inf"): 0.0}, 0.5) is None
     assert quantile({1.0: 10.0, 2.0: 20.0, float("inf"): 20.0}, 0.5) == 1.0
@@ -151,21 +144,19 @@ def test_quantiles_of_buckets():
     assert quantile({FINE_S[-1]: 0.0, float("inf"): 5.0}, 0.99) == FINE_S[-1]
 
 
-def test_problems_are_there_from_the_first_look():
-    """What a process says of itself, what it cannot say because it is gone, brokers that nobody reaches and
-    commands that wait: each is shown once with what to do, also when it began before anybody looked."""
-    edge, owner = process("registration"), process("processing")
+def test_existing_problems_are_shown_once_with_remedy_in_first_frame():
+    registration, owner = process("registration"), process("processing")
     silent = Diagnosis("log_answers", "Kafka does not answer: no answer within 2 s", "start its brokers")
-    edge.readiness(lambda: {"log_answers": False})
-    edge.line(3, 7, 24.0)
+    registration.readiness(lambda: {"log_answers": False})
+    registration.line(3, 7, 24.0)
     brokers = {name: BrokerFigures(name == "1", 0, 0, 0, 0, 0) for name in ("1", "2", "3")}
-    edge.kafka_client("log-append", ClientFigures(0, 0, 0, 0, 0, 0, brokers))
-    pages = [page(edge, 0.0, "http://e:1"), page(owner, 0.0, "http://o:1"), gone(0.0, "http://g:1")]
+    registration.kafka_client("log-append", ClientFigures(0, 0, 0, 0, 0, 0, brokers))
+    pages = [page(registration, 0.0, "http://e:1"), page(owner, 0.0, "http://o:1"), gone(0.0, "http://g:1")]
     pages[0].problems = pages[1].problems = [silent]
     frame = View().frame(pages, "t0")
     assert frame.incidents[0]["what"] == "gone: Connection refused"
-    told = {row["problem"]: (row["remedy"], row["processes"]) for row in frame.problems}
-    assert told == {
+    problems = {row["problem"]: (row["remedy"], row["processes"]) for row in frame.problems}
+    assert problems == {
         silent.problem: ("start its brokers", ["registration e:1", "processing o:1"]),
         "the process does not answer: Connection refused": ("start it, and read its log", ["g:1"]),
         "brokers 2, 3 of Kafka (2 of 3) gone: nothing can be appended": ("start brokers until two run", []),
@@ -181,13 +172,10 @@ def test_problems_are_there_from_the_first_look():
 
 @contextmanager
 def answering(pages):
-    """A server that answers these paths, (status, body) each."""
+    """Serve `pages`, a mapping of path to (status, body), and yield the server's URL."""
 
     class Handler(BaseHTTPRequestHandler):
-        """GET."""
-
         def do_GET(self):
-            """Answers."""
             status, body = pages.get(self.path, (404, b""))
             self.send_response(status)
             self.send_header("content-length", str(len(body)))
@@ -195,7 +183,7 @@ def answering(pages):
             self.wfile.write(body)
 
         def log_message(self, *_):
-            """Says nothing."""
+            """Suppress request logging."""
 
     server = ThreadingHTTPServer(("127.0.0.1", 0), Handler)
     thread = threading.Thread(target=server.serve_forever, args=(0.02,))
@@ -209,7 +197,7 @@ def answering(pages):
 
 
 @pytest.mark.parametrize(
-    ("pages", "said"),
+    ("pages", "message"),
     [
         ({}, "404"),
         ({"/metrics": (200, b"<html>hello</html>")}, "no process of Veltrix"),
@@ -218,23 +206,21 @@ def answering(pages):
         ({"/metrics": (200, b"\xff\xfe\x00")}, "no process of Veltrix"),
     ],
 )
-def test_what_is_no_process_is_said_so(pages, said):
-    """Another server, a broken page and an error are told in words; none ends the program."""
+def test_invalid_metrics_page_is_reported_as_error(pages, message):
     with answering(pages) as url:
-        found = fetch(url)
-    assert found.error
-    assert said in found.error
+        fetched = fetch(url)
+    assert fetched.error
+    assert message in fetched.error
 
 
-def test_the_command_prints_one_picture(here):
-    """--once for people and --json for programs; a process that is gone makes the verdict bad."""
+def test_once_and_json_print_one_frame_and_fail_if_a_process_is_down(here):
     metrics = process("ticker")
     metrics.readiness(lambda: {"started": True})
     body, _ = metrics.page()
     with answering({"/metrics": (200, body), "/hot-events": (200, b'{"window_s": 1, "events": []}')}) as url:
-        ended = here("top", "--once", "--interval", "0.2", url)
-        assert ended.returncode == 0, ended.stderr
-        assert f"ticker {url.removeprefix('http://')}" in ended.stdout
+        result = here("top", "--once", "--interval", "0.2", url)
+        assert result.returncode == 0, result.stderr
+        assert f"ticker {url.removeprefix('http://')}" in result.stdout
         both = here("top", "--json", "--interval", "0.2", url, "http://127.0.0.1:1")
     assert both.returncode == 1
     document = json.loads(both.stdout)

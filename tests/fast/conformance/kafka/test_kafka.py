@@ -1,4 +1,4 @@
-"""Behaviour of Kafka only: shapes of topics, limits of buffers, and replaced topics."""
+"""The Kafka adapter's read buffer (`Window`) and client security settings."""
 
 from __future__ import annotations
 
@@ -12,31 +12,29 @@ from veltrix.adapters.kafka.settings import client, consumer
 from veltrix.ports.log import LogRecord
 
 
-def test_a_window_notices_what_is_missing():
-    """What follows is taken, what is there already is ignored, and a hole is not read over."""
+def test_window_ignores_duplicates_and_stops_at_gaps():
 
-    def run(*offsets: int) -> list[LogRecord]:
+    def records(*offsets: int) -> list[LogRecord]:
         return [LogRecord(offset, 0, b"%d" % offset) for offset in offsets]
 
-    held = Window(0, 10, 10, 0)
-    assert held.take(run(10, 11)) and held.next_offset == 12
-    assert held.take(run(10, 11, 12)) and held.next_offset == 13
-    assert held.take(run(11)) and held.next_offset == 13
-    assert not held.take(run(14)) and held.next_offset == 13
-    assert not held.take(run(13, 15)) and held.next_offset == 14
-    assert [record.offset for record in held.page(10, 10)[0]] == [10, 11, 12, 13]
-    assert held.holds(14) and not held.holds(15) and not held.holds(9)
+    window = Window(0, 10, 10, 0)
+    assert window.take(records(10, 11)) and window.next_offset == 12
+    assert window.take(records(10, 11, 12)) and window.next_offset == 13
+    assert window.take(records(11)) and window.next_offset == 13
+    assert not window.take(records(14)) and window.next_offset == 13
+    assert not window.take(records(13, 15)) and window.next_offset == 14
+    assert [record.offset for record in window.page(10, 10)[0]] == [10, 11, 12, 13]
+    assert window.holds(14) and not window.holds(15) and not window.holds(9)
 
 
-def test_clients_are_told_how_to_be_trusted(tmp_path: Path):
-    """Files and credentials go to librdkafka only where the security asks for them; no secret is shown."""
+def test_credentials_reach_librdkafka_only_when_security_mode_needs_them(tmp_path: Path):
     plain = KafkaSettings(("one:9092", "two:9092"), username="me", password="hidden", ca_file=tmp_path / "ca")
     assert "hidden" not in repr(plain)
     config = client(plain)
     assert config["bootstrap.servers"] == "one:9092,two:9092"
     assert config["security.protocol"] == "PLAINTEXT"
     assert not any(name.startswith(("sasl.", "ssl.")) for name in config)
-    full = KafkaSettings(
+    secured = KafkaSettings(
         ("one:9092",),
         "sasl+tls",
         username="me",
@@ -45,7 +43,7 @@ def test_clients_are_told_how_to_be_trusted(tmp_path: Path):
         certificate_file=tmp_path / "certificate",
         key_file=tmp_path / "key",
     )
-    wanted = {
+    expected = {
         "security.protocol": "SASL_SSL",
         "sasl.mechanism": "SCRAM-SHA-512",
         "sasl.username": "me",
@@ -54,6 +52,6 @@ def test_clients_are_told_how_to_be_trusted(tmp_path: Path):
         "ssl.certificate.location": str(tmp_path / "certificate"),
         "ssl.key.location": str(tmp_path / "key"),
     }
-    told = client(full)
-    assert {name: told.get(name) for name in wanted} == wanted
-    assert consumer(full)["auto.offset.reset"] == "error"
+    actual = client(secured)
+    assert {name: actual.get(name) for name in expected} == expected
+    assert consumer(secured)["auto.offset.reset"] == "error"

@@ -1,4 +1,4 @@
-"""Kafka with a broker that is killed or paused, and with TLS and SASL."""
+"""The Kafka adapter when no broker is reachable."""
 
 from __future__ import annotations
 
@@ -12,11 +12,10 @@ from tests.support.engines import free_port
 from veltrix.adapters.kafka import KafkaLog, inspect_topics, prepare_topics
 from veltrix.ports.errors import Unavailable
 
-pytestmark = pytest.mark.timeout(300)  # a broker starts in 4 s, or in 30 where much else goes on
+pytestmark = pytest.mark.timeout(300)  # a broker starts in 4 s, or in 30 on a loaded machine
 
 
-async def test_no_broker_is_unavailable(tmp_path: Path):
-    """Nothing listens: opening, asking and making topics end with an error that says so, in bounded time."""
+async def test_unreachable_broker_raises_unavailable_that_names_the_setting(tmp_path: Path):
     settings = settings_for(tmp_path, f"127.0.0.1:{free_port()}")
     async with asyncio.timeout(30):
         results = await asyncio.gather(

@@ -1,4 +1,4 @@
-"""Behaviour of PostgreSQL only: stuck owners, COMMITs without an answer, and the search for the primary."""
+"""The PostgreSQL adapter's settings, and its mapping of driver errors to `PortError` types."""
 
 from __future__ import annotations
 
@@ -20,13 +20,11 @@ from veltrix.ports.errors import Fenced, Mismatch, OutcomeUnknown, PortError, Re
         ("::1", ("::1", 5432)),
     ],
 )
-def test_hosts_are_read(host: str, address: tuple[str, int]):
-    """Name or number, with a port or PostgreSQL's own."""
+def test_host_is_parsed_with_explicit_or_default_port(host: str, address: tuple[str, int]):
     assert PostgresSettings((host,)).addresses() == [address]
 
 
-async def test_settings_keep_their_secret():
-    """The password shows nowhere; a host that is none is rejected."""
+async def test_password_is_hidden_and_invalid_host_is_rejected():
     settings = PostgresSettings(("db-1:x",), password="open sesame")
     assert "sesame" not in repr(settings)
     with pytest.raises(Rejected, match="db-1:x"):
@@ -52,8 +50,8 @@ async def test_settings_keep_their_secret():
         ("08006", OutcomeUnknown, Unavailable),
     ],
 )
-def test_errors_are_the_ports(state: str, writing: type[PortError], reading: type[PortError]):
-    """What the server answered did not happen; what it cut short may have, for whoever was writing."""
+def test_sqlstate_maps_to_port_error(state: str, writing: type[PortError], reading: type[PortError]):
+    """A refused statement had no effect, but an interrupted write may have committed."""
     error = asyncpg.PostgresError.new({"C": state, "M": "said the server"})
     assert type(port_error(error, writing=True)) is writing
     assert type(port_error(error, writing=False)) is reading
@@ -63,8 +61,7 @@ def test_errors_are_the_ports(state: str, writing: type[PortError], reading: typ
     "error",
     [ConnectionResetError(), TimeoutError(), asyncpg.InterfaceError("x"), asyncpg.InternalClientError("x")],
 )
-def test_lost_connections_may_have_committed(error: Exception):
-    """Whatever ends a connection leaves a write unknown and a read undone; defects are nobody's error."""
+def test_lost_connection_makes_write_unknown_and_read_unavailable(error: Exception):
     assert is_lost(error)
     assert type(port_error(error, writing=True)) is OutcomeUnknown
     assert type(port_error(error, writing=False)) is Unavailable

@@ -1,4 +1,4 @@
-"""Finds the primary during a failover, while another host does not answer."""
+"""Discovery of the PostgreSQL primary during a failover."""
 
 from __future__ import annotations
 
@@ -17,18 +17,19 @@ BOTH = [("silent", 1), ("standby", 1)]
 
 
 class Hosts:
-    """One never answers within a second; the other is promoted when it is asked for the third time."""
+    """Two fake hosts: "silent" times out after a second, and "standby" becomes primary on check number
+    `promoted_after`.
+    """
 
     def __init__(self, monkeypatch: pytest.MonkeyPatch, promoted_after: int) -> None:
         self.connected: list[str] = []
-        self.asked = 0
+        self.checks = 0
         self.dropped = 0
         self.promoted_after = promoted_after
         monkeypatch.setattr(connections, "open_link", self.open_link)
         monkeypatch.setattr(connections, "see_leading", self.see_leading)
 
     async def open_link(self, settings: PostgresSettings, session: str, address: Address) -> Any:
-        """As `links.open_link`."""
         self.connected.append(address[0])
         if address[0] == "silent":
             await asyncio.sleep(1.0)
@@ -38,35 +39,32 @@ class Hosts:
         return SimpleNamespace(age=Age(1, 2), drop=self.drop, connection=connection, address=address)
 
     async def see_leading(self, link: Any, oldest: Age) -> None:
-        """As `links.see_leading`."""
-        self.asked += 1
-        if self.asked < self.promoted_after:
+        self.checks += 1
+        if self.checks < self.promoted_after:
             raise NotPrimary("standby:1 is not the primary")
 
     def drop(self) -> None:
-        """Of a link."""
         self.dropped += 1
 
 
-async def test_who_is_promoted_beside_a_silent_host_is_found_soon(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A standby that was asked a moment too early is asked again before the silent host's time is over, over
-    the same connection: servers that elect are not to be troubled with new ones."""
+async def test_promoted_standby_is_found_without_waiting_for_silent_host(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    """The standby is polled over one connection, to spare the servers during the election."""
     hosts = Hosts(monkeypatch, promoted_after=3)
-    found = await find_primary(SETTINGS, "probe", BOTH)
-    assert found.age.timeline == 2
+    primary = await find_primary(SETTINGS, "probe", BOTH)
+    assert primary.age.timeline == 2
     assert sorted(hosts.connected) == ["silent", "standby"]
-    assert (hosts.asked, hosts.dropped) == (3, 0)
+    assert (hosts.checks, hosts.dropped) == (3, 0)
 
 
-async def test_a_standby_is_waited_for_also_when_all_answer(monkeypatch: pytest.MonkeyPatch) -> None:
-    """That nobody leads just now is no reason to give up: people wait, and a promotion takes a moment."""
+async def test_search_waits_for_promotion_when_only_a_standby_exists(monkeypatch: pytest.MonkeyPatch) -> None:
     hosts = Hosts(monkeypatch, promoted_after=3)
     await find_primary(SETTINGS, "probe", [("standby", 1)])
     assert hosts.connected == ["standby"]
 
 
-async def test_when_all_have_spoken_it_ends(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Nobody is asked for ever: the time of a connection bounds it, and each one's last word is told."""
+async def test_search_times_out_and_reports_last_error_of_each_host(monkeypatch: pytest.MonkeyPatch) -> None:
     hosts = Hosts(monkeypatch, promoted_after=1_000)
     async with asyncio.timeout(10):
         with pytest.raises(Unavailable) as raised:

@@ -1,4 +1,4 @@
-"""PostgreSQL with TLS, client certificates and passwords."""
+"""Loading of TLS client certificates for PostgreSQL."""
 
 from __future__ import annotations
 
@@ -11,8 +11,7 @@ from veltrix.adapters.postgres import (
 )
 
 
-def test_certificates_are_read_once_and_when_they_are_renewed(tmp_path: Path):
-    """Connections share what was read of the files; a renewed certificate is taken without a restart."""
+def test_ssl_context_is_cached_until_certificate_is_renewed(tmp_path: Path):
     authority = Authority(tmp_path)
     certificate, key = authority.issue("client")
     settings = PostgresSettings(

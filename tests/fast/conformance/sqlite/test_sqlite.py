@@ -1,4 +1,7 @@
-"""Behaviour of SQLite only: refused files, failing and slow COMMITs, and the size of the WAL."""
+"""SQLite-specific behaviour of the stores: refused files, failing and slow commits, WAL size and upgrades.
+
+The log stores incoming commands, and the ledger stores the decisions and the resulting state.
+"""
 
 from __future__ import annotations
 
@@ -63,14 +66,13 @@ async def log(tmp_path: Path) -> AsyncIterator[SqliteLog]:
 
 @pytest.fixture
 async def ledger(tmp_path: Path) -> AsyncIterator[SqliteLedger]:
-    """A ledger."""
     ledger = await SqliteLedger.open(tmp_path / "ledger.db")
     yield ledger
     await ledger.close()
 
 
 class Middleware:
-    """Holds every COMMIT back until it is opened, and counts them."""
+    """Counts commits, and blocks each one until `opened` is set."""
 
     def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
         self.opened = threading.Event()
@@ -87,14 +89,14 @@ class Middleware:
         monkeypatch.setattr(Writer, "_run", held)
 
     async def reached(self) -> None:
-        """Return once a COMMIT stands before the gate."""
+        """Wait until a commit is blocked at the gate."""
         async with asyncio.timeout(DEADLINE_S):
             await self._reached.wait()
         self._reached.clear()
 
 
 class Failing:
-    """A connection whose COMMIT fails with an error of SQLite's, also one that a statement brings itself."""
+    """A connection wrapper whose explicit and implicit commits fail with an SQLite error code."""
 
     def __init__(self, connection: sqlite3.Connection, code: int) -> None:
         self._connection = connection
@@ -104,7 +106,6 @@ class Failing:
         return getattr(self._connection, name)
 
     def execute(self, statement: str, *values: Any) -> Any:
-        """As the connection does, but for COMMIT."""
         if statement == "COMMIT" or (statement.startswith("INSERT") and not self._connection.in_transaction):
             error = sqlite3.OperationalError("it failed")
             error.sqlite_errorcode = self._code
@@ -114,7 +115,6 @@ class Failing:
 
 @contextmanager
 def failing(store: Any, code: int) -> Iterator[None]:
-    """COMMITs of a store fail in this block."""
     connection = store._writer.connection
     store._writer.connection = Failing(connection, code)
     try:
@@ -124,8 +124,7 @@ def failing(store: Any, code: int) -> Iterator[None]:
 
 
 @stores
-async def test_a_file_of_another_kind_is_refused(store: Any, tmp_path: Path):
-    """Garbage, somebody else's database and another store's file are named with a remedy and left alone."""
+async def test_foreign_file_is_refused_and_left_unchanged(store: Any, tmp_path: Path):
     garbage, foreign, other = (tmp_path / name for name in ("garbage.db", "foreign.db", "other.db"))
     garbage.write_bytes(b"this is no database at all, but long enough to look at" * 50)
     connection = sqlite3.connect(foreign)
@@ -142,8 +141,7 @@ async def test_a_file_of_another_kind_is_refused(store: Any, tmp_path: Path):
 
 
 @stores
-async def test_a_newer_file_is_refused(store: Any, tmp_path: Path):
-    """A schema from a later version of Veltrix is named, with what to do, and left alone."""
+async def test_newer_schema_version_is_refused_with_remedy(store: Any, tmp_path: Path):
     path = tmp_path / "store.db"
     await (await store.open(path)).close()
     connection = sqlite3.connect(path)
@@ -165,8 +163,7 @@ def _put_in_the_way(directory: Path) -> None:
 
 
 @stores
-async def test_a_file_that_cannot_be_opened_says_so(store: Any, tmp_path: Path):
-    """A directory in the file's place, or a file in its directory's: unavailable, with the path."""
+async def test_unopenable_file_raises_unavailable_with_path(store: Any, tmp_path: Path):
     _put_in_the_way(tmp_path)
     for path in (tmp_path / "directory.db", tmp_path / "file" / "store.db"):
         with pytest.raises(Unavailable, match="cannot be opened") as refused:
@@ -176,7 +173,6 @@ async def test_a_file_that_cannot_be_opened_says_so(store: Any, tmp_path: Path):
 
 @stores
 async def test_only_the_owner_may_read_the_files(store: Any, tmp_path: Path):
-    """The database and what SQLite puts beside it have mode 0600."""
     opened: Closable = await store.open(tmp_path / "store.db")
     modes = _modes(tmp_path)
     await opened.close()
@@ -185,8 +181,7 @@ async def test_only_the_owner_may_read_the_files(store: Any, tmp_path: Path):
 
 
 @stores
-async def test_files_are_synced_in_full(store: Any, tmp_path: Path):
-    """Shipped, every store runs with WAL and synchronous=FULL; OFF is for tests that ask for it."""
+async def test_stores_default_to_wal_and_full_sync(store: Any, tmp_path: Path):
     for synchronous, expected in (("FULL", 2), ("OFF", 0)):
         options = {} if synchronous == "FULL" else {"synchronous": synchronous}
         opened = await store.open(tmp_path / "store.db", **options)
@@ -200,54 +195,50 @@ async def test_files_are_synced_in_full(store: Any, tmp_path: Path):
 
 async def test_an_append_is_acknowledged_after_its_commit(log: SqliteLog, monkeypatch: pytest.MonkeyPatch):
     """While COMMIT has not returned, nothing is acknowledged and nothing can be read."""
-    middleware = Middleware(monkeypatch)
+    gate = Middleware(monkeypatch)
     reading = asyncio.create_task(log.read(0, 0, 10, DEADLINE_S))
     appending = asyncio.create_task(log.append(0, Record(b"one")))
-    await middleware.reached()
+    await gate.reached()
     assert not appending.done()
     assert await log.bounds(0) == (0, 0)
     assert await log.read(0, 0, 10, 0) == []
-    middleware.opened.set()
+    gate.opened.set()
     assert (await appending).offset == 0
     assert len(await reading) == 1
 
 
-async def test_a_group_is_bounded(log: SqliteLog, monkeypatch: pytest.MonkeyPatch):
-    """More appends at once than a group may hold are committed in several, in the order they came."""
+async def test_appends_beyond_batch_limit_are_split_in_order(log: SqliteLog, monkeypatch: pytest.MonkeyPatch):
     monkeypatch.setattr(limits, "APPEND_BATCH_MAX", 40)
-    middleware = Middleware(monkeypatch)
-    middleware.opened.set()
+    gate = Middleware(monkeypatch)
+    gate.opened.set()
     appended = await asyncio.gather(*(log.append(0, Record(b"%d" % number)) for number in range(100)))
-    assert middleware.commits == 3
-    assert [each.offset for each in appended] == list(range(100))
+    assert gate.commits == 3
+    assert [result.offset for result in appended] == list(range(100))
 
 
-async def test_records_that_are_appended_together_follow_each_other(
-    log: SqliteLog, monkeypatch: pytest.MonkeyPatch
-):
-    """They are in one group, without others between them, and the position of the first one is told."""
+async def test_append_all_stores_records_contiguously(log: SqliteLog, monkeypatch: pytest.MonkeyPatch):
     monkeypatch.setattr(limits, "APPEND_BATCH_MAX", 5)
-    middleware = Middleware(monkeypatch)
-    middleware.opened.set()
-    together = [[Record(b"%d%d" % (call, number)) for number in range(3)] for call in range(3)]
-    found = await asyncio.gather(*(log.append_all(0, records) for records in together))
-    assert [each.offset for each in found] == [0, 3, 6]
-    assert [each.value for each in await log.read(0, 0, 10, 0)] == [
-        record.value for records in together for record in records
+    gate = Middleware(monkeypatch)
+    gate.opened.set()
+    batches = [[Record(b"%d%d" % (call, number)) for number in range(3)] for call in range(3)]
+    results = await asyncio.gather(*(log.append_all(0, records) for records in batches))
+    assert [result.offset for result in results] == [0, 3, 6]
+    assert [result.value for result in await log.read(0, 0, 10, 0)] == [
+        record.value for records in batches for record in records
     ]
-    assert middleware.commits == 3
+    assert gate.commits == 3
 
 
 async def test_appends_share_commits(log: SqliteLog, monkeypatch: pytest.MonkeyPatch):
-    """What is appended in one round of the loop is one COMMIT; what comes while it lasts is the next."""
-    middleware = Middleware(monkeypatch)
+    """Appends of one event loop iteration share a commit. Those that arrive during it share the next."""
+    gate = Middleware(monkeypatch)
     first = [asyncio.create_task(log.append(0, Record(b"first"))) for _ in range(100)]
-    await middleware.reached()
+    await gate.reached()
     second = [asyncio.create_task(log.append(0, Record(b"second"))) for _ in range(100)]
     await asyncio.sleep(0)
-    middleware.opened.set()
+    gate.opened.set()
     await asyncio.gather(*first, *second)
-    assert middleware.commits == 2
+    assert gate.commits == 2
 
 
 @pytest.mark.parametrize(
@@ -259,24 +250,25 @@ async def test_appends_share_commits(log: SqliteLog, monkeypatch: pytest.MonkeyP
     ],
 )
 async def test_a_failed_commit_fails_its_whole_group(log: SqliteLog, code: int, expected: type[PortError]):
-    """Every append of the group gets the error: unknown unless it surely did not happen; then it goes on."""
+    """The error is `OutcomeUnknown` unless the commit definitely failed. Later appends succeed."""
     await log.append(0, Record(b"before"))
     with failing(log, code):
         appends = [log.append(0, Record(b"%d" % number)) for number in range(5)]
-        done = await asyncio.gather(*appends, return_exceptions=True)
-    assert [type(each) for each in done] == [expected] * 5
+        results = await asyncio.gather(*appends, return_exceptions=True)
+    assert [type(result) for result in results] == [expected] * 5
     assert await log.bounds(0) == (0, 1)
     assert (await log.append(0, Record(b"after"))).offset == 1
     assert [record.value for record in await log.read(0, 0, 10, 0)] == [b"before", b"after"]
 
 
-async def test_no_value_stops_the_thread(log: SqliteLog, ledger: SqliteLedger):
-    """A text that is no Unicode is rejected, alone, and whoever writes next is served."""
-    at = await gateway(ledger)
+async def test_unstorable_value_is_rejected_without_stopping_writer_thread(
+    log: SqliteLog, ledger: SqliteLedger
+):
+    driver = await gateway(ledger)
     appends = [log.append(0, Record(b"%d" % n, "\ud800" if n == 1 else "")) for n in range(3)]
-    done = await asyncio.gather(*appends, return_exceptions=True)
-    assert [isinstance(each, Rejected) for each in done] == [False, True, False]
-    changes = await at.prepare(b"garbage")
+    results = await asyncio.gather(*appends, return_exceptions=True)
+    assert [isinstance(result, Rejected) for result in results] == [False, True, False]
+    changes = await driver.prepare(b"garbage")
     changes.decisions[0].detail = "\ud800"
     with pytest.raises(Rejected):
         await ledger.commit(changes)
@@ -287,27 +279,28 @@ async def test_no_value_stops_the_thread(log: SqliteLog, ledger: SqliteLedger):
     await ledger.commit(changes)
 
 
-async def test_batches_of_every_size_leave_few_statements(ledger: SqliteLedger):
-    """Inserting any number of rows writes them all, and no more, by statements of few different sizes."""
+async def test_inserts_of_any_size_use_few_distinct_statements(ledger: SqliteLedger):
     connection = ledger._writer.connection  # type: ignore[union-attr]  # it is open for writing
-    said: set[str] = set()
+    statements: set[str] = set()
     for count in range(1, 1_300, 37):
         connection.execute("BEGIN IMMEDIATE")
         rows = [(number, b"x") for number in range(count)]
         statement, values = writer.rows_statement("INSERT INTO facts", rows)
-        said.add(statement)
+        statements.add(statement)
         assert connection.execute(statement, values).rowcount == count
         assert connection.execute("SELECT count(*) FROM facts").fetchone() == (count,)
         connection.execute("ROLLBACK")
-    assert len(said) <= 12
+    assert len(statements) <= 12
 
 
 async def test_a_very_large_batch_is_one_transaction(ledger: SqliteLedger, monkeypatch: pytest.MonkeyPatch):
     """A batch of more rows than one statement may hold is committed whole, or not at all."""
-    at = await gateway(ledger)
-    event = await at.create()
+    driver = await gateway(ledger)
+    event = await driver.create()
     monkeypatch.setattr(writer, "ROWS_MAX", 4)
-    changes = await at.prepare(*(at.register(event, None, *["std"] * seats) for seats in (1, 3, 2, 1, 2)))
+    changes = await driver.prepare(
+        *(driver.register(event, None, *["std"] * seats) for seats in (1, 3, 2, 1, 2))
+    )
     before = await rows(ledger)
     forged = replace(changes.registrations[0], arrival=99)
     with pytest.raises(Rejected, match="arrival"):
@@ -322,15 +315,14 @@ async def test_a_very_large_batch_is_one_transaction(ledger: SqliteLedger, monke
     assert len(await rows(ledger, "registrations")) == 5
 
 
-async def test_a_full_disk_is_unavailable(log: SqliteLog, ledger: SqliteLedger):
-    """When the file may not grow, appends and commits surely do not happen; with room they do again."""
-    at = await gateway(ledger)
+async def test_full_disk_raises_unavailable_until_space_is_free(log: SqliteLog, ledger: SqliteLedger):
+    driver = await gateway(ledger)
     for store in (log, ledger):
         connection = store._writer.connection  # type: ignore[union-attr]  # it is open for writing
         connection.execute(f"PRAGMA max_page_count = {connection.execute('PRAGMA page_count').fetchone()[0]}")
     with pytest.raises(Unavailable, match="full"):
         await log.append(0, Record(b"x" * 50_000))
-    changes = await at.prepare(*([b"garbage"] * 400))
+    changes = await driver.prepare(*([b"garbage"] * 400))
     with pytest.raises(Unavailable, match="full"):
         await ledger.commit(changes)
     for store in (log, ledger):
@@ -342,10 +334,11 @@ async def test_a_full_disk_is_unavailable(log: SqliteLog, ledger: SqliteLedger):
 @pytest.mark.parametrize(
     ("code", "expected"), [(sqlite3.SQLITE_FULL, Unavailable), (sqlite3.SQLITE_IOERR_FSYNC, OutcomeUnknown)]
 )
-async def test_a_failed_commit_of_a_batch(ledger: SqliteLedger, code: int, expected: type[PortError]):
-    """The owner learns whether it surely did not happen; the batch can be committed afterwards, whole."""
-    at = await gateway(ledger)
-    changes = await at.prepare(at.ask(CreateEvent(event_spec(), "key_hash")))
+async def test_batch_can_be_committed_again_after_failed_commit(
+    ledger: SqliteLedger, code: int, expected: type[PortError]
+):
+    driver = await gateway(ledger)
+    changes = await driver.prepare(driver.ask(CreateEvent(event_spec(), "key_hash")))
     with failing(ledger, code), pytest.raises(expected):
         await ledger.commit(changes)
     assert await rows(ledger, "decisions", "events") == []
@@ -353,41 +346,42 @@ async def test_a_failed_commit_of_a_batch(ledger: SqliteLedger, code: int, expec
     assert [table for table, _ in await rows(ledger, "decisions", "events")] == ["events", "decisions"]
 
 
-async def test_no_cancellation_reaches_a_commit(ledger: SqliteLedger, monkeypatch: pytest.MonkeyPatch):
-    """A commit that is cancelled again and again ends when COMMIT has returned, and then it is there."""
-    at = await gateway(ledger)
-    event = await at.create()
-    changes = await at.prepare(*(at.register(event) for _ in range(5)))
-    middleware = Middleware(monkeypatch)
+async def test_cancellation_waits_for_running_commit_to_complete(
+    ledger: SqliteLedger, monkeypatch: pytest.MonkeyPatch
+):
+    driver = await gateway(ledger)
+    event = await driver.create()
+    changes = await driver.prepare(*(driver.register(event) for _ in range(5)))
+    gate = Middleware(monkeypatch)
     committing = asyncio.create_task(ledger.commit(changes))
-    await middleware.reached()
+    await gate.reached()
     for _ in range(3):
         committing.cancel()
         await asyncio.sleep(0)
         await asyncio.sleep(0)
         assert not committing.done()
-    middleware.opened.set()
+    gate.opened.set()
     with pytest.raises(asyncio.CancelledError):
         await committing
     head = await ledger.head(0)
     assert head is not None and head.next_offset == changes.new_offset
-    await at.take_over()
-    await at.registered(event)
+    await driver.take_over()
+    await driver.registered(event)
 
 
 async def test_reads_do_not_wait_for_a_commit(ledger: SqliteLedger, monkeypatch: pytest.MonkeyPatch):
     """While a COMMIT lasts, reads answer with what was committed before."""
-    at = await gateway(ledger)
-    event = await at.create()
-    changes = await at.prepare(at.register(event))
-    middleware = Middleware(monkeypatch)
+    driver = await gateway(ledger)
+    event = await driver.create()
+    changes = await driver.prepare(driver.register(event))
+    gate = Middleware(monkeypatch)
     committing = asyncio.create_task(ledger.commit(changes))
-    await middleware.reached()
+    await gate.reached()
     assert await ledger.decision(changes.decisions[0].command) is None
     view = await ledger.event(event)
     assert view is not None and view.pools[0].taken == 0
     assert (await ledger.load(0, await _needs(changes.decisions[0].command))).decided == {}
-    middleware.opened.set()
+    gate.opened.set()
     await committing
     assert await ledger.decision(changes.decisions[0].command) is not None
 
@@ -406,24 +400,24 @@ async def test_old_records_come_from_the_file(log: SqliteLog, monkeypatch: pytes
     for start in range(0, 1_000, 20):
         await asyncio.gather(*(log.append(0, Record(value)) for value in expected[start : start + 20]))
     assert len(log._tails[0]._records) <= 50
-    found: list[bytes] = []
-    while page := await log.read(0, len(found), 37, 0):
-        assert [record.offset for record in page] == list(range(len(found), len(found) + len(page)))
-        found += [record.value for record in page]
-    assert found == expected
+    values: list[bytes] = []
+    while page := await log.read(0, len(values), 37, 0):
+        assert [record.offset for record in page] == list(range(len(values), len(values) + len(page)))
+        values += [record.value for record in page]
+    assert values == expected
 
 
 async def test_the_wal_does_not_grow_without_end(
     ledger: SqliteLedger, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ):
-    """Checkpoints between COMMITs let the WAL start anew; after a long read it does so again."""
+    """Checkpoints between commits reset the WAL, and resume doing so after a long read."""
     monkeypatch.setattr(writer, "CHECKPOINT_ROWS", 200)
-    at = await gateway(ledger)
+    driver = await gateway(ledger)
     wal = tmp_path / "ledger.db-wal"
 
     async def work(batches: int) -> int:
         for _ in range(batches):
-            await at.decide(*([b"garbage"] * 100))
+            await driver.decide(*([b"garbage"] * 100))
         return wal.stat().st_size
 
     before = await work(20)
@@ -436,10 +430,11 @@ async def test_the_wal_does_not_grow_without_end(
     assert await work(60) <= held + before
 
 
-async def test_another_process_may_read_along(tmp_path: Path, log: SqliteLog, ledger: SqliteLedger):
-    """Opened for reading only, log and ledger show what is committed, follow it, and refuse every write."""
-    at = await gateway(ledger)
-    await at.create()
+async def test_read_only_stores_follow_commits_and_refuse_writes(
+    tmp_path: Path, log: SqliteLog, ledger: SqliteLedger
+):
+    driver = await gateway(ledger)
+    await driver.create()
     await log.append(0, Record(b"one"))
     reader = await SqliteLog.open(tmp_path / "log.db", read_only=True)
     copy = await SqliteLedger.open(tmp_path / "ledger.db", read_only=True)
@@ -448,7 +443,7 @@ async def test_another_process_may_read_along(tmp_path: Path, log: SqliteLog, le
         assert await rows(copy) == await rows(ledger)
         assert [record.value for record in await reader.read(0, 0, 10, 1)] == [b"one"]
         await log.append(0, Record(b"two"))
-        await at.decide(b"garbage")
+        await driver.decide(b"garbage")
         assert await reader.bounds(0) == (0, 2)
         assert [record.value for record in await reader.read(0, 1, 10, 1)] == [b"two"]
         assert await reader.read(0, 2, 10, 0.01) == []
@@ -458,7 +453,7 @@ async def test_another_process_may_read_along(tmp_path: Path, log: SqliteLog, le
         with pytest.raises(Unavailable):
             await reader.append(0, Record(b"no"))
         with pytest.raises(Unavailable):
-            await copy.commit(await at.prepare(b"garbage"))
+            await copy.commit(await driver.prepare(b"garbage"))
     finally:
         await reader.close()
         await copy.close()
@@ -477,21 +472,20 @@ FILES: dict[str, Any] = {
 
 
 def layout_of(path: Path) -> list[tuple[Any, ...]]:
-    """Tables with their columns, and indexes with what they are on, whatever the layout of the text is."""
+    """Return the columns and indexes of a database, ignoring whitespace in their SQL."""
     with sqlite3.connect(path) as connection:
         tables = """
             SELECT t.name, c.* FROM sqlite_master t, pragma_table_xinfo(t.name) c WHERE t.type = 'table'
         """
         indexes = "SELECT name, sql FROM sqlite_master WHERE type = 'index' AND sql IS NOT NULL"
-        found = connection.execute(tables).fetchall()
-        found += [(name, "".join(sql.split())) for name, sql in connection.execute(indexes)]
+        definitions = connection.execute(tables).fetchall()
+        definitions += [(name, "".join(sql.split())) for name, sql in connection.execute(indexes)]
     connection.close()
-    return sorted(found, key=str)
+    return sorted(definitions, key=str)
 
 
 @pytest.mark.parametrize("name", FILES)
-async def test_files_of_the_last_release_open(tmp_path: Path, name: str):
-    """A file of version 0.1.0 has the tables of a new one, and keeps every row when it is opened."""
+async def test_files_of_first_release_are_upgraded_without_losing_rows(tmp_path: Path, name: str):
     old, new = tmp_path / f"{name}.db", tmp_path / "new.db"
     with tarfile.open(RELEASED) as archive:
         released = archive.extractfile(old.name)
@@ -502,18 +496,18 @@ async def test_files_of_the_last_release_open(tmp_path: Path, name: str):
     await (await FILES[name].open(old)).close()
     await (await FILES[name].open(new)).close()
     after = content_of(old)
-    for table, kept in before.items():  # new columns come last
-        assert [row[: len(kept[0])] if kept else row for row in after[table]] == kept
+    for table, old_rows in before.items():  # new columns come last
+        assert [row[: len(old_rows[0])] if old_rows else row for row in after[table]] == old_rows
     assert layout_of(old) == layout_of(new)
 
 
 def content_of(path: Path) -> dict[str, list[Any]]:
-    """Every row of every table."""
+    """Return all rows of a database by table."""
     with sqlite3.connect(path) as connection:
         tables = connection.execute("SELECT name FROM sqlite_master WHERE type = 'table'").fetchall()
-        found = {table: connection.execute(f"SELECT * FROM {table}").fetchall() for (table,) in tables}
+        content = {table: connection.execute(f"SELECT * FROM {table}").fetchall() for (table,) in tables}
     connection.close()
-    return found
+    return content
 
 
 def test_queries_repeat_the_conditions_of_partial_indexes():
@@ -539,8 +533,7 @@ def test_waiting_and_held_addons_are_found_by_their_indexes():
     connection.close()
 
 
-def test_a_page_of_an_organizers_facts_takes_as_many_steps_in_ten_times_the_data():
-    """The organizer's own facts and those of others both grow."""
+def test_cost_of_fact_page_does_not_grow_with_table_size():
 
     def count_steps(size):
         connection, steps = sqlite3.connect(":memory:"), []
@@ -561,13 +554,11 @@ def test_a_page_of_an_organizers_facts_takes_as_many_steps_in_ten_times_the_data
     assert count_steps(2_000) == count_steps(20_000)
 
 
-async def test_a_ledger_of_an_older_program_is_read_and_gets_what_it_lacks(tmp_path: Path):
-    """Without what came later it can be audited as it is; opened for writing it gets the same tables as a new
-    one, and keeps its rows."""
+async def test_older_ledger_is_readable_and_upgraded_when_opened_for_writing(tmp_path: Path):
     path = tmp_path / "ledger.db"
     ledger = await SqliteLedger.open(path)
-    at = await gateway(ledger)
-    await at.create(event_spec())
+    driver = await gateway(ledger)
+    await driver.create(event_spec())
     before = await rows(ledger)
     await ledger.close()
     new = layout_of(path)
@@ -590,8 +581,7 @@ async def test_a_ledger_of_an_older_program_is_read_and_gets_what_it_lacks(tmp_p
         assert layout_of(path) == new
 
 
-async def test_a_file_that_breaks_a_rule_is_refused(tmp_path: Path):
-    """A missing index is made again; where the rows do not allow it, the message names the rule."""
+async def test_file_whose_rows_violate_a_missing_unique_index_is_refused(tmp_path: Path):
     path = tmp_path / "ledger.db"
     await (await SqliteLedger.open(path)).close()
     with sqlite3.connect(path) as other:
@@ -605,7 +595,7 @@ async def test_a_file_that_breaks_a_rule_is_refused(tmp_path: Path):
 
 
 async def test_an_erasure_finds_every_notice_of_a_person(tmp_path: Path, monkeypatch: pytest.MonkeyPatch):
-    """Those that are in the list of recipients and those that came since."""
+    """Covers notices that are indexed in the `recipients` table and newer ones that are not yet."""
     monkeypatch.setattr(notices, "_LIST_ROWS", 30)
     path = tmp_path / "notices.db"
     store = await SqliteNotices.open(path)
@@ -615,9 +605,9 @@ async def test_an_erasure_finds_every_notice_of_a_person(tmp_path: Path, monkeyp
     assert await store.record(0, 80, 80, erased) == first
     connection = store._writer.connection
     assert connection.execute("SELECT count(*), max(place) FROM recipients").fetchone() == (80, 80)
-    since = [notice(81), notice(82, "berta"), notice(83)]
-    await store.record(0, 80, 83, Planned(since))
-    assert await store.record(0, 83, 83, erased) == [*first, since[0].id, since[2].id]
+    later = [notice(81), notice(82, "berta"), notice(83)]
+    await store.record(0, 80, 83, Planned(later))
+    assert await store.record(0, 83, 83, erased) == [*first, later[0].id, later[2].id]
     assert connection.execute("SELECT max(place) FROM recipients").fetchone() == (80,)
     assert (await store.counts())[NoticeStatus.SUPPRESSED] == 42
     await store.close()
@@ -631,17 +621,15 @@ async def test_a_store_for_reading_only_must_exist(tmp_path: Path):
     assert _modes(tmp_path) == {}
 
 
-async def test_a_constraint_that_no_code_checks_still_holds(ledger: SqliteLedger):
-    """The database itself refuses an oversold pool, whoever writes it."""
-    at = await gateway(ledger)
-    await at.create()
+async def test_database_constraint_rejects_oversold_pool(ledger: SqliteLedger):
+    driver = await gateway(ledger)
+    await driver.create()
     with pytest.raises(Rejected):
         async with ledger._writer.transaction() as connection:  # type: ignore[union-attr]  # it is open for writing
             connection.execute("UPDATE pools SET taken = ceiling + 1")
 
 
-def test_a_data_directory_has_one_process(tmp_path: Path):
-    """The second to enter is told the directory, the process that has it and the remedy; then it is free."""
+def test_data_directory_lock_is_exclusive_and_names_its_holder(tmp_path: Path):
     with DataDirectoryLock(tmp_path / "data"):
         with pytest.raises(Mismatch, match="its own data directory") as refused:
             DataDirectoryLock(tmp_path / "data").acquire()
@@ -652,8 +640,7 @@ def test_a_data_directory_has_one_process(tmp_path: Path):
         lock.release()
 
 
-def test_a_data_directory_knows_where_its_platform_is_reached(tmp_path: Path):
-    """Commands find the running platform, whatever port it has. Without one they know no address."""
+def test_data_directory_lock_publishes_urls_of_running_platform(tmp_path: Path):
     assert published_urls(tmp_path) is None
     with DataDirectoryLock(tmp_path) as lock:
         assert published_urls(tmp_path) is None

@@ -1,4 +1,4 @@
-"""On one machine, a hold lasts as long as it was to, also when the clock is set."""
+"""With SQLite, a hold (temporary reservation) keeps its duration even if the system clock jumps."""
 
 from __future__ import annotations
 
@@ -14,44 +14,44 @@ DAY_MS = 24 * 3600 * 1000
 
 
 class Wrong(ManualClock):
-    """A clock whose time of day is wrong, while its seconds go by as they should."""
+    """A clock whose wall time is off by `skew_ms`, while its monotonic time is correct."""
 
-    wrong_ms = 0
+    skew_ms = 0
 
     def now_ms(self) -> int:
-        """The wrong time."""
-        return self.ms + self.wrong_ms
+        return self.ms + self.skew_ms
 
 
-async def test_a_clock_that_is_set_forward_ends_no_hold(tmp_path: Path):
-    """Whether it is right then or wrong: the person was promised a minute."""
+async def test_forward_clock_jump_does_not_shorten_hold(tmp_path: Path):
     clock = Wrong()
     ledger = await SqliteLedger.open(tmp_path / "ledger.db", clock=clock)
-    at = await gateway(ledger)
-    event = await at.create(event_spec(holds=Holds(60)))
-    held = await at.registered(event)
-    clock.wrong_ms = DAY_MS
+    driver = await gateway(ledger)
+    event = await driver.create(event_spec(holds=Holds(60)))
+    held = await driver.registered(event)
+    clock.skew_ms = DAY_MS
     clock.ms += 59_999
     assert await ledger.due(0, clock.now_ms(), 10) == []
     clock.ms += 1
-    assert [each.registration for each in await ledger.due(0, clock.now_ms(), 10)] == [held.id]
+    assert [due.registration for due in await ledger.due(0, clock.now_ms(), 10)] == [held.id]
     await ledger.close()
 
 
-async def test_a_clock_that_was_set_back_keeps_no_hold(tmp_path: Path):
-    """The process had begun with the clock a day ahead. The next one knows nothing of that, and no hold has
-    more than its full duration left."""
+async def test_backward_clock_jump_does_not_extend_hold_after_restart(tmp_path: Path):
+    """The first process starts with its clock a day ahead.
+
+    After a restart, a hold has at most its full duration left.
+    """
     clock = Wrong()
-    clock.wrong_ms = DAY_MS
+    clock.skew_ms = DAY_MS
     ledger = await SqliteLedger.open(tmp_path / "ledger.db", clock=clock)
-    clock.wrong_ms = 0
-    at = await gateway(ledger)
-    event = await at.create(event_spec(holds=Holds(60)))
-    held = await at.registered(event)
+    clock.skew_ms = 0
+    driver = await gateway(ledger)
+    event = await driver.create(event_spec(holds=Holds(60)))
+    held = await driver.registered(event)
     await ledger.close()
     ledger = await SqliteLedger.open(tmp_path / "ledger.db", clock=clock)
     clock.ms += 59_999
     assert await ledger.due(0, clock.now_ms(), 10) == []
     clock.ms += 2
-    assert [each.registration for each in await ledger.due(0, clock.now_ms(), 10)] == [held.id]
+    assert [due.registration for due in await ledger.due(0, clock.now_ms(), 10)] == [held.id]
     await ledger.close()

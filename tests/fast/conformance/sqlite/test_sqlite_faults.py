@@ -1,4 +1,4 @@
-"""What is said about a database file that cannot be used: the cause, and a remedy that works."""
+"""The error for an unusable database file names the cause and a remedy."""
 
 from __future__ import annotations
 
@@ -13,15 +13,15 @@ from veltrix.adapters.sqlite.faults import check_files, unusable
 from veltrix.ports.errors import Mismatch
 
 
-def test_too_little_memory_has_a_name(tmp_path: Path):
+def test_memory_error_is_explained(tmp_path: Path):
     """Python raises an error without a text."""
     assert "there is not enough memory; stop other programs" in str(
         unusable(tmp_path / "a.db", MemoryError())
     )
 
 
-def test_too_few_open_files_have_a_name(tmp_path: Path):
-    """SQLite needs several at once, and then only says that it cannot open the database."""
+def test_open_file_limit_is_named_as_cause(tmp_path: Path):
+    """SQLite itself only reports that it cannot open the database."""
     (tmp_path / "a.db").touch()
     soft, hard = resource.getrlimit(resource.RLIMIT_NOFILE)
     with (tmp_path / "a.db").open("rb") as last:
@@ -33,8 +33,7 @@ def test_too_few_open_files_have_a_name(tmp_path: Path):
     assert "too many files are open; raise the limit (ulimit -n)" in str(error)
 
 
-async def test_damage_is_found_where_no_audit_looks(tmp_path: Path):
-    """A file is named whose pages are broken, also if it opens."""
+async def test_file_check_finds_corrupt_pages_outside_the_ledger(tmp_path: Path):
     await (await SqliteLedger.open(tmp_path / "ledger.db")).close()
     await (await AccessFile.open(tmp_path / "access.db")).close()
     check_files(tmp_path)
@@ -44,8 +43,7 @@ async def test_damage_is_found_where_no_audit_looks(tmp_path: Path):
         check_files(tmp_path)
 
 
-def test_a_damaged_ledger_is_made_anew(tmp_path: Path):
-    """It follows from the log, so nobody has to lose what came after the last backup."""
+def test_corrupt_ledger_error_suggests_rebuilding_from_log(tmp_path: Path):
     error = sqlite3.DatabaseError("malformed")
     error.sqlite_errorcode = sqlite3.SQLITE_CORRUPT
     assert f"veltrix restore --data {tmp_path}" in str(unusable(tmp_path / "ledger.db", error))

@@ -62,7 +62,7 @@ async def test_a_failed_transaction_acknowledges_no_write(file, failing):
 
 
 async def test_a_cancelled_write_ends_after_its_groups_commit(file):
-    """So no write takes effect after its caller has ended."""
+    """Otherwise a write could take effect after its caller has ended."""
     first, second = (asyncio.create_task(file.write(INSERT, number)) for number in (1, 2))
     await asyncio.sleep(0)
     first.cancel()

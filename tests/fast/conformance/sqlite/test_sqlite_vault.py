@@ -1,4 +1,4 @@
-"""The vault beside a long reader, such as a backup."""
+"""Destroying an encryption key in the vault while a long read, such as a backup, is running."""
 
 import sqlite3
 from contextlib import closing

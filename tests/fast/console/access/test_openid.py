@@ -18,22 +18,21 @@ from veltrix.ports.members import Role
 
 
 def client_of(provider, secret=SECRET):
-    """Our side of the provider."""
     return OpenIdProvider(provider.url, CLIENT, secret, "Example ID", SystemClock())
 
 
 async def there_and_back(browser):
-    """Sign in at the provider that the open page leads to; the page to which it leads back."""
+    """Follow the open page's redirect to the provider and back, and return the callback URL."""
     assert browser.page.status_code == 200, browser.page.text
     address = browser.page.headers["refresh"].partition("url=")[2]
     async with httpx.AsyncClient(trust_env=False) as outside:
-        back = (await outside.get(address)).headers["location"]
-    await browser.open(back.partition("8080")[2])
-    return back
+        callback_url = (await outside.get(address)).headers["location"]
+    await browser.open(callback_url.partition("8080")[2])
+    return callback_url
 
 
-async def test_an_account_signs_in_after_it_was_linked():
-    """Not before, although the provider says that it has the member's e-mail address."""
+async def test_account_signs_in_only_after_being_linked():
+    """A matching e-mail address is not enough."""
     async with (
         a_provider() as provider,
         a_console(provider=client_of(provider)) as (house, sign_ins, browser),
@@ -51,10 +50,10 @@ async def test_an_account_signs_in_after_it_was_linked():
         assert "The account is linked" in ada.page.text
         assert "door@example.org" in ada.page.text
         await guest.open("/console/sign-in/openid/begin")
-        back = await there_and_back(guest)
+        callback_url = await there_and_back(guest)
         assert guest.page.url.path == "/console"
         thief = Browser(house.client())
-        await thief.open(back.partition("8080")[2])
+        await thief.open(callback_url.partition("8080")[2])
         assert thief.page.status_code == 400, "it belongs to another browser"
         other = sign_ins.new_member("other", Role.VIEWER, Profile("Ada", "ada@example.org"))
         await sign_ins.members.save(other)
@@ -97,15 +96,14 @@ WRONG = {
 }
 
 
-@pytest.mark.parametrize("why", [*WRONG, "another key", "a wrong secret"])
-async def test_a_token_that_is_not_for_us_signs_nobody_in(why):
-    """Each part of it is checked."""
+@pytest.mark.parametrize("case", [*WRONG, "another key", "a wrong secret"])
+async def test_invalid_token_or_client_secret_is_refused(case):
     async with a_provider() as provider:
-        secret = "guessed" if why == "a wrong secret" else SECRET
+        secret = "guessed" if case == "a wrong secret" else SECRET
         async with a_console(provider=client_of(provider, secret)) as (_, _sign_ins, browser):
             ada = await browser()
-            provider.claims = WRONG.get(why, {})
-            if why == "another key":
+            provider.claims = WRONG.get(case, {})
+            if case == "another key":
                 provider.published = type(provider.key).generate_key(2048, {"kid": "one"})
             await ada.open("/console/account")
             await ada.send({}, "/console/account/openid")
@@ -113,11 +111,10 @@ async def test_a_token_that_is_not_for_us_signs_nobody_in(why):
             assert "Signing in did not work" in ada.page.text
 
 
-async def test_a_provider_that_is_away_is_no_mistake_of_ours():
-    """The page says to try again, and other ways to sign in still work."""
+async def test_unreachable_provider_gives_503_and_sign_in_page_still_works():
     async with a_provider() as provider:
-        gone = client_of(provider)
-    async with a_console(provider=gone) as (house, _, _browser):
+        client = client_of(provider)
+    async with a_console(provider=client) as (house, _, _browser):
         guest = Browser(house.client())
         await guest.open("/console/sign-in/openid/begin")
         assert guest.page.status_code == 503
@@ -125,7 +122,7 @@ async def test_a_provider_that_is_away_is_no_mistake_of_ours():
 
 
 async def linked(provider, client):
-    """Whether a member can link an account there."""
+    """Return whether a member can link an account at the provider."""
     async with a_console(provider=client) as (_, _sign_ins, browser):
         ada = await browser()
         await ada.open("/console/account")
@@ -137,24 +134,23 @@ async def linked(provider, client):
 
 
 async def test_a_secret_may_have_any_characters():
-    """Providers decode it like a form, so a plus must be encoded."""
+    """Providers form-decode the client secret, so a plus sign must be encoded."""
     async with a_provider() as provider:
         provider.secret = "a+b/c=% d"
         assert await linked(provider, client_of(provider, provider.secret))
 
 
-async def test_keys_that_nobody_here_understands_are_ignored():
-    """A provider may have keys for others, too."""
+async def test_unsupported_signing_keys_are_ignored():
     async with a_provider() as provider:
         provider.strange = [{"kty": "EC", "crv": "brainpoolP256r1", "x": "AA", "y": "AA"}, {"kty": "new"}]
         assert await linked(provider, client_of(provider))
 
 
-async def test_accounts_of_many_companies_can_be_used():
-    """Microsoft Entra's address for them names no company, but each token does."""
+async def test_multi_tenant_issuer_must_match_tenant_of_token():
+    """Microsoft Entra's common endpoint has a tenant placeholder in its issuer."""
     async with a_provider() as provider:
         root = provider.url
-        provider.url = f"{root}/common"  # where its description is
+        provider.url = f"{root}/common"  # the discovery URL
         provider.issuer, client = f"{root}/{{tenantid}}", client_of(provider)
         provider.claims = {"iss": f"{root}/contoso", "tid": "contoso"}
         assert await linked(provider, client)
@@ -164,8 +160,7 @@ async def test_accounts_of_many_companies_can_be_used():
         assert not await linked(provider, client_of(provider))
 
 
-async def test_a_provider_may_have_a_certificate_of_the_company(tmp_path):
-    """`openid.ca_file` names its authority."""
+async def test_provider_with_private_ca_works_only_when_ca_is_trusted(tmp_path):
     authority = Authority(tmp_path)
     certificate, key = authority.issue("provider")
     async with a_provider(ssl_certfile=str(certificate), ssl_keyfile=str(key)) as provider:
@@ -177,8 +172,7 @@ async def test_a_provider_may_have_a_certificate_of_the_company(tmp_path):
             await client_of(provider).address(request)
 
 
-async def test_a_provider_may_change_its_keys():
-    """New ones are read when a token has a signature that the old ones do not fit."""
+async def test_signing_keys_are_reloaded_after_rotation():
     async with a_provider() as provider, a_console(provider=client_of(provider)) as (_, _sign_ins, browser):
         ada = await browser()
         for number in ("one", "two"):

@@ -1,4 +1,4 @@
-"""Passkeys, with the authenticator that Chromium has for tests."""
+"""Validation, limits and ownership of passkeys in the console."""
 
 from __future__ import annotations
 
@@ -15,8 +15,7 @@ from veltrix.ports.members import Role
 @pytest.mark.parametrize(
     "credential", ["", "{}", "[1]", '{"rawId": "é", "response": {"clientDataJSON": "e30"}}', "x" * 9_000]
 )
-async def test_nonsense_is_no_passkey(credential):
-    """It is refused with a page, whatever it is."""
+async def test_malformed_credential_is_refused_with_error_page(credential):
     async with a_console() as (house, _, browser):
         page = await send(house, credential)
         assert page.status_code == 400
@@ -26,16 +25,15 @@ async def test_nonsense_is_no_passkey(credential):
         assert "not accepted" in await ada.send({"credential": credential}, "/console/account/passkey")
 
 
-async def test_passkeys_are_limited_and_somebody_elses_stay_out_of_reach():
-    """Members see, rename and remove only their own."""
+async def test_passkeys_are_limited_and_private_to_each_member():
     async with a_console() as (house, sign_ins, browser):
         ada, bo = await browser(), await browser(Role.MANAGER)
         owner, manager = await sign_ins.members.members("acme")
         (pages,) = {
-            inspect.unwrap(each.handler).__self__
+            inspect.unwrap(operation.handler).__self__
             for endpoint in house.service.app.paths.endpoints
-            for each in endpoint.operations.values()
-            if each.name == "console_account"
+            for operation in endpoint.operations.values()
+            if operation.name == "console_account"
         }
         records = pages._passkeys._records
         for number in range(limits.PASSKEYS_PER_MEMBER_MAX):

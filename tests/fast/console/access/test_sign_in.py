@@ -1,4 +1,4 @@
-"""Signing in: links that work once, and sessions that only their browser has."""
+"""Signing in to the console: single-use links, sessions, CSRF protection and roles."""
 
 import re
 
@@ -9,8 +9,7 @@ from veltrix.console.common.sessions import Profile
 from veltrix.ports.members import Role
 
 
-async def test_the_first_owner_starts_with_a_link():
-    """They name their organization; a second person cannot use such a link."""
+async def test_setup_link_creates_first_owner_and_organization_only_once():
     async with a_console() as (house, sign_ins, _):
         browser, late = Browser(house.client()), Browser(house.client())
         first, second = await sign_ins.link(""), await sign_ins.link("")
@@ -27,8 +26,8 @@ async def test_the_first_owner_starts_with_a_link():
         assert late.page.status_code == 410
 
 
-async def test_the_first_owner_gets_the_events_that_exist():
-    """After an upgrade from a version without a console, its organizers are offered."""
+async def test_first_owner_can_adopt_an_existing_organizer():
+    """Organizers without members exist after an upgrade from a version without a console."""
     async with a_console() as (house, sign_ins, _):
         await house.open_event(title="The old event")
         house.organizer = house.client(await house.new_key("write", organizer="zoo"))
@@ -47,17 +46,17 @@ async def test_opening_a_link_signs_nobody_in():
         await browser()
         (member,) = await sign_ins.members.members("acme")
         token = await sign_ins.link(member.id)
-        one, two = Browser(house.client()), Browser(house.client())
-        for each in (one, two):
-            await each.open(f"/console/sign-in/{token}")
-            assert "set-cookie" not in each.page.headers
-        await one.send({})
-        await two.send({})
-        assert (one.page.url.path, two.page.status_code) == ("/console", 410)
+        first, second = Browser(house.client()), Browser(house.client())
+        for visitor in (first, second):
+            await visitor.open(f"/console/sign-in/{token}")
+            assert "set-cookie" not in visitor.page.headers
+        await first.send({})
+        await second.send({})
+        assert (first.page.url.path, second.page.status_code) == ("/console", 410)
 
 
-async def test_another_site_signs_nobody_in():
-    """Else people could work in an account of an attacker, who reads what they enter."""
+async def test_cross_site_sign_in_is_refused():
+    """Otherwise a victim could be signed in to an attacker's account and enter data there."""
     async with a_console() as (house, sign_ins, browser):
         await browser()
         (member,) = await sign_ins.members.members("acme")
@@ -68,8 +67,7 @@ async def test_another_site_signs_nobody_in():
             assert (lured.page.status_code, "form has expired" in lured.page.text) == (403, True)
 
 
-async def test_a_session_ends_when_it_is_ended():
-    """After signing out, the cookie opens nothing."""
+async def test_session_cookie_is_invalid_after_sign_out():
     async with a_console() as (_, _sign_ins, browser):
         ada = await browser()
         cookies = dict(ada.client.cookies)
@@ -80,8 +78,7 @@ async def test_a_session_ends_when_it_is_ended():
         assert ada.page.url.path == "/console/sign-in"
 
 
-async def test_a_member_needs_no_name():
-    """Whoever was invited with an address only is called by it."""
+async def test_member_without_name_is_shown_by_email():
     async with a_console() as (house, sign_ins, _):
         member = sign_ins.new_member("acme", Role.OWNER, Profile("", "owner@example.org"))
         await sign_ins.members.save(member)
@@ -92,80 +89,75 @@ async def test_a_member_needs_no_name():
         assert '<p class="quiet">owner@example.org · Owner' in owner.page.text
 
 
-async def test_the_page_that_was_asked_for_opens_after_signing_in():
-    """A colleague sends the address of a page. Nothing but pages of the console can be asked for."""
+async def test_requested_page_opens_after_sign_in():
     async with a_console() as (house, sign_ins, browser):
         await browser()
         (member,) = await sign_ins.members.members("acme")
         event = await house.open_event()
-        for asked, opened in (
+        for requested, opened in (
             (f"/console/events/{event}/people?q=ada&status=held", None),
             ("/console", None),
         ):
             other = Browser(house.client())
-            await other.open(asked)
+            await other.open(requested)
             assert other.page.url.path == "/console/sign-in"
             await other.open(f"/console/sign-in/{await sign_ins.link(member.id)}")
             await other.send({})
-            assert other.page.url.raw_path.decode() == (opened or asked)
+            assert other.page.url.raw_path.decode() == (opened or requested)
 
 
-async def test_nobody_loses_what_they_typed_when_they_are_signed_out():
-    """The form is kept, and can be sent after signing in again. Another site's form is not."""
+async def test_same_site_form_input_survives_sign_out():
     async with a_console() as (_, sign_ins, browser):
         ada = await browser()
         await ada.open("/console/events/new")
         form = ada.hidden() | {"title": "Party & <more>", "begins": "2031-06-10T20:00"}
         form |= {"time_zone": "UTC", "seats": "9"}
-        here, elsewhere = {"sec-fetch-site": "same-origin"}, {"sec-fetch-site": "cross-site"}
+        same_origin, cross_site = {"sec-fetch-site": "same-origin"}, {"sec-fetch-site": "cross-site"}
         await ada.client.post("/console/sign-out", data=form)
-        refused = await ada.client.post("/console/events/new", data=form, headers=elsewhere)
+        refused = await ada.client.post("/console/events/new", data=form, headers=cross_site)
         assert refused.headers["location"] == "/console/sign-in"
-        kept = await ada.client.post("/console/events/new", data=form, headers=here)
-        assert (kept.status_code, "Party &amp; &lt;more&gt;" in kept.text) == (403, True)
+        preserved = await ada.client.post("/console/events/new", data=form, headers=same_origin)
+        assert (preserved.status_code, "Party &amp; &lt;more&gt;" in preserved.text) == (403, True)
         (member,) = await sign_ins.members.members("acme")
         await ada.open(f"/console/sign-in/{await sign_ins.link(member.id)}")
         await ada.send({})
-        made = await ada.client.post("/console/events/new", data=form, headers=here)
-        assert made.headers["location"].startswith("/console/events/evt_")
+        created = await ada.client.post("/console/events/new", data=form, headers=same_origin)
+        assert created.headers["location"].startswith("/console/events/evt_")
 
 
 async def test_other_programs_cookies_sign_nobody_out():
     """Browsers send cookies with blanks and without a name, which Python's parser refuses (RFC 6265, 5.4)."""
     async with a_console() as (_, _sign_ins, browser):
         ada = await browser()
-        own = "; ".join(f"{name}={value}" for name, value in ada.client.cookies.items())
-        answer = await ada.client.get(
-            "/console", headers={"cookie": f"greeting=Hello World; nameless; {own}"}
+        session_cookies = "; ".join(f"{name}={value}" for name, value in ada.client.cookies.items())
+        response = await ada.client.get(
+            "/console", headers={"cookie": f"greeting=Hello World; nameless; {session_cookies}"}
         )
-        assert answer.status_code == 200
+        assert response.status_code == 200
 
 
-async def test_another_sites_form_is_refused():
-    """A form without this session's token changes nothing."""
+async def test_form_with_wrong_csrf_token_is_refused():
     async with a_console() as (_, _sign_ins, browser):
         ada = await browser()
-        answer = await ada.client.post("/console/events/new", data={"title": "x", "csrf": "0" * 32})
-        assert answer.status_code == 403
+        response = await ada.client.post("/console/events/new", data={"title": "x", "csrf": "0" * 32})
+        assert response.status_code == 403
 
 
 @pytest.mark.parametrize(
-    ("role", "writes"), [(Role.OWNER, 1), (Role.MANAGER, 1), (Role.VIEWER, 0), (Role.DOOR, 0)]
+    ("role", "may_write"), [(Role.OWNER, 1), (Role.MANAGER, 1), (Role.VIEWER, 0), (Role.DOOR, 0)]
 )
-async def test_roles_decide_what_a_member_may_change(role, writes):
-    """The operation refuses, whatever the page shows."""
+async def test_roles_decide_what_a_member_may_change(role, may_write):
     async with a_console() as (house, _, browser):
         event = await house.open_event()
-        somebody = await browser(role)
-        await somebody.open("/console/account")
-        await somebody.send({"action": "close"}, f"/console/events/{event}")
-        assert (somebody.page.status_code == 200) == bool(writes)
+        member = await browser(role)
+        await member.open("/console/account")
+        await member.send({"action": "close"}, f"/console/events/{event}")
+        assert (member.page.status_code == 200) == bool(may_write)
         status = (await house.organizer.get(f"/v1/events/{event}")).json()["status"]
-        assert status == ("closed" if writes else "open")
+        assert status == ("closed" if may_write else "open")
 
 
 async def test_members_see_only_their_organizers_events():
-    """Another organizer's event does not exist for them."""
     async with a_console() as (house, _, browser):
         event = await house.open_event()
         stranger = await browser(organizer="other")
@@ -175,7 +167,6 @@ async def test_members_see_only_their_organizers_events():
 
 
 async def test_only_owners_manage_the_team():
-    """An owner invites somebody by a link; a manager cannot."""
     async with a_console() as (house, sign_ins, browser):
         owner, manager = await browser(), await browser(Role.MANAGER)
         invitation = {"action": "invite", "name": "Bo", "email": "bo@example.org", "role": "door"}
@@ -189,7 +180,9 @@ async def test_only_owners_manage_the_team():
         await invited.open(f"/console/sign-in/{link}")
         await invited.send({})
         assert invited.page.url.path == "/console"
-        member = next(each for each in await sign_ins.members.members("acme") if each.role is Role.DOOR)
+        member = next(
+            candidate for candidate in await sign_ins.members.members("acme") if candidate.role is Role.DOOR
+        )
         await owner.open(f"/console/team/{member.id}")
         await owner.send({"action": "remove"})
         await invited.open("/console")

@@ -1,4 +1,4 @@
-"""Members who are limited to single events reach only these through the API."""
+"""Team members who are restricted to certain events can reach only those events through the API."""
 
 from __future__ import annotations
 
@@ -14,7 +14,7 @@ from veltrix.web.problems import Problem
 from veltrix.web.requests import HttpRequest
 
 ABOUT_ALL = ("replayNotices", "releaseNotices")
-"""These are refused without the name of an event."""
+"""Operations that a restricted member may call only when naming an event."""
 BODIES = {
     "replayNotices": {"statuses": ["dead"]},
     "releaseNotices": {"statuses": ["unknown"]},
@@ -23,28 +23,27 @@ BODIES = {
 
 
 def operations(house):
-    """All operations that take a key."""
     return [
-        each
+        operation
         for endpoint in house.service.app.paths.endpoints
-        for each in endpoint.operations.values()
-        if each.scope is not None and not each.page
+        for operation in endpoint.operations.values()
+        if operation.scope is not None and not operation.page
     ]
 
 
-async def tried(house, sign_ins, role, operation, places, *events):
-    """The code of the problem that a member gets, or None."""
+async def tried(house, sign_ins, role, operation, path_params, *events):
+    """Call the operation as a member restricted to `events`, and return the problem code or None."""
 
     async def receive():
         return {"type": "http.disconnect"}
 
     member = sign_ins.new_member("acme", role, Profile("Somebody"))
     object.__setattr__(member, "events", events)
-    call = HttpRequest({"method": "GET", "path": "/", "headers": [], "query_string": b""}, receive, {})
-    path = operation.path.format_map(places)
+    request = HttpRequest({"method": "GET", "path": "/", "headers": [], "query_string": b""}, receive, {})
+    path = operation.path.format_map(path_params)
     body = BODIES.get(operation.name, operation.body[0].example or {}) if operation.body else None
     try:
-        api = MemberApi(house.service.app.paths, member, call)
+        api = MemberApi(house.service.app.paths, member, request)
         await api.send(operation.method, path, b"" if body is None else json.dumps(body).encode())
     except Problem as problem:
         return problem.code
@@ -52,34 +51,35 @@ async def tried(house, sign_ins, role, operation, places, *events):
 
 
 class Places(dict):
-    """Parameters of paths; what is not named does not exist."""
+    """Path parameters that default to ids that do not exist."""
 
     def __missing__(self, name):
         return {"kind": "reminder", "locale": "en"}.get(name, "nobody")
 
 
-async def test_members_of_single_events_reach_only_these():
-    """Another event does not exist for them, nor do its people. What is about all events is refused, or
-    leaves out the others."""
+async def test_restricted_member_cannot_reach_other_events():
+    """Operations that span all events are refused unless they filter by event."""
     async with a_console() as (house, sign_ins, _):
-        theirs, other = await house.open_event(), await house.open_event()
+        allowed, other = await house.open_event(), await house.open_event()
         refs = {
-            event: (await house.register(event)).json()["registration"]["id"] for event in (theirs, other)
+            event: (await house.register(event)).json()["registration"]["id"] for event in (allowed, other)
         }
-        for each in operations(house):
-            if each.scope is Scope.ADMIN:
+        for operation in operations(house):
+            if operation.scope is Scope.ADMIN:
                 continue
-            found = [
-                await tried(house, sign_ins, Role.MANAGER, each, Places(event=event, ref=refs[event]), theirs)
-                for event in (other, theirs)
-            ]
-            if "{event}" in each.path:
-                assert found[0] == "unknown_event", each.name
-                assert found[1] != "unknown_event", each.name
-            elif "{ref}" in each.path:
-                assert found[0] == "unknown_registration", each.name
-                assert found[1] != "unknown_registration", each.name
-            else:
-                assert (found[0] == "single_events_only") == (not each.by_event or each.name in ABOUT_ALL), (
-                    each.name
+            codes = [
+                await tried(
+                    house, sign_ins, Role.MANAGER, operation, Places(event=event, ref=refs[event]), allowed
                 )
+                for event in (other, allowed)
+            ]
+            if "{event}" in operation.path:
+                assert codes[0] == "unknown_event", operation.name
+                assert codes[1] != "unknown_event", operation.name
+            elif "{ref}" in operation.path:
+                assert codes[0] == "unknown_registration", operation.name
+                assert codes[1] != "unknown_registration", operation.name
+            else:
+                assert (codes[0] == "single_events_only") == (
+                    not operation.by_event or operation.name in ABOUT_ALL
+                ), operation.name

@@ -1,4 +1,6 @@
-"""The team: invitations by mail, roles, single events, sessions and API keys."""
+"""Team management in the console: invitations, roles, members restricted to certain events, sessions and
+API keys.
+"""
 
 import inspect
 import re
@@ -16,7 +18,7 @@ GRACE = {"name": "Grace", "email": "grace@example.org", "role": "manager"}
 
 
 async def asked(house, browser, email):
-    """Ask for a link on the sign-in page; the page that follows."""
+    """Request a sign-in link, wait for the mail, and return the resulting page."""
     await browser.open("/console/sign-in")
     text = await browser.send({"email": email})
     await until(lambda: not sending(house))
@@ -24,19 +26,20 @@ async def asked(house, browser, email):
 
 
 def sending(house):
-    """Whether a mail is being written."""
     (welcome,) = {
-        inspect.unwrap(each.handler).__self__
+        inspect.unwrap(operation.handler).__self__
         for endpoint in house.service.app.paths.endpoints
-        for each in endpoint.operations.values()
-        if each.name == "console_signInMail"
+        for operation in endpoint.operations.values()
+        if operation.name == "console_signInMail"
     }
     return welcome._mails._tasks
 
 
-async def test_a_mailed_link_signs_in_and_no_answer_says_who_is_a_member(caplog):
-    """Known and unknown addresses get the same page. Whoever is in two teams chooses one. No log has the
-    address or the link."""
+async def test_mailed_link_signs_in_without_revealing_membership(caplog):
+    """Known and unknown addresses get the same page.
+
+    A member of two teams chooses one. Neither address nor link is logged.
+    """
     caplog.set_level("DEBUG")
     async with a_console() as (house, sign_ins, browser):
         await browser()
@@ -60,9 +63,11 @@ async def test_a_mailed_link_signs_in_and_no_answer_says_who_is_a_member(caplog)
         late = Browser(house.client())
         await late.open(path)
         assert late.page.status_code == 410
-        ours = " ".join(each.getMessage() for each in caplog.records if each.name.startswith("veltrix"))
-        assert path.rpartition("/")[2] not in ours
-        assert "@" not in ours
+        log_text = " ".join(
+            record.getMessage() for record in caplog.records if record.name.startswith("veltrix")
+        )
+        assert path.rpartition("/")[2] not in log_text
+        assert "@" not in log_text
 
 
 async def test_a_link_from_an_owner_opens_only_their_own_team():
@@ -81,26 +86,26 @@ async def test_a_link_from_an_owner_opens_only_their_own_team():
 
 
 async def test_a_mail_goes_only_to_the_mailbox_that_asked():
-    """Addresses that are alike to our search may be two people's: straße and strasse."""
+    """ "straße" and "strasse" match in the member search, but may belong to different people."""
     async with a_console() as (house, sign_ins, _):
         for organizer, email in (("acme", "strasse@example.org"), ("evil", "straße@example.org")):
             await sign_ins.members.save(sign_ins.new_member(organizer, Role.OWNER, Profile(organizer, email)))
-        (one, two) = await sign_ins.members.by_address(sign_ins.address("strasse@example.org"))
+        (first, second) = await sign_ins.members.by_address(sign_ins.address("strasse@example.org"))
         guest = Browser(house.client())
         await asked(house, guest, "straße@example.org")
         ((recipient, mail),) = mails(house)
-        assert recipient.startswith("straße@"), (one, two)
+        assert recipient.startswith("straße@"), (first, second)
         text = await guest.open(link_in(mail))
         assert "acme" not in text
 
 
 async def test_asking_for_links_is_limited_by_address_and_by_network():
-    """Whether or not the address belongs to anybody, and for all processes together."""
+    """The limits apply whether or not the address belongs to a member."""
     async with a_console() as (house, _, browser):
         await browser()
         guest = Browser(house.client(**{"x-forwarded-for": "192.0.2.1"}))
-        for email, most in (("owner@example.org", 5), ("nobody@example.org", 5)):
-            for _ in range(most):
+        for email, limit in (("owner@example.org", 5), ("nobody@example.org", 5)):
+            for _ in range(limit):
                 assert "a sign-in link is on its way" in await asked(house, guest, email)
             await asked(house, guest, email)
             assert guest.page.status_code == 429
@@ -111,17 +116,16 @@ async def test_asking_for_links_is_limited_by_address_and_by_network():
         assert len(mails(house)) == 5
 
 
-async def test_somebody_is_invited_by_mail_for_a_single_event():
-    """They see and change only that one. An owner gives them more later."""
+async def test_member_invited_for_one_event_sees_only_it_until_unrestricted():
     async with a_console() as (house, sign_ins, browser):
-        theirs, other = await house.open_event(title="Theirs"), await house.open_event(title="Other")
+        allowed, other = await house.open_event(title="Theirs"), await house.open_event(title="Other")
         owner = await browser()
         await owner.open("/console/team")
         assert "aria-invalid" in await owner.send(GRACE | {"email": "not one"})
         assert "must be empty for owners" in await owner.send(
-            GRACE | {"role": "owner", f"event.{theirs}": "1"}
+            GRACE | {"role": "owner", f"event.{allowed}": "1"}
         )
-        assert "grace@example.org" in await owner.send(GRACE | {f"event.{theirs}": "1"})
+        assert "grace@example.org" in await owner.send(GRACE | {f"event.{allowed}": "1"})
         await owner.open("/console/team/new")
         assert "Already in your team" in await owner.send(GRACE, "/console/team")
         ((recipient, mail),) = mails(house)
@@ -131,13 +135,17 @@ async def test_somebody_is_invited_by_mail_for_a_single_event():
         text = await grace.send({})
         assert ("Theirs" in text, "Other" in text, "/console/team" in text) == (True, False, False)
         assert "Only one event" in await owner.open("/console/team")
-        for path, status in ((theirs, 200), (other, 404)):
+        for path, status in ((allowed, 200), (other, 404)):
             await grace.open(f"/console/events/{path}")
             assert grace.page.status_code == status
         await grace.open("/console/events/new")
         await grace.open("/console/team")
         assert "This concerns all events" in grace.page.text
-        (member,) = [each for each in await sign_ins.members.members("acme") if each.role is Role.MANAGER]
+        (member,) = [
+            candidate
+            for candidate in await sign_ins.members.members("acme")
+            if candidate.role is Role.MANAGER
+        ]
         await owner.open(f"/console/team/{member.id}")
         await owner.send({"role": "viewer"})
         assert "Other" in await grace.open("/console")
@@ -146,31 +154,29 @@ async def test_somebody_is_invited_by_mail_for_a_single_event():
 
 @pytest.mark.parametrize("role", [Role.MANAGER, Role.VIEWER])
 async def test_members_of_a_single_event_can_open_its_pages(role):
-    """What is about all events is left out of these pages, and does not break them."""
     async with a_console() as (house, sign_ins, browser):
         event = await house.open_event()
         person = (await house.register(event)).json()["registration"]["id"]
-        somebody = await browser(role)
+        member_browser = await browser(role)
         (member,) = await sign_ins.members.members("acme")
         pages = {
-            each.path
+            operation.path
             for endpoint in house.service.app.paths.endpoints
-            for each in endpoint.operations.values()
-            if each.method == "GET" and each.path.startswith("/console/events/{event}")
+            for operation in endpoint.operations.values()
+            if operation.method == "GET" and operation.path.startswith("/console/events/{event}")
         }
-        paths = {each.replace("{event}", event).replace("{registration}", person) for each in pages}
-        opened = {}
+        paths = {template.replace("{event}", event).replace("{registration}", person) for template in pages}
+        statuses = {}
         for events in ((), (event,)):
             await sign_ins.members.save(replace(member, events=events))
-            for path in sorted(each for each in paths | {"/console"} if "{" not in each):
-                await somebody.open(path)
-                opened.setdefault(path, []).append(somebody.page.status_code)
-        assert {path: codes for path, codes in opened.items() if codes[0] != codes[1]} == {}
-        assert sum(codes == [200, 200] for codes in opened.values()) > 5
+            for path in sorted(candidate for candidate in paths | {"/console"} if "{" not in candidate):
+                await member_browser.open(path)
+                statuses.setdefault(path, []).append(member_browser.page.status_code)
+        assert {path: codes for path, codes in statuses.items() if codes[0] != codes[1]} == {}
+        assert sum(codes == [200, 200] for codes in statuses.values()) > 5
 
 
-async def test_a_team_keeps_an_owner_and_knows_its_limits():
-    """Through the API too, with a key that may manage the team."""
+async def test_member_api_protects_last_owner_and_enforces_scope_and_limit():
     async with a_console() as (house, sign_ins, browser):
         await browser()
         (owner,) = await sign_ins.members.members("acme")
@@ -178,20 +184,19 @@ async def test_a_team_keeps_an_owner_and_knows_its_limits():
         path = f"/v1/members/{owner.id}"
         writer = house.client(await house.new_key("write"))
         assert (await writer.post("/v1/members", json=GRACE)).status_code == 403
-        for answer in (await api.delete(path), await api.patch(path, json={"role": "door"})):
-            assert answer.json()["type"].endswith("last_owner")
+        for response in (await api.delete(path), await api.patch(path, json={"role": "door"})):
+            assert response.json()["type"].endswith("last_owner")
         stranger = sign_ins.new_member("other", Role.OWNER, Profile("Olga"))
         await sign_ins.members.save(stranger)
-        answer = await api.delete(f"/v1/members/{stranger.id}")
-        assert answer.json()["type"].endswith("unknown_member")
+        response = await api.delete(f"/v1/members/{stranger.id}")
+        assert response.json()["type"].endswith("unknown_member")
         for _ in range(limits.MEMBERS_PER_ORGANIZER_MAX - 1):
             await sign_ins.members.save(sign_ins.new_member("acme", Role.OWNER, Profile("Bo")))
         assert (await api.post("/v1/members", json=GRACE)).json()["type"].endswith("too_many_members")
         assert (await api.delete(path)).status_code == 204
 
 
-async def test_sessions_are_listed_and_ended():
-    """One by one, or all but this one."""
+async def test_sessions_are_listed_and_ended_singly_or_all_but_current():
     async with a_console() as (house, sign_ins, browser):
         ada = await browser()
         (member,) = await sign_ins.members.members("acme")
@@ -203,22 +208,22 @@ async def test_sessions_are_listed_and_ended():
         text = await ada.open("/console/account")
         for shown in ("Safari on iPhone", "Unknown browser", "Firefox on Windows", "This browser"):
             assert shown in text
-        phone = next(each for each in await sign_ins.sessions(member.id) if "iPhone" in each.agent)
+        phone = next(session for session in await sign_ins.sessions(member.id) if "iPhone" in session.agent)
         await ada.send({"session": phone.token}, "/console/account/sessions")
         signed_in = []
-        for each in (*others, ada):
-            await each.open("/console")
-            signed_in.append(each.page.url.path == "/console")
+        for device in (*others, ada):
+            await device.open("/console")
+            signed_in.append(device.page.url.path == "/console")
         assert signed_in == [False, True, True, True]
         await ada.open("/console/account")
         await ada.send({"session": ""}, "/console/account/sessions")
-        assert [each.agent for each in await sign_ins.sessions(member.id)] == [
+        assert [session.agent for session in await sign_ins.sessions(member.id)] == [
             ada.client.headers["user-agent"]
         ]
 
 
 async def test_an_api_key_is_shown_once_and_revoked():
-    """It works at once. Another organizer's keys stay out of reach."""
+    """The new key works immediately. Another organizer's keys cannot be seen or revoked."""
     async with a_console() as (house, _, browser):
         owner = await browser()
         foreign = (await house.new_key("read", organizer="other"))[3:35]
@@ -234,14 +239,16 @@ async def test_an_api_key_is_shown_once_and_revoked():
             await owner.open("/console/keys")
             await owner.send({"action": "revoke", "key": key})
             assert owner.page.status_code == status
-        assert [each.organizer for each in await house.access.keys()] == ["acme", "other"]
+        assert [stored_key.organizer for stored_key in await house.access.keys()] == ["acme", "other"]
 
 
 async def test_links_that_a_former_owner_made_for_others_sign_nobody_in():
-    """Whoever made one may have kept it, and would be signed in as somebody else."""
+    """The former owner may have kept a link, and could sign in as another member."""
     async with a_console() as (house, _, browser):
         owners = [await browser() for _ in range(2)]
-        first, second = [each["id"] for each in (await house.organizer.get("/v1/members")).json()["items"]]
+        first, second = [
+            member["id"] for member in (await house.organizer.get("/v1/members")).json()["items"]
+        ]
         await owners[0].open(f"/console/team/{second}")
         (path,) = set(re.findall(r"/console/sign-in/[\w-]{43}", await owners[0].send({"action": "link"})))
         stranger = Browser(house.client())

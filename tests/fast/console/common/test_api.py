@@ -1,4 +1,4 @@
-"""The console gets the API's responses in their own types."""
+"""`MemberApi`, through which console pages call the API and get typed responses."""
 
 from __future__ import annotations
 
@@ -18,12 +18,11 @@ from veltrix.web.requests import HttpRequest
 
 
 def api_of_owner(house, sign_ins) -> MemberApi:
-    """The API as an owner uses it."""
     member = sign_ins.new_member("acme", Role.OWNER, Profile("Ada"))
-    call = HttpRequest(
+    request = HttpRequest(
         {"method": "GET", "path": "/", "headers": [], "query_string": b""}, asyncio.Event().wait, {}
     )
-    return MemberApi(house.service.app.paths, member, call)
+    return MemberApi(house.service.app.paths, member, request)
 
 
 async def test_responses_are_decoded_into_their_types():
@@ -45,7 +44,6 @@ async def test_responses_are_decoded_into_their_types():
 
 
 async def test_a_wrong_response_type_is_an_error():
-    """A page does not go on with the fields of another operation."""
     async with a_console() as (house, sign_ins, _):
         with pytest.raises(msgspec.ValidationError):
             await api_of_owner(house, sign_ins).read(JobOut, "/v1/jobs")

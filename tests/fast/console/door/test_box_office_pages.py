@@ -1,4 +1,4 @@
-"""The box office's forms, without JavaScript."""
+"""The box office pages, where a cashier sells and refunds tickets on site, used without JavaScript."""
 
 import re
 
@@ -14,57 +14,55 @@ from tests.support.spots import THEATRE, party
 async def a_till(house, **settings):
     await house.adopted()
     event = await house.open_event(payment={"at_door": True}, **settings)
-    till = Browser((await a_phone(house, None, event))[0])
-    await till.open(f"/door/{event}/box-office")
-    return event, till
+    cashier = Browser((await a_phone(house, None, event))[0])
+    await cashier.open(f"/door/{event}/box-office")
+    return event, cashier
 
 
 @pytest.mark.parametrize("rules", [11, 12])
 async def test_a_form_that_is_sent_twice_sells_once_and_can_be_undone(rules):
-    """Also under pinned rules, which know no devices."""
+    """Rules version 11 is included because it has no concept of devices."""
     async with a_console(rules_version=rules) as (house, _, sign_in):
-        event, till = await a_till(house, **MANY)
-        form = till.hidden() | {"n.std": "3", "action": "at_door", "check_in": "1"}
+        event, cashier = await a_till(house, **MANY)
+        form = cashier.hidden() | {"n.std": "3", "action": "at_door", "check_in": "1"}
         for _ in range(2):
-            page = await till.send(form, f"/door/{event}/box-office")
+            page = await cashier.send(form, f"/door/{event}/box-office")
             assert "€75 in cash · Checked in" in page and "Change from €80" in page
         assert "€75 in cash" in await (await sign_in()).open(f"/console/events/{event}/door?show=takings")
-        assert "The tickets are cancelled" in await till.send({"action": "undo"})
-        assert await payment_of(house, till.page.url.path.rpartition("/")[2]) == ("cancelled", 0, 0)
+        assert "The tickets are cancelled" in await cashier.send({"action": "undo"})
+        assert await payment_of(house, cashier.page.url.path.rpartition("/")[2]) == ("cancelled", 0, 0)
 
 
 async def test_incomplete_and_foreign_forms_sell_nothing():
-    """The page says what is missing."""
     async with a_console() as (house, _, _):
-        event, till = await a_till(house, **MANY)
-        assert "at least one ticket" in await till.send({"n.std": "x", "action": "at_door"})
-        assert "Enter the name" in await till.send({"n.std": "1", "action": "reserve"})
+        event, cashier = await a_till(house, **MANY)
+        assert "at least one ticket" in await cashier.send({"n.std": "x", "action": "at_door"})
+        assert "Enter the name" in await cashier.send({"n.std": "1", "action": "reserve"})
         for fields in {"n.std": "9999"}, {"n.std": "1", "csrf": "other"}:
-            await till.send(fields | {"action": "at_door"})
-            assert till.page.is_client_error
+            await cashier.send(fields | {"action": "at_door"})
+            assert cashier.page.is_client_error
         assert (await house.organizer.get(f"/v1/events/{event}/registrations")).json()["items"] == []
 
 
-async def test_add_ons_are_dealt_to_the_tickets():
-    """Two meals for three tickets are charged twice."""
+async def test_add_ons_are_distributed_over_tickets_and_charged():
     ticket = {"key": "std", "pools": ["main"], "price": {"amount_minor": 2000}}
     meal = {"key": "meal", "pools": ["meals"], "price": {"amount_minor": 500}, "addon_to": []}
     pools = [{"key": key, "capacity": 9} for key in ("main", "meals")]
     async with a_console() as (house, _, _):
-        _, till = await a_till(house, pools=pools, categories=[ticket, meal])
-        assert "€70 by card" in await till.send({"n.std": "3", "n.meal": "2", "action": "terminal"})
+        _, cashier = await a_till(house, pools=pools, categories=[ticket, meal])
+        assert "€70 by card" in await cashier.send({"n.std": "3", "n.meal": "2", "action": "terminal"})
 
 
 async def test_the_cashier_is_told_if_the_shown_seats_were_taken():
     """The sale still succeeds, with other seats."""
     async with a_console() as (house, _, _):
-        event, till = await a_till(house, **THEATRE)
+        event, cashier = await a_till(house, **THEATRE)
         basket = {"n.std": "2", "map": "1", "wish.0": "Stalls/C/1", "wish.1": "Stalls/C/2"}
-        assert "Row C, seats 1" in await till.send(basket | {"action": "preview"})
-        await till.send(basket | {"action": "back"})
-        assert "Row C, seats 1" in await till.send({"n.std": "2", "action": "preview"})
+        assert "Row C, seats 1" in await cashier.send(basket | {"action": "preview"})
+        await cashier.send(basket | {"action": "back"})
+        assert "Row C, seats 1" in await cashier.send({"n.std": "2", "action": "preview"})
         await house.register(event, party("Ada", "C/1"))
-        assert "were just taken" in await till.send(basket | {"action": "at_door"})
+        assert "were just taken" in await cashier.send(basket | {"action": "at_door"})
 
 
 async def a_till_for_a_run(house):
@@ -72,77 +70,76 @@ async def a_till_for_a_run(house):
     first = await house.open_event(payment={"at_door": True}, **times, **THEATRE)
     series = await a_series(house, event=first)
     link = (await house.organizer.post(f"/v1/events/{first}/doors", json={"all_dates": True})).json()["url"]
-    till = Browser(house.client())
-    await till.open(link[link.index("/door/") :])
-    await till.send({"name": "Tom"})
-    await till.open(f"/door/{first}/box-office")
-    return series, [date["event"] for date in await dates(house, series)], till
+    cashier = Browser(house.client())
+    await cashier.open(link[link.index("/door/") :])
+    await cashier.send({"name": "Tom"})
+    await cashier.open(f"/door/{first}/box-office")
+    return series, [date["event"] for date in await dates(house, series)], cashier
 
 
 @pytest.mark.usefixtures("nothing_is_cached")
 async def test_one_drawer_sells_and_refunds_several_dates():
-    """Its summary includes a cancelled date, and the tabs open no other event."""
+    """The cash summary includes a cancelled date. Events outside the series cannot be selected."""
     async with a_console() as (house, _, _):
         await house.adopted()
-        series, events, till = await a_till_for_a_run(house)
+        series, events, cashier = await a_till_for_a_run(house)
         path = f"/door/{events[0]}/box-office"
         for event in events[1], events[0], events[1]:
-            await till.open(path)
-            await till.send({"date": event}, f"{path}/date")
-            sold = await till.send({"n.std": "1", "action": "at_door"})
-        assert "€75 in cash" in await till.open(f"{path}/summary")
+            await cashier.open(path)
+            await cashier.send({"date": event}, f"{path}/date")
+            sold = await cashier.send({"n.std": "1", "action": "at_door"})
+        assert "€75 in cash" in await cashier.open(f"{path}/summary")
         (await house.organizer.post(f"/v1/events/{events[1]}/cancel", json={})).raise_for_status()
         await settled(house, series)
-        await till.send({"date": events[1]}, f"{path}/date")
-        await till.send({"ticket": re.findall("<code>(.+)</code>", sold)[0], "action": "refund"})
-        assert "€50 in cash" in await till.open(f"{path}/summary")
-        await till.send({"date": await house.open_event(slug="other")}, f"{path}/date")
-        assert till.page.status_code == 404
+        await cashier.send({"date": events[1]}, f"{path}/date")
+        await cashier.send({"ticket": re.findall("<code>(.+)</code>", sold)[0], "action": "refund"})
+        assert "€50 in cash" in await cashier.open(f"{path}/summary")
+        await cashier.send({"date": await house.open_event(slug="other")}, f"{path}/date")
+        assert cashier.page.status_code == 404
 
 
 @pytest.mark.usefixtures("nothing_is_cached")
 async def test_a_cash_buyer_without_contact_is_moved_to_another_date():
     """The money follows, and the drawer counts it once."""
     async with a_console() as (house, _, sign_in):
-        staff, (_, events, till) = await sign_in(), await a_till_for_a_run(house)
-        await till.send({"n.std": "2", "action": "at_door"})
-        path = f"/console/events/{events[0]}/people/{till.page.url.path.rpartition('/')[2]}"
+        staff, (_, events, cashier) = await sign_in(), await a_till_for_a_run(house)
+        await cashier.send({"n.std": "2", "action": "at_door"})
+        path = f"/console/events/{events[0]}/people/{cashier.page.url.path.rpartition('/')[2]}"
         assert events[2] in await staff.open(f"{path}?open=date")
         await staff.send({"action": "date", "date": events[2]}, path)
         (moved,) = (await house.organizer.get(f"/v1/events/{events[2]}/registrations")).json()["items"]
         assert (moved["status"], moved["payment"]["due_minor"]) == ("confirmed", 0)
-        await till.send({"action": "undo"})
-        assert till.page.is_client_error, "the page from before the move must not hand the money back"
-        await till.send({"date": events[2]}, f"/door/{events[0]}/box-office/date")
-        assert "€50 in cash" in await till.open(f"/door/{events[2]}/box-office/summary")
+        await cashier.send({"action": "undo"})
+        assert cashier.page.is_client_error, "the page from before the move must not hand the money back"
+        await cashier.send({"date": events[2]}, f"/door/{events[0]}/box-office/date")
+        assert "€50 in cash" in await cashier.open(f"/door/{events[2]}/box-office/summary")
 
 
 async def test_buyers_without_an_address_are_no_duplicates():
     """The console must not suggest that one of their orders is a mistake."""
     async with a_console() as (house, _, sign_in):
-        event, till = await a_till(house, **MANY)
+        event, cashier = await a_till(house, **MANY)
         for _ in range(2):
-            await till.open(f"/door/{event}/box-office")
-            await till.send({"n.std": "1", "action": "at_door"})
-        path = f"/console/events/{event}/people/{till.page.url.path.rpartition('/')[2]}"
+            await cashier.open(f"/door/{event}/box-office")
+            await cashier.send({"n.std": "1", "action": "at_door"})
+        path = f"/console/events/{event}/people/{cashier.page.url.path.rpartition('/')[2]}"
         assert "more than one order" not in await (await sign_in()).open(path)
 
 
 async def test_looking_up_a_refund_is_not_logged_as_a_refund():
     """The order's history must not say that a cashier has handed out money."""
     async with a_console() as (house, _, _):
-        event, till = await a_till(house, **MANY)
-        (code,) = re.findall("<code>(.+)</code>", await till.send({"n.std": "1", "action": "at_door"}))
-        await till.open(f"/door/{event}/box-office/refund")
+        event, cashier = await a_till(house, **MANY)
+        (code,) = re.findall("<code>(.+)</code>", await cashier.send({"n.std": "1", "action": "at_door"}))
+        await cashier.open(f"/door/{event}/box-office/refund")
         for action, refunds in ("", 0), ("refund", 1):
-            assert "€25" in await till.send({"ticket": code, "action": action})
+            assert "€25" in await cashier.send({"ticket": code, "action": action})
             log = (await house.organizer.get("/v1/audit-log")).json()["items"]
             assert [entry["operation"] for entry in log].count("refundAtDoor") == refunds
 
 
 @pytest.mark.parametrize("method", ["GET", "POST"])
 async def test_a_volunteer_without_the_link_is_told_to_ask_for_it(method):
-    """An API key would not help."""
     async with a_console() as (house, _, _):
         page = await house.public.request(method, f"/door/{await house.open_event()}/box-office")
         assert (page.status_code, "ask the organizer" in page.text) == (403, True)

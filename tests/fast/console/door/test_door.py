@@ -1,4 +1,7 @@
-"""Checking people in on the door's page."""
+"""Check-in from the console and from helpers' phones.
+
+A "door" is a device that checks people in at one event.
+"""
 
 import pytest
 
@@ -10,7 +13,7 @@ from veltrix.ports.members import Role
 
 
 async def test_door_staff_check_tickets_in_and_undo_it():
-    """As typed, in small letters and with spaces; every bad code has its own message."""
+    """Codes may be typed in lower case and with spaces."""
     async with a_console() as (house, _, browser):
         event = await house.open_event()
         code = (await house.register(event)).json()["registration"]["seats"][0]["ticket"]
@@ -20,9 +23,9 @@ async def test_door_staff_check_tickets_in_and_undo_it():
         text = await helper.send({"ticket": f" {code[:5].lower()} {code[5:]} "})
         assert ">Welcome<" in text
         assert ">Ada<" in text
-        again = await helper.send({"ticket": code})
-        assert (helper.page.status_code, "Already checked in" in again) == (409, True)
-        assert "Checked in today, " in again
+        repeated = await helper.send({"ticket": code})
+        assert (helper.page.status_code, "Already checked in" in repeated) == (409, True)
+        assert "Checked in today, " in repeated
         await helper.open(path)
         await helper.send({"ticket": code})
         undone = await helper.send({"ticket": code, "undo": "1"})
@@ -31,23 +34,22 @@ async def test_door_staff_check_tickets_in_and_undo_it():
         assert helper.page.status_code == 422
 
 
-async def test_a_typed_code_says_what_is_to_be_paid():
-    """Whoever chose to pay at the door is asked for the money, as on the check-in page."""
+async def test_check_in_by_code_shows_amount_due():
     async with a_console() as (house, _, browser):
         event = await house.open_event(payment={"at_door": True})
-        made = (await house.register(event)).json()["registration"]
-        scan, path = {"ticket": made["seats"][0]["ticket"]}, f"/console/events/{event}/door"
+        registration = (await house.register(event)).json()["registration"]
+        scan, path = {"ticket": registration["seats"][0]["ticket"]}, f"/console/events/{event}/door"
         for role in (Role.DOOR, Role.OWNER):
             member = await browser(role)
             await member.open(path)
             text = await member.send(scan)
             assert (">Welcome, payment due<" in text, "To pay: €25<" in text) == (True, True)
-            assert (f"/people/{made['id']}" in text) == (role is Role.OWNER)
+            assert (f"/people/{registration['id']}" in text) == (role is Role.OWNER)
             assert "To pay" not in await member.send(scan | {"undo": "1"})
 
 
-async def test_an_event_of_two_days_offers_a_list_for_each():
-    """Otherwise its tickets are turned away on the second day. A night is one day."""
+async def test_two_day_event_offers_a_check_in_list_per_day():
+    """Otherwise tickets would be refused on the second day. An overnight event counts as one day."""
     async with a_console() as (house, _, browser):
         owner = await browser()
         night = await house.open_event(starts_at="2031-05-01T20:00", ends_at="2031-05-02T03:00")
@@ -66,8 +68,7 @@ async def test_an_event_of_two_days_offers_a_list_for_each():
         ]
 
 
-async def test_a_list_is_added_in_a_dialog():
-    """A mistake stands at its field."""
+async def test_check_in_list_dialog_shows_field_errors_and_adds_list():
     async with a_console() as (house, _, browser):
         event, owner = await house.open_event(), await browser()
         await owner.open(f"/console/events/{event}/door?show=lists")
@@ -77,7 +78,6 @@ async def test_a_list_is_added_in_a_dialog():
 
 
 async def test_door_staff_see_no_list_of_people():
-    """They may only check in."""
     async with a_console() as (house, _, browser):
         event = await house.open_event()
         helper = await browser(Role.DOOR)
@@ -86,39 +86,37 @@ async def test_door_staff_see_no_list_of_people():
         assert "No events yet" not in await helper.open("/console")
 
 
-async def test_changes_at_the_door_have_a_name():
-    """The list of changes names whoever used the phone, and no id."""
+async def test_change_log_names_the_helper_who_scanned():
     async with a_console() as (house, _, browser):
         event = await house.open_event()
-        made = (await house.register(event)).json()["registration"]
+        registration = (await house.register(event)).json()["registration"]
         phone, _ = await a_phone(house, browser, event, "Tom")
         scan = {
             "seat": 1,
             "holder": 1,
-            "registration": made["id"],
+            "registration": registration["id"],
             "scan_id": "s1",
             "scanned_at": "2026-01-01T10:00:00Z",
         }
-        answer = await phone.post(f"/door/{event}/scans", json={"scans": [scan]})
-        assert answer.json()["results"][0]["result"] == "in", answer.text
+        response = await phone.post(f"/door/{event}/scans", json={"scans": [scan]})
+        assert response.json()["results"][0]["result"] == "in", response.text
         owner = await browser()
         assert ">Tom</td>" in await owner.open("/console/changes")
 
 
-async def test_offline_doors_report_whom_they_should_not_have_admitted():
-    """Both phones let the same ticket in without a network; that is reported once. First is who scanned it
-    first, not who came back first."""
+async def test_duplicate_offline_check_in_is_reported_once():
+    """The scan time, not the upload order, determines who was first."""
     async with a_console() as (house, _, browser):
         event = await house.open_event()
-        made = (await house.register(event)).json()["registration"]
+        registration = (await house.register(event)).json()["registration"]
         phones = [(await a_phone(house, browser, event, name))[0] for name in ("Tom", "Ute")]
-        scan = {"seat": 1, "holder": 1, "registration": made["id"], "offline": True}
+        scan = {"seat": 1, "holder": 1, "registration": registration["id"], "offline": True}
         results = []
         for number, phone in enumerate([*phones, phones[1]]):
             time = f"2026-01-01T{10 - min(number, 1):02}:00:00Z"
             sent = scan | {"scan_id": f"s{min(number, 1)}", "scanned_at": time}
-            answer = await phone.post(f"/door/{event}/scans", json={"scans": [sent]})
-            results.append(answer.json()["results"][0]["result"])
+            response = await phone.post(f"/door/{event}/scans", json={"scans": [sent]})
+            results.append(response.json()["results"][0]["result"])
         assert results == ["in", "used", "used"]
         (conflict,) = (await house.organizer.get(f"/v1/events/{event}/doors")).json()["conflicts"]
         assert (conflict["name"], conflict["by"], conflict["first_by"]) == ("Ada", "Tom", "Ute")
@@ -127,7 +125,7 @@ async def test_offline_doors_report_whom_they_should_not_have_admitted():
         assert "Admitted by mistake" in await owner.open(f"/console/events/{event}/door")
 
 
-async def test_a_phone_is_a_door_of_one_event_and_its_lists_only():
+async def test_phone_is_limited_to_its_event_and_lists():
     """Other lists and events, requests of other sites, and locked-out phones are refused."""
     async with a_console() as (house, _, browser):
         lists = [{"key": "day-1"}, {"key": "day-2"}]
@@ -135,19 +133,19 @@ async def test_a_phone_is_a_door_of_one_event_and_its_lists_only():
         code = (await house.register(event)).json()["registration"]["seats"][0]["ticket"]
         phone, link = await a_phone(house, browser, event, lists=["day-1"])
 
-        async def scanned(key, number, **headers):
+        async def post_scan(key, number, **headers):
             scan = {"scan_id": str(number), "ticket": code, "list": key, "scanned_at": "2026-01-01T10:00:00Z"}
             return await phone.post(f"/door/{event}/scans", json={"scans": [scan]}, headers=headers)
 
         results = [
-            (await scanned(key, key)).json()["results"][0]["result"] for key in ("day-2", "day-1", None)
+            (await post_scan(key, key)).json()["results"][0]["result"] for key in ("day-2", "day-1", None)
         ]
         assert results == ["not_on_list", "in", "not_on_list"]
-        assert (await scanned("day-1", 4, **{"x-door": "guessed"})).status_code == 403
+        assert (await post_scan("day-1", 4, **{"x-door": "guessed"})).status_code == 403
         assert (await phone.get(f"/door/{other}/tickets")).status_code == 401
         await house.organizer.delete(f"/v1/events/{event}/doors/{link['id']}")
-        gone = await phone.get(f"/door/{event}/tickets")
-        assert (gone.status_code, gone.headers["x-door"]) == (401, "closed")
+        revoked = await phone.get(f"/door/{event}/tickets")
+        assert (revoked.status_code, revoked.headers["x-door"]) == (401, "closed")
 
 
 async def test_a_ticket_link_shows_only_event_and_ticket():
@@ -156,8 +154,8 @@ async def test_a_ticket_link_shows_only_event_and_ticket():
         event = await house.open_event()
         code = (await house.register(event)).json()["registration"]["seats"][0]["ticket"]
         path = ticket_url("http://house", event, code).removeprefix("HTTP://HOUSE")
-        shown = (await house.public.get(path)).text
-        assert ("Party" in shown, code in shown, "Ada" in shown) == (True, True, False)
+        page = (await house.public.get(path)).text
+        assert ("Party" in page, code in page, "Ada" in page) == (True, True, False)
         forged = code[:-1] + ("A" if code[-1] != "A" else "Q")
         assert (await house.public.get(path.replace(code, forged))).status_code == 422
         phone, _ = await a_phone(house, browser, event)
@@ -165,7 +163,7 @@ async def test_a_ticket_link_shows_only_event_and_ticket():
 
 
 async def test_a_member_checks_people_in_under_their_name():
-    """Door staff open the page from the console; a browser stays one door, however often they do."""
+    """Opening the check-in page repeatedly in one browser registers only one device."""
     async with a_console() as (house, _, browser):
         event = await house.open_event()
         helper = await browser(Role.DOOR)
@@ -173,29 +171,29 @@ async def test_a_member_checks_people_in_under_their_name():
             await helper.open(f"/console/events/{event}/door")
             assert "data-door" in await helper.send({}, f"/console/events/{event}/door/here")
         doors = (await house.organizer.get(f"/v1/events/{event}/doors")).json()
-        assert [each["name"] for each in doors["devices"]] == ["The door"]
+        assert [device["name"] for device in doors["devices"]] == ["The door"]
 
 
-async def sign_out(house, member, door):
+async def sign_out(house, member, member_id):
     await member.open("/console")
     await member.open("/console/account")
     await member.send({}, "/console/sign-out")
 
 
 def changed(role, events=()):
-    async def change(house, member, door):
+    async def change(house, member, member_id):
         body = {"role": role, "events": [await house.open_event() for _ in events]}
-        assert (await house.organizer.patch(f"/v1/members/{door}", json=body)).status_code == 200
+        assert (await house.organizer.patch(f"/v1/members/{member_id}", json=body)).status_code == 200
 
     return change
 
 
-async def remove(house, member, door):
-    assert (await house.organizer.delete(f"/v1/members/{door}")).status_code == 204
+async def remove(house, member, member_id):
+    assert (await house.organizer.delete(f"/v1/members/{member_id}")).status_code == 204
 
 
 @pytest.mark.parametrize(
-    ("end", "ends"),
+    ("action", "is_revoked"),
     [
         (sign_out, True),
         (remove, True),
@@ -204,16 +202,15 @@ async def remove(house, member, door):
         (changed("door"), False),
     ],
 )
-async def test_what_a_member_opened_ends_with_their_rights(end, ends):
-    """The check-in page of somebody who left shows no names any more. Links that they gave to helpers go on;
-    owners see who made them, and can end them."""
+async def test_members_check_in_device_is_revoked_with_their_rights(action, is_revoked):
+    """Helper links that the member created stay valid. Owners see who created them and can revoke them."""
     async with a_console() as (house, _, browser):
         event = await house.open_event()
         owner, member = await browser(), await browser(Role.MANAGER)
-        door = next(
-            each["id"]
-            for each in (await house.organizer.get("/v1/members")).json()["items"]
-            if each["role"] == "manager"
+        member_id = next(
+            row["id"]
+            for row in (await house.organizer.get("/v1/members")).json()["items"]
+            if row["role"] == "manager"
         )
         await member.open(f"/console/events/{event}/door")
         await member.send({"action": "link", "label": "Back door"}, f"/console/events/{event}/doors")
@@ -223,25 +220,31 @@ async def test_what_a_member_opened_ends_with_their_rights(end, ends):
         await helper.open(link["url"][link["url"].index("/door/") :])
         await helper.send({"name": "Tom"})
         tickets = f"/door/{event}/tickets"
-        assert [(await each.client.get(tickets)).status_code for each in (member, helper)] == [200, 200]
-        await end(house, member, door)
-        answer = await member.client.get(tickets)
-        assert (answer.status_code, answer.headers.get("x-door")) == (
-            (401, "closed") if ends else (200, None)
+        assert [(await user.client.get(tickets)).status_code for user in (member, helper)] == [200, 200]
+        await action(house, member, member_id)
+        response = await member.client.get(tickets)
+        assert (response.status_code, response.headers.get("x-door")) == (
+            (401, "closed") if is_revoked else (200, None)
         )
         assert (await helper.client.get(tickets)).status_code == 200
         devices = (await house.organizer.get(f"/v1/events/{event}/doors")).json()["devices"]
-        assert {each["name"]: each["revoked"] for each in devices} == {"Tom": False, "The manager": ends}
-        shown = await owner.open("/console/team")
-        assert "Back door" in shown
-        assert "Created by The manager" in shown
+        assert {device["name"]: device["revoked"] for device in devices} == {
+            "Tom": False,
+            "The manager": is_revoked,
+        }
+        page = await owner.open("/console/team")
+        assert "Back door" in page
+        assert "Created by The manager" in page
         await owner.send({"door": f"{event}/{link['id']}"})
         assert "Back door" not in owner.page.text
         assert (await helper.client.get(tickets)).status_code == 401
 
 
-async def test_check_in_pages_of_the_last_release_go_on():
-    """They do not say whose they are, and last up to 18 hours. Opened again, they end with the session."""
+async def test_check_in_device_from_previous_release_keeps_working():
+    """Such devices have no owner and last up to 18 hours.
+
+    Once reopened, they end with the member's session.
+    """
     async with a_console() as (house, _, browser):
         event, member = await house.open_event(), await browser(Role.DOOR)
         access = house.service.features.door_access
@@ -258,35 +261,34 @@ async def test_check_in_pages_of_the_last_release_go_on():
 
 
 async def test_helpers_find_people_by_their_address():
-    """Only the registrations, whose names the phone knows; answers and other addresses are not searched."""
+    """Only the contact is searched, not form answers or other addresses."""
     async with a_console() as (house, _, browser):
         event = await house.open_event()
-        made = (await house.register(event)).json()["registration"]
+        registration = (await house.register(event)).json()["registration"]
         await house.register(event, person("Eve"))
         phone, _ = await a_phone(house, browser, event)
 
-        async def found(text):
-            answer = await phone.post(f"/door/{event}/find", json={"text": text})
-            assert answer.status_code == 200, answer.text
-            return answer.json()["registrations"]
+        async def search(text):
+            response = await phone.post(f"/door/{event}/find", json={"text": text})
+            assert response.status_code == 200, response.text
+            return response.json()["registrations"]
 
-        assert await found("ada@EXAMPLE") == [made["id"]]
-        assert len(await found("example.org")) == 2
+        assert await search("ada@EXAMPLE") == [registration["id"]]
+        assert len(await search("example.org")) == 2
         seats = [{"category": "std"}, {"category": "std", "attendee": {"name": "Léa Martin"}}]
         party = (await house.register(event, person("Jonas") | {"seats": seats})).json()
         number = party["registration"]["seats"][0]["number"]
         link = f"/v1/registrations/{party['link']}"
         assert (await house.public.post(f"{link}/cancel", json={"seat": number})).is_success
-        answer = (await phone.post(f"/door/{event}/find", json={"text": "jonas"})).json()
-        assert answer == {
+        response = (await phone.post(f"/door/{event}/find", json={"text": "jonas"})).json()
+        assert response == {
             "registrations": [party["registration"]["id"]],
             "gone": {party["registration"]["id"]: "Jonas"},
         }
-        assert await found("regular") == await found(" ") == await found("nobody@example") == []
+        assert await search("regular") == await search(" ") == await search("nobody@example") == []
 
 
-async def test_a_code_is_checked_on_the_list_of_today():
-    """Yesterday's admits nobody."""
+async def test_todays_check_in_list_is_preselected():
     async with a_console() as (house, _, browser):
         lists = [{"key": "past", "closes_at": "2020-01-01T00:00:00Z"}, {"key": "today"}]
         event = await house.open_event(check_in_lists=lists)
@@ -294,16 +296,15 @@ async def test_a_code_is_checked_on_the_list_of_today():
         assert '<option value="today" selected>' in page
 
 
-async def test_a_link_of_an_unnamed_key_shows_no_id():
-    """It means nothing to the team. The API keeps it."""
+async def test_console_hides_id_of_api_key_that_created_a_link():
     async with a_console() as (house, _, browser):
         event, owner = await house.open_event(), await browser()
         link = (await house.organizer.post(f"/v1/events/{event}/doors", json={"label": "Back door"})).json()
         assert link["made_by"].startswith("key_")
         for path in "/console/team", f"/console/events/{event}/door":
-            shown = await owner.open(path)
-            assert "Back door" in shown
-            assert link["made_by"] not in shown
+            page = await owner.open(path)
+            assert "Back door" in page
+            assert link["made_by"] not in page
 
 
 async def test_a_typed_code_of_a_cancelled_order_is_reported_as_cancelled():

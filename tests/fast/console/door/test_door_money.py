@@ -1,4 +1,4 @@
-"""Money at the door: cash with one tap, a QR code for phones, and what a phone does without a network."""
+"""Payments at check-in: cash recorded on a helper's phone (also offline), and payment by QR code."""
 
 from __future__ import annotations
 
@@ -18,99 +18,103 @@ from veltrix.lab.simulator.payment_provider import SimulatedProvider
 NOW = "2026-01-01T10:00:00Z"
 
 
-async def test_cash_is_recorded_once():
-    """However often the phone sends it. It confirms tickets that were only held, and can be taken back."""
-    async with a_console() as (house, _, browser_):
+async def test_cash_payment_is_idempotent_confirms_hold_and_can_be_undone():
+    async with a_console() as (house, _, sign_in):
         event = await house.open_event(payment={"transfer": ACCOUNT}, **MANY)
-        made = (await house.register(event)).json()["registration"]
-        phone, _ = await a_phone(house, browser_, event)
+        order = (await house.register(event)).json()["registration"]
+        phone, _ = await a_phone(house, sign_in, event)
 
-        async def paid(number, **more):
-            cash = {"scan_id": str(number), "scanned_at": NOW, "registration": made["id"], "cash_minor": 2500}
-            answer = await phone.post(f"/door/{event}/scans", json={"scans": [cash | more]})
-            return answer.json()["results"][0]["result"]
+        async def record_cash(number, **overrides):
+            cash = {
+                "scan_id": str(number),
+                "scanned_at": NOW,
+                "registration": order["id"],
+                "cash_minor": 2500,
+            }
+            response = await phone.post(f"/door/{event}/scans", json={"scans": [cash | overrides]})
+            return response.json()["results"][0]["result"]
 
-        assert await payment_of(house, made["id"]) == ("held", 0, 2500)
-        assert [await paid(1), await paid(1)] == ["paid", "paid"]
-        assert await payment_of(house, made["id"]) == ("confirmed", 2500, 0)
-        assert await paid(2) == "no_payment", "nothing is owed"
-        assert await paid(3, undo=True) == "unpaid"
-        assert await payment_of(house, made["id"]) == ("confirmed", 0, 2500)
-        assert await paid(3, undo=True) == "unpaid", "the phone had no answer"
-        assert await paid(30, undo=True) == "no_cash", "another helper was faster"
+        assert await payment_of(house, order["id"]) == ("held", 0, 2500)
+        assert [await record_cash(1), await record_cash(1)] == ["paid", "paid"]
+        assert await payment_of(house, order["id"]) == ("confirmed", 2500, 0)
+        assert await record_cash(2) == "no_payment", "nothing is owed"
+        assert await record_cash(3, undo=True) == "unpaid"
+        assert await payment_of(house, order["id"]) == ("confirmed", 0, 2500)
+        assert await record_cash(3, undo=True) == "unpaid", "a retry after a lost response"
+        assert await record_cash(30, undo=True) == "no_cash", "another helper was faster"
         # What was taken without a network is in the cash box, whatever happened meanwhile.
-        assert [await paid(4), await paid(4, offline=True)] == ["paid", "paid"], "the phone had no answer"
-        assert await payment_of(house, made["id"]) == ("confirmed", 2500, 0)
-        assert await paid(5, offline=True) == "paid"
-        assert await payment_of(house, made["id"]) == ("confirmed", 5000, -2500)
+        assert [await record_cash(4), await record_cash(4, offline=True)] == ["paid", "paid"], (
+            "a retry after a lost response"
+        )
+        assert await payment_of(house, order["id"]) == ("confirmed", 2500, 0)
+        assert await record_cash(5, offline=True) == "paid"
+        assert await payment_of(house, order["id"]) == ("confirmed", 5000, -2500)
 
 
-async def test_cash_of_the_wrong_person_is_taken_back_later():
-    """The organizer does it on their page, after a question. They read that they owe the money, and what came
-    after the cash keeps its way back."""
-    async with a_console() as (house, _, browser_):
+async def test_organizer_undoes_cash_recorded_for_wrong_person():
+    """The buyer then owes the money again. A helper cannot undo cash after a later bank transfer."""
+    async with a_console() as (house, _, sign_in):
         event = await house.open_event(payment={"transfer": ACCOUNT}, **MANY)
-        made = (await house.register(event, person("Mia"))).json()
-        registration = made["registration"]["id"]
-        phone, _ = await a_phone(house, browser_, event)
+        order = (await house.register(event, person("Mia"))).json()
+        registration = order["registration"]["id"]
+        phone, _ = await a_phone(house, sign_in, event)
 
-        async def scanned(number, **more):
+        async def record_cash(number, **overrides):
             cash = {
                 "scan_id": str(number),
                 "scanned_at": NOW,
                 "registration": registration,
                 "cash_minor": 2500,
             }
-            answer = await phone.post(f"/door/{event}/scans", json={"scans": [cash | more]})
-            return answer.json()["results"][0]["result"]
+            response = await phone.post(f"/door/{event}/scans", json={"scans": [cash | overrides]})
+            return response.json()["results"][0]["result"]
 
-        assert await scanned(1) == "paid"
-        owner, page = await browser_(), f"/console/events/{event}/people/{registration}"
+        assert await record_cash(1) == "paid"
+        owner, page = await sign_in(), f"/console/events/{event}/people/{registration}"
         assert "Undo payment of €25" in await owner.open(page)
         text = await owner.send({"action": "take_back", "amount": "25.00"}, page)
         assert owner.asked.startswith("Undo the payment of €25 by Mia? 1 person gets an e-mail.")
         assert "Undo payment" not in text
         assert await payment_of(house, registration) == ("confirmed", 0, 2500)
-        page = (await house.public.get(f"/r/{made['link']}?lang=en")).text
+        page = (await house.public.get(f"/r/{order['link']}?lang=en")).text
         assert sums(page) == {"To pay": "€25.00"}
-        assert await scanned(2) == "paid"
-        paid = {"amount_minor": 2500, "source": "transfer"}
-        await house.organizer.post(f"/v1/registrations/{registration}/payments", json=paid)
-        assert await scanned(3, undo=True) == "no_cash"
+        assert await record_cash(2) == "paid"
+        transfer = {"amount_minor": 2500, "source": "transfer"}
+        await house.organizer.post(f"/v1/registrations/{registration}/payments", json=transfer)
+        assert await record_cash(3, undo=True) == "no_cash"
 
 
-async def test_an_organizer_can_switch_cash_off():
-    """On the page of settings. Then nobody records any, and tickets are not sold for it."""
-    async with a_console() as (house, _, browser_):
+async def test_disabling_cash_blocks_cash_payments_and_sales():
+    async with a_console() as (house, _, sign_in):
         event = await house.open_event(payment={"at_door": True}, **MANY)
-        made = (await house.register(event)).json()["registration"]
-        owner = await browser_()
+        order = (await house.register(event)).json()["registration"]
+        owner = await sign_in()
         await owner.open(f"/console/events/{event}/settings/cash")
         assert re.search(r'name="cash_at_door"[^>]*checked', owner.page.text)
         assert "No cash at the door" in await owner.send({})
-        phone, _ = await a_phone(house, browser_, event)
+        phone, _ = await a_phone(house, sign_in, event)
         assert (await phone.get(f"/door/{event}/settings")).json()["cash"] is False
-        cash = {"scan_id": "1", "scanned_at": NOW, "registration": made["id"], "cash_minor": 2500}
-        answer = await phone.post(f"/door/{event}/scans", json={"scans": [cash]})
-        assert answer.json()["results"][0]["result"] == "no_payment"
+        cash = {"scan_id": "1", "scanned_at": NOW, "registration": order["id"], "cash_minor": 2500}
+        response = await phone.post(f"/door/{event}/scans", json={"scans": [cash]})
+        assert response.json()["results"][0]["result"] == "no_payment"
         sale = {"scan_id": "2", "category": "std", "paid": True}
         assert (await phone.post(f"/door/{event}/sales", json=sale)).json()["result"] == "no_payment"
-        till = Browser(phone)
-        assert 'value="at_door"' not in await till.open(f"/door/{event}/box-office")
-        await till.send({"n.std": "1", "action": "at_door"})
-        assert till.page.is_client_error
+        cashier = Browser(phone)
+        assert 'value="at_door"' not in await cashier.open(f"/door/{event}/box-office")
+        await cashier.send({"n.std": "1", "action": "at_door"})
+        assert cashier.page.is_client_error
 
 
 async def test_a_guest_pays_by_phone_at_the_door():
-    """The code on the helper's phone leads to a page that shows what is owed, and nobody's name or link."""
+    """The QR code leads to a page that shows the amount due, but no name or order link."""
     provider = SimulatedProvider()
-    async with a_console(payment_providers={"stripe": provider}) as (house, _, browser_):
+    async with a_console(payment_providers={"stripe": provider}) as (house, _, sign_in):
         await house.adopted()
         await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"})
         event = await house.open_event(payment={"online": {}, "at_door": True}, **MANY)
-        made = (await house.register(event, person("Adalind", payment="at_door"))).json()
-        registration = made["registration"]["id"]
-        phone, _ = await a_phone(house, browser_, event)
+        order = (await house.register(event, person("Adalind", payment="at_door"))).json()
+        registration = order["registration"]["id"]
+        phone, _ = await a_phone(house, sign_in, event)
         picture = await phone.get(f"/door/{event}/payers/{registration}")
         assert picture.headers["content-type"] == "image/svg+xml"
         path = _read(picture.text).removeprefix("http://house")
@@ -121,27 +125,25 @@ async def test_a_guest_pays_by_phone_at_the_door():
         assert "https://" in sent.text, sent.text
         (opened,) = provider.pages.values()
         assert opened.opening.email == ""
-        back = opened.opening.success_url.removeprefix("http://house")
-        assert back == f"{path}/paid?lang=en"
+        return_path = opened.opening.success_url.removeprefix("http://house")
+        assert return_path == f"{path}/paid?lang=en"
         provider.pay(opened.opening.id)
-        answer = await guest.get(back, follow_redirects=True)
-        assert "Show this at the door" in answer.text
+        response = await guest.get(return_path, follow_redirects=True)
+        assert "Show this at the door" in response.text
         assert await payment_of(house, registration) == ("confirmed", 2500, 0)
-        for text in (page, sent.text, answer.text):
+        for text in (page, sent.text, response.text):
             assert "adalind" not in text.lower()
-            assert made["link"] not in text
+            assert order["link"] not in text
         assert (await guest.get(path[:-1] + ("a" if path[-1] != "a" else "b"))).status_code == 404
 
 
-async def test_nobody_is_sent_to_pay_for_a_real_ticket_in_practice():
-    """While the organizer only tries the sale out, the door takes cash, and pages offer no payment that would
-    be refused."""
-    async with a_console() as (house, _, browser_):
+async def test_online_payment_is_not_offered_for_real_ticket_in_test_mode():
+    async with a_console() as (house, _, sign_in):
         await house.adopted()
         await house.organizer.put("/v1/payment-account", json={"provider": "practice"})
         event = await house.open_event(payment={"online": {}, "at_door": True}, **MANY)
         link = (await house.register(event, person(payment="at_door"))).json()["link"]
-        phone, _ = await a_phone(house, browser_, event)
+        phone, _ = await a_phone(house, sign_in, event)
         settings = (await phone.get(f"/door/{event}/settings")).json()
         assert (settings["cash"], settings["online"]) == (True, False)
         for path in (f"/r/{link}", f"/r/{link}/tickets"):
@@ -150,14 +152,13 @@ async def test_nobody_is_sent_to_pay_for_a_real_ticket_in_practice():
 
 
 def _read(svg):
-    """The text of a QR code drawn as SVG."""
     side = int(re.search(r'viewBox="0 0 (\d+)', svg)[1])
     picture = Image.new("L", (side, side), 255)
     x = y = 0.0
     for command, first, second in re.findall(r"([Mmh])(-?[\d.]+)(?:[ ,]?(-?[\d.]+))?", svg.split(' d="')[-1]):
         if command == "h":
-            for at in range(int(first)):
-                picture.putpixel((int(x) + at, int(y)), 0)
+            for offset in range(int(first)):
+                picture.putpixel((int(x) + offset, int(y)), 0)
             x += float(first)
         else:
             x, y = (x, y) if command == "m" else (0.0, 0.0)
@@ -176,25 +177,24 @@ async def test_the_door_does_not_offer_an_early_price_that_is_over():
             "after": "early",
         },
     ]
-    async with a_console() as (house, _, browser_):
+    async with a_console() as (house, _, sign_in):
         event = await house.open_event(categories=steps, payment={"at_door": True})
-        phone, _ = await a_phone(house, browser_, event)
+        phone, _ = await a_phone(house, sign_in, event)
         page = await phone.get(f"/door/{event}/box-office")
         assert re.findall(r'name="n\.(\w+)"', page.text) == ["std"]
         settings = (await phone.get(f"/door/{event}/settings")).json()
         assert [ticket["key"] for ticket in settings["sale"]] == ["std"]
 
 
-async def test_the_door_is_quoted_the_price_steps_of_a_party():
-    """As far as there is room."""
+async def test_door_sale_to_a_group_spans_price_steps_up_to_capacity():
     pools = [{"key": "room", "capacity": 3}, {"key": "early", "capacity": 1}]
     steps = [
         {"key": "early", "pools": ["room", "early"], "price": {"amount_minor": 1500}},
         {"key": "std", "pools": ["room"], "price": {"amount_minor": 2000}, "after": "early"},
     ]
-    async with a_console() as (house, _, browser_):
+    async with a_console() as (house, _, sign_in):
         event = await house.open_event(pools=pools, categories=steps, payment={"at_door": True})
-        phone, _ = await a_phone(house, browser_, event)
+        phone, _ = await a_phone(house, sign_in, event)
         seats = (await phone.get(f"/door/{event}/settings")).json()["sale"][0]["seats"]
         assert [seat["price_minor"] for seat in seats] == [1500, 2000, 2000]
         sale = {"category": "early", "count": 3, "scan_id": "1", "steps": [seat["key"] for seat in seats]}

@@ -1,4 +1,4 @@
-"""What a helper's link may sell and refund."""
+"""Permissions of helper links, which give volunteers box office access: what each may sell and refund."""
 
 import re
 
@@ -11,8 +11,8 @@ from tests.support.console.door_payments import MANY, payment_of
 DAYS = {"starts_at": "2031-04-04T10:00", "ends_at": "2031-04-04T22:00", "rule": "FREQ=DAILY;COUNT=3"}
 
 
-def ticket(key, **more):
-    return {"key": key, "pools": ["main"], "price": {"amount_minor": 2500}} | more
+def ticket(key, **overrides):
+    return {"key": key, "pools": ["main"], "price": {"amount_minor": 2500}} | overrides
 
 
 class Cashier(Browser):
@@ -31,7 +31,10 @@ class Cashier(Browser):
         return self.page.is_success
 
     async def sell(self, *categories, action="at_door"):
-        """The sale's id and first code; None if nothing was sold."""
+        """Sell one ticket of each type.
+
+        Return the sale's id and first ticket code, or None if nothing was sold.
+        """
         await self.post("", {f"n.{key}": "1" for key in categories} | {"action": action, "name": "Ada"})
         codes = re.findall("<code>(.+)</code>", self.page.text)
         return (self.page.url.path.rpartition("/")[2], codes[0]) if codes else None
@@ -68,7 +71,6 @@ async def test_a_link_sells_and_refunds_only_with_that_right(may_sell, may_refun
 
 
 async def test_a_new_link_in_the_console_has_only_the_ticked_rights():
-    """The list of links shows them."""
     async with a_console() as (house, _, sign_in):
         event, staff = await house.open_event(), await sign_in()
         path = f"/console/events/{event}/door"
@@ -121,7 +123,10 @@ async def test_a_days_link_sells_that_day_until_it_is_cancelled_and_then_refunds
 @pytest.mark.usefixtures("nothing_is_cached")
 @pytest.mark.parametrize("rules", [12, 13])
 async def test_a_type_that_is_taken_off_sale_is_not_sold_until_it_is_put_back(rules):
-    """A presale that ended as planned goes on at the door. Rules 12 sell both."""
+    """A presale that ended as planned is still sold at the door.
+
+    Rules version 12 also sells withdrawn types.
+    """
     categories = [ticket("std"), ticket("dinner"), ticket("presale", closes_at="2020-01-01T00:00:00Z")]
     async with a_console(rules_version=rules) as (house, _, sign_in):
         (event, main), staff = await a_box_office(house, categories=categories), await sign_in()
@@ -140,7 +145,7 @@ async def test_a_type_that_is_taken_off_sale_is_not_sold_until_it_is_put_back(ru
 
 
 async def test_a_workshops_link_handles_no_other_workshop_of_the_same_price():
-    """Such workshops share a category, and differ only in their slots."""
+    """Such workshops share a ticket type and differ only in their time slots."""
     categories = [ticket("std"), ticket("class", addon_to=["std"])]
     slots = {"minutes": 30, "count": 1, "capacity": 5, "categories": ["class"]}
     programme = [{"time": "14:00", "title": key, "slots": slots | {"key": key}} for key in ("fiddle", "harp")]

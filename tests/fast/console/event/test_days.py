@@ -1,4 +1,4 @@
-"""The pages of an event with days, for organizers and guests."""
+"""Console and public pages of an event with several days, such as a weekly course."""
 
 from datetime import UTC, datetime, timedelta
 from html import unescape
@@ -27,7 +27,7 @@ def words(page):
 
 
 async def a_course(house, member):
-    """Eight Thursdays, made in the console and opened."""
+    """Create and open a course of eight Thursdays through the console, and return its id."""
     await member.open("/console/events/new")
     await member.send(COURSE | PRICE)
     await member.send(form_of(member.page.text) | {"step": "save"})
@@ -37,7 +37,7 @@ async def a_course(house, member):
 
 
 async def test_a_course_is_one_event_with_one_price():
-    """Its page, the lists, the order and a copy have its days."""
+    """The days appear on the event page, in event lists, on the ticket and in a copy."""
     async with a_console() as (house, _, browser):
         ada = await browser()
         event = await a_course(house, ada)
@@ -54,8 +54,8 @@ async def test_a_course_is_one_event_with_one_price():
         assert (len(copy["days"]), copy["ends_at"]) == (8, "2031-10-21T19:00")
 
 
-async def test_days_can_be_a_list_but_not_too_many():
-    """The form says so at the dates. An end on a later day gives only the hour."""
+async def test_days_are_limited_to_60_and_can_be_listed_individually():
+    """If the end is on a later date, only its time of day is used."""
     async with a_console() as (house, _, browser):
         ada = await browser()
         await ada.open("/console/events/new")
@@ -70,12 +70,12 @@ async def test_days_can_be_a_list_but_not_too_many():
 
 
 async def test_a_day_is_moved_and_another_cancelled_with_a_refund():
-    """The dialogs say first whom it concerns, and the order's page shows both."""
+    """Each dialog first shows how many people are affected, and the order page shows both changes."""
     async with a_console() as (house, _, browser):
         ada = await browser()
         event = await a_course(house, ada)
-        made = (await house.register(event, person(category="ticket"))).json()
-        path = f"/v1/registrations/{made['registration']['id']}"
+        created = (await house.register(event, person(category="ticket"))).json()
+        path = f"/v1/registrations/{created['registration']['id']}"
         assert (await house.organizer.post(f"{path}/payments", json={"amount_minor": 18000})).is_success
         assert "1 person gets an e-mail" in await ada.open(f"/console/events/{event}/days/day-2/move")
         await ada.send({"starts_at": "2031-01-24T18:00", "ends_at": "2031-01-24T17:00"})
@@ -86,13 +86,13 @@ async def test_a_day_is_moved_and_another_cancelled_with_a_refund():
             assert expected in dialog
         assert ">Cancelled<" in await ada.send({"refund": "1"})
         assert (await house.ledger.event(event)).event.spec.day("day-3").refund is not None
-        page = words((await house.public.get(f"/r/{made['link']}")).text)
+        page = words((await house.public.get(f"/r/{created['link']}")).text)
         assert "Fri 24 Jan 2031, 18:00 to 20:00 instead of Thu 23 Jan 2031, 18:00" in page
         assert "Cancelled: Thu 30 Jan 2031" in page
 
 
 async def test_each_day_of_a_running_course_has_its_own_check_in(monkeypatch):
-    """The ticket is not shown as used on the next day, and the table has who came, page by page."""
+    """The ticket is unused again on the next day, and the paginated attendance table shows who came."""
     monkeypatch.setattr(day_pages, "_ATTENDANCE_ROWS", 1)
     async with a_console() as (house, _, browser):
         today = datetime.now(UTC).replace(hour=12, minute=0, second=0)
@@ -100,11 +100,11 @@ async def test_each_day_of_a_running_course_has_its_own_check_in(monkeypatch):
         times = {"starts_at": f"{today:%Y-%m-%d}T13:00", "ends_at": f"{today:%Y-%m-%d}T15:00"}
         span = times | {"ends_at": f"{today + timedelta(weeks=2):%Y-%m-%d}T15:00"}
         event = await house.open_event(**span, time_zone="UTC", days=times | {"rule": "FREQ=WEEKLY;COUNT=3"})
-        made = (await house.register(event)).json()
+        created = (await house.register(event)).json()
         await house.register(event, person("Bo"))
-        ada, order = await browser(), f"/r/{made['link']}"
+        ada, order = await browser(), f"/r/{created['link']}"
         dialog = await ada.open(f"/console/events/{event}/door?show=ticket")
-        await ada.send(form_of(dialog) | {"ticket": made["registration"]["seats"][0]["ticket"]})
+        await ada.send(form_of(dialog) | {"ticket": created["registration"]["seats"][0]["ticket"]})
         assert "data-used" in (await house.public.get(order, follow_redirects=True)).text
         assert "Came at least once" in await ada.open(f"/console/events/{event}")
         table = await ada.open(f"/console/events/{event}/attendance")
@@ -125,8 +125,7 @@ async def test_each_day_of_a_running_course_has_its_own_check_in(monkeypatch):
         assert head.index(dates[0]) > head.index(dates[1]), "the days are in their order"
 
 
-async def test_changing_a_ticket_shows_the_money_first():
-    """The new price is without the share of a refunded day."""
+async def test_ticket_type_change_previews_price_without_refunded_day():
     prices = {"std": 18_000, "reduced": 12_000, "plus": 24_000}
     categories = [{"key": key, "price": {"amount_minor": minor}} for key, minor in prices.items()]
     times = {"starts_at": "2031-03-13T18:00", "ends_at": "2031-03-13T20:00"}
@@ -153,7 +152,7 @@ async def test_changing_a_ticket_shows_the_money_first():
 
 
 async def test_a_conference_is_created_without_days_under_pinned_rules():
-    """Release 0.7.0 could not read them."""
+    """Release 0.7.0 could not read days."""
     async with a_console(rules_version=10) as (house, _, browser):
         ada = await browser()
         await ada.open("/console/events/new")
@@ -170,8 +169,7 @@ async def test_a_conference_is_created_without_days_under_pinned_rules():
         ("01T20:00", "02T03:00", []),
     ],
 )
-def test_a_conference_keeps_its_start_and_end(starts, ends, expected):
-    """Its days lie between them."""
+def test_splitting_into_days_keeps_overall_start_and_end(starts, ends, expected):
     days = split_into_days(f"2031-05-{starts}", f"2031-05-{ends}")
     assert [f"{day['starts_at'][8:]} {day['ends_at'][8:]}" for day in days] == expected
 
@@ -186,8 +184,7 @@ def test_days_are_named_by_their_pattern(dates, title):
 
 
 @pytest.mark.parametrize(("ends", "count"), [("2031-01-17T20:00", 2), ("2031-01-17T03:00", 0)])
-async def test_any_new_event_over_several_days_gets_them(ends, count):
-    """So that it admits people on each. A night is not two days."""
+async def test_new_multi_day_event_gets_days_but_overnight_event_does_not(ends, count):
     async with a_console() as (house, _, browser):
         ada = await browser()
         await ada.open("/console/events/new")
@@ -196,7 +193,7 @@ async def test_any_new_event_over_several_days_gets_them(ends, count):
 
 
 async def test_only_what_can_be_done_to_a_day_is_offered():
-    """A past day is not moved. A cancelled one and the only one left are not cancelled."""
+    """A past day cannot be moved. A cancelled day and the last remaining day cannot be cancelled."""
     async with a_console() as (house, _, browser):
         ada, today = await browser(), datetime.now(UTC)
         times = {"starts_at": f"{today - timedelta(2):%Y-%m-%d}T13:00"}
@@ -212,13 +209,12 @@ async def test_only_what_can_be_done_to_a_day_is_offered():
             assert ada.page.url.path == path
 
 
-async def test_money_tells_decided_refunds_from_undecided_ones():
-    """As the person's page does."""
+async def test_payments_page_separates_decided_and_undecided_refunds():
     async with a_console() as (house, _, browser):
         ada = await browser()
         event = await a_course(house, ada)
-        made = (await house.register(event, person(category="ticket"))).json()
-        path = f"/v1/registrations/{made['registration']['id']}"
+        created = (await house.register(event, person(category="ticket"))).json()
+        path = f"/v1/registrations/{created['registration']['id']}"
         await house.organizer.post(f"{path}/payments", json={"amount_minor": 18000})
         await house.organizer.post(f"/v1/events/{event}/days/day-3/cancel", json={"refund": True})
         await house.organizer.post(f"{path}/cancel", json={})
@@ -226,8 +222,7 @@ async def test_money_tells_decided_refunds_from_undecided_ones():
         assert "To refund or decide</dt> <dd> <strong>€180</strong> Including €157.50 undecided" in page
 
 
-async def test_adding_a_guest_to_a_full_event_says_so_first():
-    """With the way to add a seat."""
+async def test_add_guest_page_of_full_event_warns_and_links_to_capacity():
     async with a_console() as (house, _, browser):
         ada, event = await browser(), await house.open_event(pools=[{"key": "main", "capacity": 1}])
         path = f"/console/events/{event}"
@@ -236,15 +231,13 @@ async def test_adding_a_guest_to_a_full_event_says_so_first():
         assert f"{path}/tickets" in (await ada.open(f"{path}/add")).partition("All seats are taken")[2]
 
 
-def test_a_printed_ticket_lists_the_days():
-    """With the hours of those that differ."""
+def test_printed_ticket_lists_days_with_differing_hours():
     days = [Day(f"day-{day}", f"2031-05-{day}T{hour}:00", f"2031-05-{day}T21:00") for day, hour in HOURS]
     listed = list_days(days, "UTC", Formatter("en", days[0].starts_ms("UTC")))
     assert words(listed) == "18:00 to 21:00 · 10 May, 17 May (19:00 to 21:00), 24 May"
 
 
-async def test_cancelling_warns_if_the_sending_limit_delays_the_news(tmp_path):
-    """For a day, and for the whole event."""
+async def test_cancelling_day_or_event_warns_if_sending_limit_delays_mail(tmp_path):
     async with a_post_office(tmp_path) as office:
         ada = await office.sign_in()
         event = await a_course(office.house, ada)

@@ -1,4 +1,7 @@
-"""A draw in the console: its settings, the overview, people, messages, reports and the planner."""
+"""Console pages of an event with a draw (ticket lottery).
+
+The beacon is the draw's public source of randomness.
+"""
 
 import re
 from dataclasses import replace
@@ -29,14 +32,14 @@ async def event_of(house, event):
 
 
 async def in_hours(house, event, hours):
-    """The time as it is typed for the event, and in milliseconds."""
+    """Return a future time as form input in the event's time zone, and in epoch milliseconds."""
     zone = ZoneInfo((await event_of(house, event))["time_zone"])
     time = datetime.fromtimestamp(house.clock.now_ms() // 60_000 * 60, zone) + timedelta(hours=hours)
     return f"{time:%Y-%m-%dT%H:%M}", round(time.timestamp() * 1000)
 
 
 async def test_a_draw_is_chosen_under_advanced_and_can_be_removed_before_the_first_entry():
-    """Its time is in the event's time zone, and other events show nothing of it."""
+    """The closing time is in the event's time zone. Other pages do not mention draws until one is set."""
     async with a_console() as (house, _, browser):
         await house.adopted()
         event, ada = await house.open_event(time_zone="Asia/Tokyo"), await browser()
@@ -59,8 +62,8 @@ async def test_a_draw_is_chosen_under_advanced_and_can_be_removed_before_the_fir
         assert (await event_of(house, event))["draw"] is None
 
 
-async def test_what_is_fixed_is_shown_and_other_settings_keep_the_draw():
-    """Moving the time says how many people are told."""
+async def test_draw_settings_lock_after_first_entry_and_survive_other_edits():
+    """The closing time can still move later, after a confirmation that counts the recipients."""
     async with a_console() as (house, _, browser):
         draw, ada = await open_draw(house), await browser()
         base, before = f"/console/events/{draw.event}/settings", (await event_of(house, draw.event))["draw"]
@@ -117,7 +120,7 @@ async def test_a_copy_has_a_draw_of_its_own():
 
 
 async def test_the_pages_follow_a_draw_through_its_phases():
-    """Unconfirmed entries count nowhere but in their own line."""
+    """Entries with an unconfirmed e-mail address are only counted separately."""
     async with a_console() as (house, _, browser):
         draw, ada = await open_draw(house), await browser()
         base, entries = (
@@ -156,7 +159,7 @@ async def test_the_pages_follow_a_draw_through_its_phases():
 
 @pytest.mark.parametrize("language", CONSOLE_LANGUAGES)
 async def test_giving_up_on_the_beacon_needs_a_confirmation(language):
-    """It says how many entries are decided. Viewers see the delay, but no link."""
+    """The confirmation shows the number of entries. Viewers see the delay but not the link."""
     async with a_console() as (house, _, browser):
         draw, words = await open_draw(house), texts(language, "console")
         base = f"/console/events/{draw.event}"
@@ -219,9 +222,9 @@ async def test_the_planner_suggests_a_draw_only_to_an_event_that_could_have_one(
 async def a_draft(house, **changes):
     await house.adopted()
     free = {"categories": [{"key": "std", "title": "Standard"}], "draw": draw_body(house)}
-    made = await house.organizer.post("/v1/events", json=EVENT | free | changes)
-    assert made.status_code == 201, made.text
-    return made.json()["id"]
+    response = await house.organizer.post("/v1/events", json=EVENT | free | changes)
+    assert response.status_code == 201, response.text
+    return response.json()["id"]
 
 
 @pytest.mark.parametrize("reason", ["passed", "before the sale"])
@@ -262,7 +265,6 @@ async def test_the_checklist_of_a_draw_needs_mail_and_has_the_winners_time_to_pa
 
 
 async def test_the_warning_before_an_erasure_says_that_entries_are_withdrawn():
-    """Only in an event with a draw."""
     async with a_console() as (house, _, browser):
         draw, ada = await open_draw(house), await browser()
         for event in draw.event, await house.open_event(slug="plain"):

@@ -1,4 +1,4 @@
-"""The start page: which events it shows, and what it says about them."""
+"""The event list on the console's start page: search, filters, sale status and sales figures."""
 
 from datetime import UTC, datetime, timedelta
 from types import SimpleNamespace
@@ -15,12 +15,10 @@ NOW_MS = round(NOW.timestamp() * 1000)
 
 
 def at(hours: int) -> str:
-    """A time so many hours from now."""
     return (NOW + timedelta(hours=hours)).isoformat()
 
 
-async def test_many_events_have_pages_and_a_search(monkeypatch):
-    """Words are found in names and places, however they are typed, and in all events."""
+async def test_event_list_is_paginated_and_search_ignores_accents_and_filter(monkeypatch):
     monkeypatch.setattr(limits, "EVENTS_SHOWN", 2)
     async with a_console() as (house, _, browser):
         ada = await browser()
@@ -29,13 +27,12 @@ async def test_many_events_have_pages_and_a_search(monkeypatch):
         await ada.open("/console")
         assert "Café Noir" in ada.page.text and "Concert" not in ada.page.text
         assert "Concert" in await ada.open("/console?q=&page=2")
-        found = await ada.open("/console?show=past&q=cafe+no")
-        assert "Café Noir" in found and "Ball" not in found
+        results = await ada.open("/console?show=past&q=cafe+no")
+        assert "Café Noir" in results and "Ball" not in results
         assert "No event, person or order matches" in await ada.open("/console?q=xyz")
 
 
-async def test_events_are_shown_by_what_became_of_them():
-    """Coming ones first. Each filter says how many it has."""
+async def test_cancelled_event_is_listed_under_past():
     async with a_console() as (house, _, browser):
         ada = await browser()
         await house.open_event(title="Ball")
@@ -48,8 +45,7 @@ async def test_events_are_shown_by_what_became_of_them():
         assert "Concert" in text and "Ball" not in text
 
 
-async def test_an_event_says_what_was_sold():
-    """Places taken of all, and the money that came."""
+async def test_event_list_shows_seats_sold_and_money_received():
     async with a_console() as (house, _, browser):
         event = await house.open_event(
             pools=[{"key": "main", "capacity": 3}],
@@ -58,16 +54,15 @@ async def test_an_event_says_what_was_sold():
             ],
             payment={"at_door": True},
         )
-        made = await house.register(event, person("Ada"))
+        response = await house.register(event, person("Ada"))
         text = await (ada := await browser()).open("/console")
         assert "<b>1</b> of 3" in text and "€0" in text
-        await ada.open(f"/console/events/{event}/people/{made.json()['registration']['id']}")
+        await ada.open(f"/console/events/{event}/people/{response.json()['registration']['id']}")
         await ada.send({"action": "paid", "amount": "10,50"})
         assert "€10.50" in await ada.open("/console")
 
 
-async def test_a_series_is_one_card():
-    """With a picture, how it repeats, and the seats of its next date."""
+async def test_series_is_listed_once_with_cover_recurrence_and_next_date():
     async with a_console() as (house, _, browser):
         series, ada = await a_series(house), await browser()
         text = await ada.open("/console")
@@ -78,12 +73,12 @@ async def test_a_series_is_one_card():
 
 
 def ticket(**fields):
-    """What the sale's status reads of a category."""
+    """Return a stub ticket type with the fields that the sale status needs."""
     return SimpleNamespace(**{"is_for_people": True, "opens_at": None, "closes_at": None} | fields)
 
 
-def test_a_planned_sale_is_not_open():
-    """It says when it opens. The event and its tickets each have their times; extras do not count."""
+def test_sale_status_combines_windows_of_event_and_ticket_types():
+    """Extras that do not admit a person are ignored."""
 
     def sale(status="open", windows=(), categories=()):
         event = SimpleNamespace(status=status, windows=windows, categories=categories or [ticket()])
@@ -98,8 +93,8 @@ def test_a_planned_sale_is_not_open():
     assert sale(windows=[WindowOut(None, at(-1))]) == ("over", 0)
 
 
-def test_places_are_counted_once():
-    """If a pool limits all tickets, it has their places. Otherwise those of several pools add up."""
+def test_capacity_counts_each_seat_once():
+    """A pool shared by all ticket types gives the total. Otherwise the pools are added up."""
     pools = [PoolSeats("all", 100, 5, 95), PoolSeats("vip", 10, 2, 8), PoolSeats("dinner", 30, 3, 27)]
 
     def room(*categories):

@@ -1,4 +1,4 @@
-"""Work on many people in the console: lists, bulk actions and downloads."""
+"""Background jobs in the console: importing people, bulk actions and downloads."""
 
 import io
 import re
@@ -20,11 +20,11 @@ async def test_a_list_is_uploaded_and_its_columns_are_chosen():
         ada = await browser()
         path = f"/console/events/{event}/files"
         fields = dict(re.findall(r'name="(csrf|key)" value="([^"]+)"', await ada.open(path)))
-        for content, shown in ((b"", "Choose a file first."), (b"%PDF-1.7", "not a list")):
-            answer = await ada.client.post(path, data=fields, files={"file": ("a.csv", content)})
-            assert shown in answer.text
-        stranger = await ada.client.post(path, data={"csrf": "other"}, files={"file": ("a.csv", LIST)})
-        assert stranger.status_code == 403
+        for content, message in ((b"", "Choose a file first."), (b"%PDF-1.7", "not a list")):
+            response = await ada.client.post(path, data=fields, files={"file": ("a.csv", content)})
+            assert message in response.text
+        forged = await ada.client.post(path, data={"csrf": "other"}, files={"file": ("a.csv", LIST)})
+        assert forged.status_code == 403
         ada.page = await ada.client.post(
             path, data=fields, files={"file": ("a.csv", LIST)}, follow_redirects=True
         )
@@ -35,8 +35,8 @@ async def test_a_list_is_uploaded_and_its_columns_are_chosen():
         text = await ada.send({"column.A": "name", "column.B": "email", "column.C": "categories"})
         assert figures(text)["Ready to import"] == "1"
         assert "Kontakt: " in text
-        listed = f"/v1/events/{event}/registrations"
-        assert (await house.organizer.get(listed)).json()["items"] == []
+        list_path = f"/v1/events/{event}/registrations"
+        assert (await house.organizer.get(list_path)).json()["items"] == []
         preview = ada.page.url.path
         assert "Nothing was changed." in await ada.send({"action": "stop"})
         await ada.open(preview)
@@ -47,12 +47,11 @@ async def test_a_list_is_uploaded_and_its_columns_are_chosen():
         await ada.send({"column.A": "name", "column.B": "email", "column.C": "categories"})
         await ada.send({"action": "begin"})
         assert figures(await finished(ada))["Imported"] == "1"
-        assert len((await house.organizer.get(listed)).json()["items"]) == 1
+        assert len((await house.organizer.get(list_path)).json()["items"]) == 1
         assert ">Import people</b></a>" in await ada.open(path)
 
 
-async def test_everybody_whom_a_filter_finds_is_changed():
-    """From the people page through the preview to a report with names. Viewers only download."""
+async def test_bulk_action_applies_to_filtered_orders_and_viewers_only_download():
     async with a_console() as (house, _, browser):
         event = await house.open_event(pools=[{"key": "main", "capacity": 9}])
         for name in ("Ada", "Adam", "Bob"):
@@ -70,8 +69,8 @@ async def test_everybody_whom_a_filter_finds_is_changed():
         await ada.send({"action": "begin"})
         assert figures(await finished(ada)) == {"Done": "2"}
         report = await ada.client.get(f"{ada.page.url.path}/report")
-        book = CalamineWorkbook.from_filelike(io.BytesIO(report.content)).get_sheet_by_index(0).to_python()
-        assert [row[0] for row in book] == ["result", "done", "done"]
+        rows = CalamineWorkbook.from_filelike(io.BytesIO(report.content)).get_sheet_by_index(0).to_python()
+        assert [row[0] for row in rows] == ["result", "done", "done"]
         bob = await browser(Role.VIEWER)
         people = f"/console/events/{event}/people?q=bob"
         assert 'value="more"' not in await bob.open(people)

@@ -1,4 +1,6 @@
-"""The overview of an event: its figures, what needs somebody, and the chart beside an earlier event."""
+"""An event's overview page: figures, tasks that need attention, and the sales chart with its comparison to
+an earlier event.
+"""
 
 import asyncio
 import re
@@ -21,30 +23,28 @@ DAY = 24
 
 
 def plain(text: str) -> str:
-    """The words of a page."""
     return re.sub(r"\s+", " ", re.sub(r"<[^>]+>", " ", text))
 
 
 async def test_the_overview_shows_what_was_sold_and_who_has_not_paid():
-    """With links to the people that each number counts."""
     async with a_console() as (house, _, browser):
         event = await house.open_event(**PRICED)
         for name in ("Ada", "Bo"):
             await house.register(event, person(name))
         ada = await browser()
         text = plain(await ada.open(f"/console/events/{event}"))
-        for shown in ("Tickets 2 of 3 · 2 since yesterday", "Still owed €20 2 orders"):
-            assert shown in text
+        for expected in ("Tickets 2 of 3 · 2 since yesterday", "Still owed €20 2 orders"):
+            assert expected in text
         assert "Needs you" not in text
         text = await ada.open(f"/console/events/{event}/people?payment=due")
         assert "Ada" in text and "Bo" in text
 
 
 async def test_the_overview_does_not_wait_for_a_long_count(monkeypatch):
-    """It shows the places at once, and is loaded again until everybody is counted."""
+    """The page shows the seats immediately, and refreshes until the count is complete."""
     counted, read = asyncio.Event(), MemberApi.read
 
-    async def slowly(self, response_type, path, **query):
+    async def slow_read(self, response_type, path, **query):
         if path.endswith("/summary"):
             await counted.wait()
         return await read(self, response_type, path, **query)
@@ -53,7 +53,7 @@ async def test_the_overview_does_not_wait_for_a_long_count(monkeypatch):
         event = await house.open_event(**PRICED)
         await house.register(event, person("Ada"))
         ada = await browser()
-        monkeypatch.setattr(MemberApi, "read", slowly)
+        monkeypatch.setattr(MemberApi, "read", slow_read)
         monkeypatch.setattr(overview, "_PATIENCE_S", 0.01)
         text = await ada.open(f"/console/events/{event}")
         assert "still being counted" in text and "data-refresh" in text and "of 3" in text
@@ -63,14 +63,15 @@ async def test_the_overview_does_not_wait_for_a_long_count(monkeypatch):
         assert "still being counted" not in text and "Still owed" in text
 
 
-async def test_what_needs_somebody_leads_to_the_page_that_solves_it():
-    """A refund that is owed; a missing payment account; a sale that opens later, which is not called open."""
+async def test_overview_flags_owed_refund_missing_account_and_planned_sale():
     async with a_console() as (house, _, browser):
         event = await house.open_event(**PRICED)
-        made = (await house.register(event, person("Ada"))).json()["registration"]["id"]
+        registration_id = (await house.register(event, person("Ada"))).json()["registration"]["id"]
         paid = {"amount_minor": 1000}
-        assert (await house.organizer.post(f"/v1/registrations/{made}/payments", json=paid)).is_success
-        assert (await house.organizer.post(f"/v1/registrations/{made}/cancel", json={})).is_success
+        assert (
+            await house.organizer.post(f"/v1/registrations/{registration_id}/payments", json=paid)
+        ).is_success
+        assert (await house.organizer.post(f"/v1/registrations/{registration_id}/cancel", json={})).is_success
         ada = await browser()
         text = await ada.open(f"/console/events/{event}")
         assert "1 refund to send or decide" in text
@@ -84,8 +85,7 @@ async def test_what_needs_somebody_leads_to_the_page_that_solves_it():
         assert ">Opens Sun 5\u00a0Jan 2031" in text
 
 
-async def test_the_chosen_event_to_compare_with_stays():
-    """One of the same name is chosen at first, whatever its year."""
+async def test_comparison_event_defaults_to_same_title_and_choice_is_remembered():
     async with a_console() as (house, _, browser):
         events = {}
         for title, year in (("Gala", 2029), ("Party 2030", 2030), ("Party 2031", 2031)):
@@ -101,7 +101,7 @@ async def test_the_chosen_event_to_compare_with_stays():
 
 
 async def test_the_live_view_has_the_numbers_of_the_api():
-    """Tickets, line and waitlist. Only the organizer gets the line."""
+    """Only the organizer can read the queue length (`in_line`)."""
     async with a_console() as (house, _, browser):
         event = await house.open_event(**PRICED)
         await house.register(event, person("Ada"))
@@ -111,44 +111,41 @@ async def test_the_live_view_has_the_numbers_of_the_api():
         assert "in_line" not in (await house.public.get(f"/v1/events/{event}/seats")).json()
 
 
-def test_a_chart_of_some_days_has_days():
-    """Whole ones, in the event's time zone. The line ends now, and is flat where nobody came."""
+def test_multi_day_chart_has_day_labels_and_line_ends_now():
     start = 500_000 * DAY  # at midnight in UTC
-    ours = Curve({start + 10: 3, start + 4 * DAY: 2}, (start + 90 * DAY) * HOUR_MS)
-    made = chart_of(ours, None, "UTC", Formatter("en", (start + 5 * DAY) * HOUR_MS))
-    assert made.counts == [5, 4, 3, 2, 1, 0]
-    assert len(made.times) == 4
-    assert made.times[0].split("\u00a0")[0] != made.times[1].split("\u00a0")[0]
-    across = 600 / (6 * DAY)
+    curve = Curve({start + 10: 3, start + 4 * DAY: 2}, (start + 90 * DAY) * HOUR_MS)
+    chart = chart_of(curve, None, "UTC", Formatter("en", (start + 5 * DAY) * HOUR_MS))
+    assert chart.counts == [5, 4, 3, 2, 1, 0]
+    assert len(chart.times) == 4
+    assert chart.times[0].split("\u00a0")[0] != chart.times[1].split("\u00a0")[0]
+    hour_px = 600 / (6 * DAY)
     assert (
-        made.line == f"M0 200H{10 * across:.1f}V80.0H{4 * DAY * across:.1f}V0.0H{(5 * DAY + 1) * across:.1f}"
+        chart.line
+        == f"M0 200H{10 * hour_px:.1f}V80.0H{4 * DAY * hour_px:.1f}V0.0H{(5 * DAY + 1) * hour_px:.1f}"
     )
     assert chart_of(Curve({}, 0), None, "UTC", Formatter("en", 0)) is None
 
 
-def test_an_earlier_event_is_moved_to_the_same_start():
-    """So both are compared as long before they begin. The axis then leads to the start."""
+def test_earlier_event_is_aligned_by_time_before_start():
     start = 500_000 * DAY
-    ours = Curve({start: 10}, (start + 30 * DAY) * HOUR_MS)
+    curve = Curve({start: 10}, (start + 30 * DAY) * HOUR_MS)
     earlier = start - 365 * DAY
-    theirs = Curve({earlier - DAY: 4, earlier + 2 * DAY: 5}, (earlier + 30 * DAY) * HOUR_MS)
-    made = chart_of(ours, theirs, "UTC", Formatter("en", (start + DAY) * HOUR_MS))
-    assert made.then == 4
-    assert made.counts[0] == 10
-    assert made.beside.count("V") == 2
+    earlier_curve = Curve({earlier - DAY: 4, earlier + 2 * DAY: 5}, (earlier + 30 * DAY) * HOUR_MS)
+    chart = chart_of(curve, earlier_curve, "UTC", Formatter("en", (start + DAY) * HOUR_MS))
+    assert chart.then == 4
+    assert chart.counts[0] == 10
+    assert chart.beside.count("V") == 2
 
 
-def test_a_sale_of_hours_has_times_of_day():
-    """Three equal parts of whole hours."""
+def test_chart_of_short_sale_has_hour_labels():
     start = 500_000 * DAY
-    made = chart_of(
+    chart = chart_of(
         Curve({start + 9: 1}, (start + 90) * HOUR_MS), None, "UTC", Formatter("en", (start + 10) * HOUR_MS)
     )
-    assert made.times == ["09:00", "10:00", "11:00", "12:00"]
+    assert chart.times == ["09:00", "10:00", "11:00", "12:00"]
 
 
-async def test_a_draft_is_deleted_after_a_question():
-    """Its address can be used again at once, and the list says what happened."""
+async def test_draft_is_deleted_after_confirmation_and_frees_its_slug():
     async with a_console() as (house, _, browser):
         draft = (await house.organizer.post("/v1/events", json=EVENT)).json()["id"]
         ada = await browser()
@@ -160,8 +157,7 @@ async def test_a_draft_is_deleted_after_a_question():
         assert (await house.organizer.post("/v1/events", json=EVENT)).status_code == 201
 
 
-async def test_only_events_without_people_can_be_deleted():
-    """A cancelled event offers it as long as nobody had registered."""
+async def test_cancelled_event_can_be_deleted_only_without_registrations():
     async with a_console() as (house, _, browser):
         ada = await browser()
         for people in (0, 1):
@@ -173,8 +169,7 @@ async def test_only_events_without_people_can_be_deleted():
             assert ("Delete event" in await ada.open(f"/console/events/{event}")) is (not people)
 
 
-async def test_an_event_that_is_over_moves_to_the_archive_and_back():
-    """The list has it under a filter of its own."""
+async def test_cancelled_event_can_be_archived_and_restored():
     async with a_console() as (house, _, browser):
         event, ada = await house.open_event(), await browser()
         page = f"/console/events/{event}"
@@ -189,8 +184,7 @@ async def test_an_event_that_is_over_moves_to_the_archive_and_back():
         assert event in await ada.open("/console?show=past")
 
 
-async def test_stalled_work_needs_the_organizer():
-    """One line for each kind leads to the oldest. Another event's work is not shown."""
+async def test_stalled_jobs_are_flagged_on_their_event_with_link_to_oldest():
     async with a_console() as (house, _, browser):
         event, other = await house.open_event(**PRICED), await house.open_event()
         jobs, since_ms = house.service.jobs, house.clock.now_ms() - 600_000
@@ -209,8 +203,7 @@ async def test_stalled_work_needs_the_organizer():
         assert 'value="stop"' not in page
 
 
-async def test_refused_webhooks_need_the_organizer():
-    """Only they can correct the signing secret. Another organizer's refusals are not shown."""
+async def test_refused_payment_webhooks_are_flagged_only_to_their_organizer():
     async with a_console() as (house, _, browser):
         event, owner = await house.open_event(payment={"online": {}}), await browser()
         now_ms = house.clock.now_ms()
@@ -223,8 +216,7 @@ async def test_refused_webhooks_need_the_organizer():
             assert ("Check the signing secret" in page) is (organizer == "acme")
 
 
-async def test_the_waitlist_counts_people():
-    """As the list of people does, and not orders."""
+async def test_waitlist_figure_counts_people_rather_than_orders():
     async with a_console() as (house, _, browser):
         event = await house.open_event(**PRICED, waitlist={"size": 9})
         await house.register(event, person("Ada", seats=3))
@@ -232,8 +224,7 @@ async def test_the_waitlist_counts_people():
         assert "Waitlist 2 in 1 order" in plain(await (await browser()).open(f"/console/events/{event}"))
 
 
-async def test_an_early_price_counts_as_its_ticket():
-    """As on the page Tickets."""
+async def test_early_bird_sales_count_under_their_regular_ticket_type():
     regular = PRICED["categories"][0] | {"title": "Regular", "after": "early"}
     early = PRICED["categories"][0] | {
         "key": "early",
@@ -248,7 +239,7 @@ async def test_an_early_price_counts_as_its_ticket():
 
 
 async def test_tickets_that_share_all_seats_have_no_limit_of_their_own():
-    """As on the tab Tickets, a ticket's own pool counts only if it is smaller than the hall."""
+    """A ticket type's own pool is shown only if it is smaller than the shared pool."""
     async with a_console() as (house, _, browser):
         pools = {"main": 20, "member": 20, "student": 5}
         event = await house.open_event(

@@ -1,4 +1,4 @@
-"""The page "Will it hold?"."""
+"""The console's capacity planning page ("Will it hold?"), which predicts waiting times for a sale."""
 
 import re
 from dataclasses import replace
@@ -23,8 +23,8 @@ from veltrix.texts import CONSOLE_LANGUAGES, texts
 SEATS = {"pools": [{"key": "main", "capacity": 2_000}]}
 
 
-async def test_the_answer_follows_the_organizers_mail_budget_and_the_connections(tmp_path):
-    """1,000 mails at 30 a minute."""
+async def test_prediction_reflects_mail_rate_and_connection_limit(tmp_path):
+    """The 36 minutes result from 1,000 mails at 30 a minute."""
     async with a_post_office(tmp_path) as office:
         house, browser = office.house, await office.sign_in()
         await save_calibration(house.documents, replace(CALIBRATION, setup=replace(SETUP, connections=400)))
@@ -35,7 +35,6 @@ async def test_the_answer_follows_the_organizers_mail_budget_and_the_connections
 
 
 def test_processes_that_alone_fill_the_memory_are_named():
-    """It does not run out at 0 to 0 people."""
     setup = replace(SETUP, memory_bytes=2**20)
     prediction = prediction_out(predict(Situation(people=9, seats=9), CALIBRATION, setup), "", setup)
     plan = PlanOut(9, 9, DrawState.POSSIBLE, MeasurementStatus.DONE, prediction)
@@ -43,7 +42,7 @@ def test_processes_that_alone_fill_the_memory_are_named():
 
 
 async def test_the_page_answers_with_a_chart_and_changes_for_the_operator():
-    """The menu leads there. Without a queue there is neither a chart nor anything to change."""
+    """Without a queue, the page shows neither a chart nor suggestions."""
     async with a_console() as (house, _, browser):
         await save_calibration(house.documents, replace(CALIBRATION, setup=replace(SETUP, tls=Tls.RSA)))
         event, ada = await house.open_event(**SEATS), await browser()
@@ -61,8 +60,7 @@ async def test_the_page_answers_with_a_chart_and_changes_for_the_operator():
 
 
 @pytest.mark.parametrize("language", CONSOLE_LANGUAGES)
-async def test_the_page_says_when_it_does_not_hold(language):
-    """In a cluster, the failure of a machine is a pause too."""
+async def test_page_reports_overload_and_cluster_failover_time(language):
     async with a_console() as (house, _, browser):
         setup = replace(SETUP, is_cluster=True, memory_bytes=2**29)
         await save_calibration(
@@ -75,8 +73,7 @@ async def test_the_page_says_when_it_does_not_hold(language):
         assert words["duration"]["seconds"].format(count=25) in text
 
 
-async def test_only_own_earlier_events_are_offered_and_mistakes_stand_at_their_fields():
-    """What was typed stays."""
+async def test_only_own_events_are_offered_and_invalid_input_is_shown_with_error():
     async with a_console() as (house, _, browser):
         await save_calibration(house.documents, CALIBRATION)
         earlier = await house.open_event(slug="earlier")
@@ -85,12 +82,12 @@ async def test_only_own_earlier_events_are_offered_and_mistakes_stand_at_their_f
             house.organizer,
             house.client(await house.new_key("write", organizer="b")),
         )
-        theirs = await house.open_event()
-        await house.register(theirs, person("Bo"))
+        foreign_event = await house.open_event()
+        await house.register(foreign_event, person("Bo"))
         house.organizer, ada, path = organizer, await browser(), f"/console/events/{event}/plan"
         text = await ada.open(path)
-        assert f'value="{earlier}"' in text and theirs not in text
-        for arrival in earlier, theirs, "99999999":
+        assert f'value="{earlier}"' in text and foreign_event not in text
+        for arrival in earlier, foreign_event, "99999999":
             assert "an event that has registrations" in await ada.open(f"{path}?arrival={arrival}")
         for people in "many", "0", "1.5", "10000001":
             text = await ada.open(f"{path}?people={people}")
@@ -100,7 +97,6 @@ async def test_only_own_earlier_events_are_offered_and_mistakes_stand_at_their_f
 
 
 async def test_members_who_may_write_start_the_measurement():
-    """The page follows it."""
     calibrator = HeldCalibrator()
     async with a_console(calibrator=calibrator) as (house, _, browser):
         path = f"/console/events/{await house.open_event()}/plan"
@@ -115,8 +111,7 @@ async def test_members_who_may_write_start_the_measurement():
         assert "Yes, everyone" in text and "data-refresh" not in text
 
 
-async def test_where_it_cannot_measure_the_page_names_the_command():
-    """As in a cluster."""
+async def test_page_names_cli_command_when_it_cannot_measure():
     async with a_console() as (house, _, browser):
         event, ada = await house.open_event(), await browser()
         text = await ada.open(f"/console/events/{event}/plan")
@@ -133,12 +128,11 @@ async def test_where_it_cannot_measure_the_page_names_the_command():
     ],
 )
 def test_ranges_are_rounded_outwards(low, high, expected):
-    """So that they never promise more than the model."""
+    """A displayed range must not promise more than the model does."""
     assert PlanWords(Formatter("en", 0)).span(Estimate(low, low, high)) == expected
 
 
-def test_everything_that_the_model_can_say_has_a_text():
-    """Other languages have the same keys."""
+def test_every_change_resource_and_trouble_kind_has_a_text():
     words = texts("en", "console")["plan"]
     for name, kinds in ("changes", ChangeKind), ("resources", Resource), ("trouble", TroubleKind):
         assert set(words[name]) == set(kinds)

@@ -12,7 +12,10 @@ from veltrix.ports.members import Role
 
 
 async def test_the_design_is_saved_and_printed():
-    """For the people of the address; a wrong size is explained on the page, and nothing typed is lost."""
+    """Only people who match the URL's filter are printed.
+
+    An invalid size shows an error and keeps the input.
+    """
     async with a_console() as (house, _, browser):
         form = {"questions": [{"key": "firm", "label": "Company"}]}
         event = await house.open_event(pools=[{"key": "main", "capacity": 3}], form=form)
@@ -32,13 +35,12 @@ async def test_the_design_is_saved_and_printed():
         assert "Ada" in text_of(badge) and "Löwen GmbH" in text_of(badge)
         design = (await house.organizer.get(f"/v1/events/{event}/print-design")).json()["badges"]
         assert (design["labels"], design["colours"]) == ("80x50", {"std": "#1d4ed8"})
-        shown = re.findall(r'<img data-picture\s+src="([^"]+)"', await ada.open(page))
-        await ada.open(unescape(shown[0]))
+        preview_urls = re.findall(r'<img data-picture\s+src="([^"]+)"', await ada.open(page))
+        await ada.open(unescape(preview_urls[0]))
         assert ada.page.headers["content-type"] == "image/png"
 
 
-async def test_certificates_and_lists_have_the_same_editor():
-    """Their files open after they are saved, for all events if that is wanted."""
+async def test_certificate_and_list_designs_are_saved_for_all_events_and_printed():
     async with a_console() as (house, _, browser):
         event = await house.open_event()
         await house.register(event, person("Ada"))
@@ -60,17 +62,16 @@ async def test_one_badge_is_printed_from_a_persons_page():
     """The link leads to a form that prints only this registration."""
     async with a_console() as (house, _, browser):
         event = await house.open_event(pools=[{"key": "main", "capacity": 3}])
-        made = [(await house.register(event, person(name))).json() for name in ("Ada", "Bob")]
+        orders = [(await house.register(event, person(name))).json() for name in ("Ada", "Bob")]
         ada = await browser()
-        number = made[1]["registration"]["id"]
-        text = await ada.open(f"/console/events/{event}/people/{number}")
-        assert f"/console/events/{event}/print?registrations={number}" in text
-        await ada.open(f"/console/events/{event}/print/badges?registrations={number}&labels=90x55")
+        registration_id = orders[1]["registration"]["id"]
+        text = await ada.open(f"/console/events/{event}/people/{registration_id}")
+        assert f"/console/events/{event}/print?registrations={registration_id}" in text
+        await ada.open(f"/console/events/{event}/print/badges?registrations={registration_id}&labels=90x55")
         assert ["Bob" in text_of(page) for page in PdfDocument(ada.page.content)] == [True]
 
 
-async def test_badges_are_in_the_event_s_menu():
-    """Under their own name."""
+async def test_event_menu_links_to_print_page():
     async with a_console() as (house, _, browser):
         event = await house.open_event()
         overview = await (await browser()).open(f"/console/events/{event}")

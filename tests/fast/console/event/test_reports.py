@@ -1,4 +1,4 @@
-"""The page of counted answers and sales."""
+"""The reports page, which sums up form answers and sales."""
 
 import re
 
@@ -7,7 +7,7 @@ from tests.support.registrations.reports import EVENT, eater
 
 
 async def test_answers_and_sales_are_on_one_page():
-    """Each number leads to its people, and a ticket limits the answers."""
+    """Each count links to the matching people, and answers can be filtered by ticket type."""
     async with a_console() as (house, _, browser):
         event = await house.open_event(**EVENT)
         for name, diet in (("Ada", "vegan"), ("Bob", "all"), ("Cleo", "vegan")):

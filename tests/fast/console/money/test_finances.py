@@ -1,4 +1,7 @@
-"""The page for one bank statement and the unmatched payments of all events."""
+"""The finances page: bank statement import and totals across all events.
+
+A "question" is an unmatched payment that awaits the organizer's decision.
+"""
 
 from __future__ import annotations
 
@@ -16,7 +19,7 @@ PAGE = "/console/finances"
 
 
 async def two_events(house):
-    """Ada and Bob each owe 25 euros, for the events Spring and Autumn."""
+    """Create orders of 25 euros for Ada (event Spring) and Bob (event Autumn)."""
     return [
         await paid_by_transfer(house, await house.open_event(**TERMS, slug=title.lower(), title=title), name)
         for name, title in (("Ada", "Spring"), ("Bob", "Autumn"))
@@ -24,7 +27,7 @@ async def two_events(house):
 
 
 async def upload(browser, file):
-    """The page after sending a bank statement."""
+    """Upload a bank statement and return the resulting page."""
     await browser.open(PAGE)
     fields = {"csrf": browser.hidden()["csrf"], "action": "record"}
     files = {"file": ("bank.csv", file.encode())}
@@ -32,8 +35,7 @@ async def upload(browser, file):
     return browser.page.text
 
 
-async def test_a_statement_is_imported_and_its_questions_are_answered():
-    """The report names events and unreadable rows. The payer of a question is searched in any event."""
+async def test_statement_is_imported_and_unmatched_payment_is_assigned():
     async with a_console() as (house, _, browser):
         ada, bob = await two_events(house)
         owner, treasurer = await browser(), Treasurer(house)
@@ -47,14 +49,14 @@ async def test_a_statement_is_imported_and_its_questions_are_answered():
             "-5.00,,,fee",
         )
         page = await upload(owner, statement(*(f"2026-04-20,{row}" for row in rows)))
-        for shown in (
+        for expected in (
             "1 payment recorded (€25)",
             ">Spring</a>",
             "lots Eve oops",
             ">outgoing<",
             f"{PAGE}#questions",
         ):
-            assert shown in page
+            assert expected in page
         assert "Not for any event" in await owner.open(PAGE)
         (question,) = await treasurer.questions()
         assert "Autumn" in await owner.open(f"{PAGE}?payment={question['id']}")
@@ -66,7 +68,6 @@ async def test_a_statement_is_imported_and_its_questions_are_answered():
 
 
 async def test_the_page_asks_for_columns_that_are_not_recognized():
-    """Then it records the payments."""
     async with a_console() as (house, _, browser):
         ada, _ = await two_events(house)
         owner = await browser()
@@ -78,8 +79,8 @@ async def test_the_page_asks_for_columns_that_are_not_recognized():
         assert "1 payment recorded (€25)" in page
 
 
-async def test_members_of_single_events_import_and_see_only_theirs():
-    """What they dismiss is still asked of those who see all events."""
+async def test_restricted_member_imports_and_sees_only_payments_of_own_events():
+    """A payment that the member dismisses stays open for unrestricted members."""
     async with a_console() as (house, _, browser):
         ada, bob = await two_events(house)
         manager, treasurer = await browser(Role.MANAGER, events=(ada["event"],)), Treasurer(house)
@@ -122,8 +123,8 @@ async def test_the_page_adds_up_all_events_and_lists_a_month():
             "To refund or decide": "€5",
         }
         assert re.search(r">Ada<.*Bank transfer.*Spring.*€30\.00", page, re.DOTALL)
-        for way in (f"/console/events/{ada['event']}/payments", "/console/invoices", f"{PAGE}/books"):
-            assert f'href="{way}"' in page
+        for href in (f"/console/events/{ada['event']}/payments", "/console/invoices", f"{PAGE}/books"):
+            assert f'href="{href}"' in page
         page = await owner.open(f"{PAGE}?month=2026-05")
         assert (figures(page)["Received"], figures(page)["Still owed"], ">Ada<" in page) == (
             "€0",
@@ -140,7 +141,6 @@ async def test_the_page_adds_up_all_events_and_lists_a_month():
 
 
 async def test_recording_payments_without_a_file_asks_for_one():
-    """Whether the form has an empty file or none at all."""
     async with a_console() as (_, _, browser):
         owner = await browser()
         await owner.open(PAGE)
@@ -152,7 +152,10 @@ async def test_recording_payments_without_a_file_asks_for_one():
 
 
 async def test_an_event_shows_the_same_open_refunds_as_finances():
-    """Undecided money counts on both pages. The event names it if it is only a part."""
+    """Both pages include undecided money.
+
+    The event page lists it separately if it is only part of the total.
+    """
     async with a_console() as (house, _, browser):
         office, owner = Office(house, await house.open_event(**TERMS)), await browser()
         for name, paid_minor, total, note in (("Ada", 2500, "€25", False), ("Bob", 3300, "€58", True)):
@@ -165,7 +168,6 @@ async def test_an_event_shows_the_same_open_refunds_as_finances():
 
 
 def test_the_link_to_a_refund_file_is_named_like_its_button():
-    """In every language."""
     for language in CONSOLE_LANGUAGES:
         words = texts(language, "console")
         assert words["asks"]["bank_file"] == words["bank_refunds"]["make"], language

@@ -1,4 +1,4 @@
-"""What an organizer needs after the first sale: invoices, and the books as CSV."""
+"""Defaults of the invoice setup form, and the CSV export of payments."""
 
 from __future__ import annotations
 
@@ -8,8 +8,7 @@ from tests.support.console.browsing import a_console
 from tests.support.invoices.business import TAXED
 
 
-async def test_invoices_begin_with_the_seller_of_the_branding():
-    """The address is split into the fields of the form."""
+async def test_invoice_form_is_prefilled_with_name_and_address_from_branding():
     async with a_console() as (house, _, browser):
         seller = {"name": "Harbour Society", "address": "Quay Street 1, 20457 Hamburg"}
         assert (await house.organizer.put("/v1/branding", json=seller)).is_success
@@ -35,7 +34,7 @@ async def test_csv_has_the_delimiter_that_excel_expects(language, heading):
 
 
 async def test_invoices_do_not_ask_about_vat_once_tickets_have_a_rate():
-    """The country is that of the VAT ID."""
+    """The seller's country is derived from the VAT ID."""
     async with a_console() as (house, _, browser):
         owner = await browser()
         assert "We charge no VAT" in await owner.open("/console/invoices")

@@ -8,13 +8,12 @@ from tests.support.payments.restores import a_restored_shop
 SELLER = {"name": "Acme", "street": "1 rue Haute", "postal_code": "75001", "city": "Paris", "country": "FR"}
 
 
-@pytest.mark.parametrize(("percent", "is_named"), [(19, True), (20, False), (5.5, False)])
+@pytest.mark.parametrize(("percent", "warns"), [(19, True), (20, False), (5.5, False)])
 @in_simulated_time
-async def test_a_ticket_whose_vat_rate_is_not_french_is_named(percent, is_named):
-    """Its invoices would not pass the French rules."""
+async def test_invoice_page_warns_about_non_french_vat_rate(percent, warns):
     ticket = {"key": "std", "price": {"amount_minor": 2500, "currency": "EUR"}, "tax_percent": percent}
     async with a_restored_shop(categories=[ticket]) as shop:
         details = SELLER | {"vat_id": "FR40303265045"}
         response = await shop.house.organizer.put("/v1/invoice-details", json=details)
         assert response.is_success, response.text
-        assert ("is not a French one" in await shop.console("/../../invoices")) is is_named
+        assert ("is not a French one" in await shop.console("/../../invoices")) is warns

@@ -1,4 +1,7 @@
-"""Invoices on the organizer's pages."""
+"""Setting up and issuing invoices and receipts in the console.
+
+The "books" are the monthly accounting export.
+"""
 
 from __future__ import annotations
 
@@ -14,11 +17,11 @@ BOOKS = "/console/finances/books"
 
 
 async def test_an_organizer_sets_up_invoices_and_writes_one():
-    """The page says what is missing. Then a person's page has the invoice, and the books have it too."""
+    """The form reports missing details. The invoice then appears on the person's page and in the books."""
     async with a_console() as (house, _, browser):
         await house.adopted()
         event = await house.open_event(**TAXED)
-        made = (await house.register(event, person())).json()["registration"]["id"]
+        registration_id = (await house.register(event, person())).json()["registration"]["id"]
         owner = await browser()
         await owner.open("/console/invoices")
         text = await owner.send({"name": "Harbour Society", "city": "Hamburg", "action": "save"})
@@ -35,9 +38,9 @@ async def test_an_organizer_sets_up_invoices_and_writes_one():
         await owner.open(f"/console/events/{event}/invoice-numbers")
         await owner.send({"prefix": "HC27-"})
         assert 'value="HC27-"' in await owner.open(f"/console/events/{event}/invoice-numbers")
-        here = f"/console/events/{event}/people/{made}"
-        assert "Create invoice" in await owner.open(here)
-        assert "The buyer gets an e-mail." in await owner.open(f"{here}/invoices")
+        path = f"/console/events/{event}/people/{registration_id}"
+        assert "Create invoice" in await owner.open(path)
+        assert "The buyer gets an e-mail." in await owner.open(f"{path}/invoices")
         text = await owner.send({"name": "Example Engines Ltd", "country": "GB"})
         assert "HC27-0001" in text
         assert "Example Engines Ltd" in text
@@ -53,7 +56,7 @@ async def test_an_organizer_sets_up_invoices_and_writes_one():
                 while not re.search(r'href="(/console/invoices/books/[^"]+)"', text):
                     assert "0 of 0" not in text
                     text = await owner.open(BOOKS)
-            assert [each for each in ("€100.00", "€19.00", "€119.00") if each in text] == [*taxes]
+            assert [amount for amount in ("€100.00", "€19.00", "€119.00") if amount in text] == [*taxes]
 
 
 async def test_a_dialog_changes_only_its_own_details():
@@ -61,7 +64,7 @@ async def test_a_dialog_changes_only_its_own_details():
     async with a_console() as (house, _, browser):
         owner = await browser()
 
-        async def changed(part, fields):
+        async def submit_dialog(part, fields):
             await owner.open(f"/console/invoices?part={part}")
             await owner.send(fields)
             return (await house.organizer.get("/v1/invoice-details")).json()
@@ -69,13 +72,13 @@ async def test_a_dialog_changes_only_its_own_details():
         before = (
             await house.organizer.put("/v1/invoice-details", json=SELLER | {"region": "Hamburg"})
         ).json()
-        assert await changed("note", {"note": "Thank you"}) == before | {"note": "Thank you"}
-        assert (await changed("tax", {"vat_id": ""}))["vat_id"] == before["vat_id"]
+        assert await submit_dialog("note", {"note": "Thank you"}) == before | {"note": "Thank you"}
+        assert (await submit_dialog("tax", {"vat_id": ""}))["vat_id"] == before["vat_id"]
         assert re.findall(r'<input id="(\w+)"', owner.page.text) == ["vat_id", "tax_number", "registration"]
         await house.organizer.put(
             "/v1/invoice-details", json={"name": "Club", "receipts": True, "note": "Hi"}
         )
-        assert (await changed("vat", {}))["receipts"]
+        assert (await submit_dialog("vat", {}))["receipts"]
         assert "street" in re.findall(r'id="(\w+)"[^>]*aria-invalid="true"', owner.page.text)
         await owner.send(
             {name: SELLER[name] for name in ("name", "street", "postal_code", "city", "country", "vat_id")}
@@ -84,8 +87,7 @@ async def test_a_dialog_changes_only_its_own_details():
         assert (after["receipts"], after["note"]) == (False, "Hi")
 
 
-async def test_a_treasurer_sees_who_owes_money_and_what_is_missing():
-    """After the books of a month are written: with a link to each person, who can be reminded there."""
+async def test_books_page_lists_unpaid_invoices_and_missing_addresses():
     async with a_console() as (house, _, browser):
         await house.adopted()
         await house.organizer.put("/v1/invoice-details", json=SELLER)
@@ -93,8 +95,8 @@ async def test_a_treasurer_sees_who_owes_money_and_what_is_missing():
         event = await house.open_event(**(TAXED | terms))
         ids = []
         for name in ("Ada", "Bo"):
-            made = (await house.register(event, person(name, 2) | {"invoice": {}})).json()
-            ids.append(made["registration"]["id"])
+            order = (await house.register(event, person(name, 2) | {"invoice": {}})).json()
+            ids.append(order["registration"]["id"])
         added = await house.organizer.post(
             f"/v1/registrations/{ids[1]}/seats",
             json={"category": "std"},
@@ -109,15 +111,14 @@ async def test_a_treasurer_sees_who_owes_money_and_what_is_missing():
             (True, True, False),
             (False, False, True),
         ]
-        here = f"/console/events/{event}/people"
-        assert 'value="remind"' in await treasurer.open(f"{here}/{ids[0]}")
-        assert "Add the address" in await treasurer.open(f"{here}/{ids[1]}")
+        path = f"/console/events/{event}/people"
+        assert 'value="remind"' in await treasurer.open(f"{path}/{ids[0]}")
+        assert "Add the address" in await treasurer.open(f"{path}/{ids[1]}")
         await house.organizer.post(f"/v1/events/{event}/cancel")
-        assert 'value="remind"' not in await treasurer.open(f"{here}/{ids[0]}")
+        assert 'value="remind"' not in await treasurer.open(f"{path}/{ids[0]}")
 
 
-async def test_who_charges_no_vat_is_asked_why():
-    """Where the invoices are set up, and before registration opens. Invoices then have the reason."""
+async def test_vat_exemption_needs_a_reason_in_setup_and_before_opening():
     async with a_console() as (house, _, browser):
         await house.adopted()
         ticket = TAXED["categories"][0] | {"tax_percent": 0}
@@ -142,7 +143,7 @@ async def test_who_charges_no_vat_is_asked_why():
 
 
 async def test_receipts_are_not_chosen_while_a_ticket_has_vat():
-    """They would show it, though the organizer has just said that there is none."""
+    """Choosing receipts declares that no VAT is charged, yet they would show it."""
     food = {"title": "Food", "amount_minor": 3000, "tax_percent": 7}
     for taxes, refused in (({"tax_percent": 19}, True), ({"tax_parts": [food]}, True), ({}, False)):
         async with a_console() as (house, _, browser):
@@ -156,8 +157,8 @@ async def test_receipts_are_not_chosen_while_a_ticket_has_vat():
             assert (await house.organizer.get("/v1/invoice-details")).is_success != refused
 
 
-async def test_who_writes_receipts_reads_of_receipts_and_of_their_vat():
-    """The API and a rate that is entered later lead to receipts with VAT, so the pages say that."""
+async def test_receipt_mode_uses_receipt_wording_and_warns_about_vat():
+    """Receipts can still get VAT through the API or a rate that is entered later."""
     async with a_console() as (house, _, browser):
         await house.adopted()
         event, owner = await house.open_event(**TAXED), await browser()
@@ -167,49 +168,46 @@ async def test_who_writes_receipts_reads_of_receipts_and_of_their_vat():
             for page in pages:
                 assert ("Receipts show the VAT that you enter" in await owner.open(page)) == receipts
             assert ("receipts show it" in await owner.open("/console/invoices")) == receipts
-        made = (await house.register(event, person())).json()["registration"]["id"]
-        await paid(house, made, 11900)
-        here = f"/console/events/{event}/people/{made}"
-        texts = [await owner.open(here), await owner.open(f"{here}/invoices"), await owner.send({})]
-        assert ["Create receipt" in each for each in texts] == [True, True, False]
+        registration_id = (await house.register(event, person())).json()["registration"]["id"]
+        await paid(house, registration_id, 11900)
+        path = f"/console/events/{event}/people/{registration_id}"
+        texts = [await owner.open(path), await owner.open(f"{path}/invoices"), await owner.send({})]
+        assert ["Create receipt" in html for html in texts] == [True, True, False]
         assert "Receipt created" in texts[-1]
         for text in texts:
             assert not re.search(r">[^<]*[Ii]nvoice", text[text.index("<main") :].partition("</main")[0])
 
 
-async def test_viewers_change_nothing():
-    """They see invoices, but no forms."""
+async def test_viewer_sees_invoice_details_but_no_forms():
     async with a_console() as (house, _, browser):
         await house.adopted()
         event = await house.open_event(**TAXED)
-        made = (await house.register(event, person())).json()["registration"]["id"]
+        registration_id = (await house.register(event, person())).json()["registration"]["id"]
         bob = await browser(Role.VIEWER)
         assert "Set up invoices" not in await bob.open("/console/invoices")
         await house.organizer.put("/v1/invoice-details", json=SELLER)
         page = await bob.open("/console/invoices?part=seller")
         assert ("Quay Street 1" in page, "part=" in page, "<form" in page) == (True, False, False)
-        assert "Create invoice" not in await bob.open(f"/console/events/{event}/people/{made}")
+        assert "Create invoice" not in await bob.open(f"/console/events/{event}/people/{registration_id}")
 
 
-async def test_a_treasurer_sees_where_money_goes_back():
-    """On the person's page, as soon as somebody is owed money."""
+async def test_person_page_shows_refund_account_when_money_is_owed():
     async with a_console() as (house, _, browser):
         await house.adopted()
         event = await house.open_event(**(TAXED | {"payment": {"transfer": BANK}}))
-        made = (await house.register(event, person())).json()["registration"]["id"]
-        await paid(house, made, 12000)
+        registration_id = (await house.register(event, person())).json()["registration"]["id"]
+        await paid(house, registration_id, 12000)
         treasurer = await browser()
-        here = f"/console/events/{event}/people/{made}"
-        assert "They have not entered an account yet." in await treasurer.open(here)
+        path = f"/console/events/{event}/people/{registration_id}"
+        assert "They have not entered an account yet." in await treasurer.open(path)
         account = {"account_holder": "Ada Loewe", "iban": "DE89370400440532013000"}
-        await house.organizer.put(f"/v1/registrations/{made}/refund-account", json=account)
-        text = await treasurer.open(here)
+        await house.organizer.put(f"/v1/registrations/{registration_id}/refund-account", json=account)
+        text = await treasurer.open(path)
         assert account["iban"] in text
         assert "Ada Loewe" in text
 
 
 async def test_an_invoice_with_a_lost_key_is_not_called_expired():
-    """The page says who can help."""
     async with a_console() as (house, _, browser):
         await house.adopted()
         await house.organizer.put("/v1/invoice-details", json=SELLER)

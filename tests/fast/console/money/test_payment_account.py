@@ -1,4 +1,7 @@
-"""The page of the account at a payment provider."""
+"""The console page for connecting a payment provider.
+
+The provider "practice" is test mode, in which no real money moves.
+"""
 
 from __future__ import annotations
 
@@ -7,17 +10,16 @@ from tests.support.house import strong_key
 from veltrix.lab.simulator.payment_provider import SimulatedProvider
 
 
-async def test_the_console_leads_from_practice_to_real_payments():
-    """The overview says that nobody pays real money, and the page of the account what going live does."""
+async def test_console_guides_from_test_mode_to_a_real_provider():
     async with a_console(payment_providers={"stripe": SimulatedProvider()}) as (house, _, browser):
         await house.adopted()
         await house.organizer.put("/v1/payment-account", json={"provider": "practice"})
         event = await house.open_event(payment={"online": {}})
-        made = (await house.register(event)).json()
-        path = f"/v1/registrations/{made['link']}/online-payments"
+        order = (await house.register(event)).json()
+        path = f"/v1/registrations/{order['link']}/online-payments"
         payment = await house.public.post(path, json={}, headers={"idempotency-key": strong_key()})
         await house.public.post(f"/practice-payments/{payment.json()['id']}", data={"do": "pay"})
-        await house.public.get(f"/r/{made['link']}/paid")
+        await house.public.get(f"/r/{order['link']}/paid")
         owner = await browser()
         text = await owner.open(f"/console/events/{event}")
         assert "Test mode. No real money moves." in text
@@ -32,9 +34,8 @@ async def test_the_console_leads_from_practice_to_real_payments():
         assert "Test mode" not in await owner.open(f"/console/events/{event}")
 
 
-async def test_a_test_key_does_not_end_a_sale_by_mistake():
-    """Tickets would be valid, and nobody would pay for them any more. The page says which events sell now,
-    and does not have the key."""
+async def test_switching_to_test_key_during_a_sale_needs_confirmation():
+    """With a test key, tickets would be valid without real payment."""
     provider = SimulatedProvider()
     async with a_console(payment_providers={"stripe": provider}) as (house, _, browser):
         await house.adopted()
@@ -53,7 +54,7 @@ async def test_a_test_key_does_not_end_a_sale_by_mistake():
 
 
 async def test_the_page_says_whether_the_signing_secret_is_checked():
-    """Saving does not check it; a webhook does."""
+    """Only an incoming webhook verifies the secret."""
     async with a_console(payment_providers={"stripe": SimulatedProvider()}) as (house, _, browser):
         owner, page = await browser(), "/console/payment-account"
         account = {"provider": "stripe", "secret": "rk_test_1", "notice_secret": "whsec_1"}
@@ -63,8 +64,7 @@ async def test_the_page_says_whether_the_signing_secret_is_checked():
         assert "Working" in await owner.open(page)
 
 
-async def test_no_account_is_removed_without_a_question():
-    """It says what is lost, and the page of the question has no secrets."""
+async def test_removing_account_needs_confirmation_that_shows_no_secret():
     async with a_console(payment_providers={"stripe": SimulatedProvider()}) as (house, _, browser):
         owner, page = await browser(), "/console/payment-account"
         for account, question in (
@@ -79,8 +79,10 @@ async def test_no_account_is_removed_without_a_question():
         ):
             await house.organizer.put("/v1/payment-account", json=account)
             await owner.open(page)
-            asks = await owner.client.post(page, data=owner.hidden() | {"action": "remove", "secret": "rk_2"})
-            assert "rk_2" not in asks.text
+            confirmation = await owner.client.post(
+                page, data=owner.hidden() | {"action": "remove", "secret": "rk_2"}
+            )
+            assert "rk_2" not in confirmation.text
             assert (await house.organizer.get("/v1/payment-account")).status_code == 200
             await owner.send({"action": "remove"}, page)
             assert owner.asked.startswith(question)
@@ -88,33 +90,32 @@ async def test_no_account_is_removed_without_a_question():
 
 
 async def test_each_dialog_of_the_account_keeps_the_other_parts():
-    """Connecting offers cards. The webhook's address can be copied."""
     async with a_console(payment_providers={"stripe": SimulatedProvider()}) as (house, _, browser):
         owner, dialog = await browser(), "/console/payment-account?provider=stripe"
 
-        async def saved(part, fields):
+        async def submit_dialog(part, fields):
             await owner.open(f"{dialog}&part={part}")
             await owner.send(fields)
             account = (await house.organizer.get("/v1/payment-account")).json()
             return account["methods"], account["notice_secret_set"]
 
-        assert await saved("key", {"secret": "rk_test_1"}) == (["card"], False)
+        assert await submit_dialog("key", {"secret": "rk_test_1"}) == (["card"], False)
         assert "Without a webhook" in owner.page.text
-        assert await saved("methods", {"stripe.paypal": "1"}) == (["paypal"], False)
-        assert await saved("webhook", {"notice_secret": "whsec_1"}) == (["paypal"], True)
-        assert await saved("key", {"secret": "rk_test_2"}) == (["paypal"], True)
+        assert await submit_dialog("methods", {"stripe.paypal": "1"}) == (["paypal"], False)
+        assert await submit_dialog("webhook", {"notice_secret": "whsec_1"}) == (["paypal"], True)
+        assert await submit_dialog("key", {"secret": "rk_test_2"}) == (["paypal"], True)
         address = (await house.organizer.get("/v1/payment-account")).json()["notice_url"]
         assert f'data-copy="{address}"' in await owner.open(f"{dialog}&part=webhook")
 
 
 async def test_payouts_without_an_account_lead_to_its_setup():
-    """Finances links them without asking for the account."""
+    """The finances page links to payouts even when there is no account."""
     async with a_console() as (_, _, browser):
         assert "Take payments online" in await (await browser()).open("/console/payment-account/payouts")
 
 
 async def test_connecting_from_a_checklist_asks_for_the_webhook_and_leads_back():
-    """The page that would say that it is missing is not visited."""
+    """This flow skips the account page, which would otherwise point out the missing webhook."""
     async with a_console(payment_providers={"stripe": SimulatedProvider()}) as (house, _, browser):
         await house.adopted()
         owner, event = await browser(), f"/console/events/{await house.open_event()}"
@@ -126,7 +127,6 @@ async def test_connecting_from_a_checklist_asks_for_the_webhook_and_leads_back()
 
 
 async def test_ending_test_mode_is_confirmed_as_such():
-    """There may have been nothing to delete."""
     async with a_console() as (house, _, browser):
         owner = await browser()
         await house.organizer.put("/v1/payment-account", json={"provider": "practice"})

@@ -1,4 +1,8 @@
-"""Payments in question on their page."""
+"""Payments, refunds and disputes in the console.
+
+A payment "question" is an unmatched bank payment. Money is "undecided" until the organizer chooses to refund
+or keep it.
+"""
 
 from __future__ import annotations
 
@@ -34,13 +38,12 @@ from veltrix.ports.members import Role
 
 
 async def refund_dialog(browser) -> str:
-    """The dialog for an online refund that the open page of a person links to."""
+    """Return the online refund dialog that the open person page links to."""
     (href,) = re.findall(r'href="([^"]+open=give_back[^"]+)"', browser.page.text)
     return (await browser.client.get(href.replace("&amp;", "&"))).text
 
 
-async def test_payments_are_settled_on_a_page():
-    """One is let pass, one is for somebody whom a search finds, and one is for nobody here."""
+async def test_unmatched_payments_are_accepted_split_or_dismissed():
     async with a_console() as (house, _, browser):
         desk = Desk(house, await house.open_event(**TERMS))
         ada, bo, cleo = [await paid_by_transfer(house, desk.event, name) for name in ("Ada", "Bo", "Cleo")]
@@ -49,12 +52,14 @@ async def test_payments_are_settled_on_a_page():
         text = await owner.open(path)
         assert "Ask for €1" in text
         assert "Donation" in text
-        (short,) = [each["id"] for each in await desk.questions() if each["reason"] == "too_little"]
+        (short,) = [
+            question["id"] for question in await desk.questions() if question["reason"] == "too_little"
+        ]
         text = await owner.send({"payment": short, "action": "accept"})
         assert "Ask for" not in text
         assert await desk.balance(ada) == ("confirmed", 2400, 0)
 
-        ((other,),) = [[each["id"] for each in await desk.questions()]]
+        ((other,),) = [[question["id"] for question in await desk.questions()]]
         assert "Cleo" not in await owner.open(f"{path}?payment={other}")
         text = await owner.open(f"{path}?payment={other}&find=cleo")
         assert "Cleo" in text and 'value="13.00"' in text
@@ -62,7 +67,7 @@ async def test_payments_are_settled_on_a_page():
         text = await owner.send(amounts | {"action": "divide"})
         assert "must add up to the payment" in text
         await owner.send(amounts | {f"amount.{bo['id']}": "3", "action": "divide"})
-        assert [(await desk.balance(each))[1] for each in (bo, cleo)] == [300, 1000]
+        assert [(await desk.balance(buyer))[1] for buyer in (bo, cleo)] == [300, 1000]
 
         await desk.send("Rent;700,00")
         await owner.open(path)
@@ -70,14 +75,13 @@ async def test_payments_are_settled_on_a_page():
         assert "open question" not in text
 
 
-async def test_a_payment_has_its_day_and_way_and_can_be_taken_back():
-    """The spreadsheet names the payer. Who did not pay reads that money is owed, and not that some went
-    back."""
+async def test_manual_payment_records_date_and_method_and_can_be_undone():
+    """After the undo, the buyer sees an amount due rather than a refund."""
     async with a_console() as (house, _, browser):
         await house.adopted()
         event = await house.open_event(payment={"transfer": BANK})
-        made = (await house.register(event, person("Ada"))).json()
-        ada, path = await browser(), f"/console/events/{event}/people/{made['registration']['id']}"
+        order = (await house.register(event, person("Ada"))).json()
+        ada, path = await browser(), f"/console/events/{event}/people/{order['registration']['id']}"
         await ada.open(path)
         today = local_today()
         paid = {"action": "paid", "amount": "25.00", "source": "transfer"}
@@ -88,23 +92,22 @@ async def test_a_payment_has_its_day_and_way_and_can_be_taken_back():
         assert f"by bank transfer, {day.day}\N{NO-BREAK SPACE}{day:%b}" in text
         with zipfile.ZipFile(io.BytesIO(await books(house, f"{day:%Y-%m}"))) as archive:
             book = CalamineWorkbook.from_filelike(io.BytesIO(archive.read(f"{day:%Y-%m}.xlsx")))
-        _, [moved_on, _, who, _, way, *_] = book.get_sheet_by_index(1).to_python()
-        assert (moved_on, who, way) == (day, "Ada", "by bank transfer")
+        _, [moved_on, _, payer, _, method, *_] = book.get_sheet_by_index(1).to_python()
+        assert (moved_on, payer, method) == (day, "Ada", "by bank transfer")
         assert "Undo payment of €25" in text
         text = await ada.send({"action": "take_back", "amount": "25.00"}, path)
         assert ada.asked.startswith("Undo the payment of €25 by Ada?")
         assert "Undo payment" not in text
-        page = (await house.public.get(f"/r/{made['link']}?lang=en")).text
+        page = (await house.public.get(f"/r/{order['link']}?lang=en")).text
         assert sums(page) == {"To pay": "€25.00"}
-        again = {"amount_minor": -2500, "mistaken": True}
+        second_undo = {"amount_minor": -2500, "mistaken": True}
         refused = await house.organizer.post(
-            f"/v1/registrations/{made['registration']['id']}/payments", json=again
+            f"/v1/registrations/{order['registration']['id']}/payments", json=second_undo
         )
         assert refused.json()["type"].endswith("payment_refused")
 
 
-async def test_nothing_is_recorded_twice_by_a_yes():
-    """The page asks whether it is the same payment, and yes means that it is not recorded again."""
+async def test_payment_confirmed_as_duplicate_is_not_recorded_again():
     async with a_console() as (house, _, browser):
         desk = Desk(house, await house.open_event(**TERMS))
         ada = await paid_by_transfer(house, desk.event, "Ada")
@@ -118,8 +121,7 @@ async def test_nothing_is_recorded_twice_by_a_yes():
         assert await desk.questions() == []
 
 
-async def test_viewers_see_payments_in_question_and_decide_nothing():
-    """Their page has no buttons."""
+async def test_viewer_sees_unmatched_payments_without_actions():
     async with a_console() as (house, _, browser):
         desk = Desk(house, await house.open_event(**TERMS))
         await desk.send("Donation;13,00")
@@ -129,68 +131,74 @@ async def test_viewers_see_payments_in_question_and_decide_nothing():
         assert not re.findall(r'name="action"', text)
 
 
-async def test_a_trial_of_a_bank_file_says_that_it_is_one():
-    """With the sums of what would be recorded, and no link to payments that are not kept. At another
-    event, it leads to this one."""
+async def test_statement_preview_shows_sums_and_records_nothing():
+    """When uploaded to another event, the preview links to the matching event."""
     async with a_console() as (house, _, browser):
         desk = Desk(house, await house.open_event(**TERMS))
         ada = await paid_by_transfer(house, desk.event, "Ada")
         owner, path = await browser(), f"/console/events/{desk.event}/payments/files"
         fields = dict(re.findall(r'name="(csrf|key)" value="([^"]+)"', await owner.open(path)))
         bank = f"Date,Amount,Purpose\n2031-01-02,25.00,{ada['payment']['reference']}\n".encode()
-        for action, said in (("check", "1 payment to record (€25)"), ("record", "1 payment recorded (€25)")):
-            answer = await owner.client.post(
+        for action, expected in (
+            ("check", "1 payment to record (€25)"),
+            ("record", "1 payment recorded (€25)"),
+        ):
+            response = await owner.client.post(
                 path, data=fields | {"action": action, "kind": "payments"}, files={"file": ("a.csv", bank)}
             )
-            assert said in answer.text
-            assert ("Nothing is recorded yet" in answer.text) == (action == "check")
-        again = await owner.client.post(
+            assert expected in response.text
+            assert ("Nothing is recorded yet" in response.text) == (action == "check")
+        repeated = await owner.client.post(
             path, data=fields | {"action": "check", "kind": "payments"}, files={"file": ("a.csv", bank)}
         )
-        assert "No new payments" in again.text and "Record payments" not in again.text
+        assert "No new payments" in repeated.text and "Record payments" not in repeated.text
         other = await house.open_event(**TERMS, slug="spring")
         await a_series(house, event=desk.event)
-        answer = await owner.client.post(
+        response = await owner.client.post(
             f"/console/events/{other}/files",
             data=fields | {"action": "check", "kind": "payments"},
             files={"file": ("a.csv", bank)},
         )
-        assert re.search(rf'for another event\s+·\s+<a href="[^"]+{desk.event}/payments"', answer.text)
+        assert re.search(rf'for another event\s+·\s+<a href="[^"]+{desk.event}/payments"', response.text)
 
 
-async def test_money_that_was_paid_online_goes_back_from_a_persons_page():
-    """The page shows that it is on its way, also if the ticket was passed on: then to whoever bought it."""
+async def test_online_refund_from_person_page_goes_to_buyer_even_after_transfer():
     provider = SimulatedProvider()
     provider.refunds_arrive = False
     async with a_console(payment_providers={"stripe": provider}) as (house, _, browser):
         await house.adopted()
         await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"})
         event = await house.open_event(payment={"online": {}})
-        made = (await house.register(event, person("Ada"))).json()
-        registration, link = made["registration"]["id"], made["link"]
-        answer = await house.public.post(
+        order = (await house.register(event, person("Ada"))).json()
+        registration, link = order["registration"]["id"], order["link"]
+        response = await house.public.post(
             f"/v1/registrations/{link}/online-payments", json={}, headers={"idempotency-key": strong_key()}
         )
-        provider.pay(answer.json()["id"])
+        provider.pay(response.json()["id"])
         await house.public.get(f"/r/{link}/paid")
         ada = await browser()
         page = f"/console/events/{event}/people/{registration}"
         await ada.open(page)
-        given = {"action": "give_back", "payment": answer.json()["id"], "amount": "5.00", "key": strong_key()}
-        assert "The refund is on its way." in await ada.send(given, page)
+        refund_form = {
+            "action": "give_back",
+            "payment": response.json()["id"],
+            "amount": "5.00",
+            "key": strong_key(),
+        }
+        assert "The refund is on its way." in await ada.send(refund_form, page)
         assert ada.asked.startswith("Refund €5 to Ada?")
-        assert provider.page_of(answer.json()["id"]).refunded_minor == 500
-        left = (await house.organizer.get(f"/v1/registrations/{registration}")).json()["registration"][
+        assert provider.page_of(response.json()["id"]).refunded_minor == 500
+        balance = (await house.organizer.get(f"/v1/registrations/{registration}")).json()["registration"][
             "payment"
         ]
-        assert (left["paid_minor"], left["due_minor"]) == (2000, 0), "the ticket stays, and costs less"
+        assert (balance["paid_minor"], balance["due_minor"]) == (2000, 0), "the ticket stays, and costs less"
         await house.service.features.online_payments.work.run_round()  # reads the refund back
         assert "Up to €20<" in await ada.open(page), "no more is left to give back"
         text = await ada.open(page)
         assert "€5 is being refunded" in text
         assert "Payment refunded" in text
-        found = (await house.organizer.get(f"/v1/registrations/{registration}")).json()["registration"]
-        seat = found["seats"][0]["number"]
+        stored = (await house.organizer.get(f"/v1/registrations/{registration}")).json()["registration"]
+        seat = stored["seats"][0]["number"]
         contact = {"name": "Bo", "email": "bo@example.org"}
         path = f"/v1/registrations/{registration}/transfer"
         assert (await house.organizer.post(path, json={"seat": seat, "contact": contact})).is_success
@@ -198,19 +206,19 @@ async def test_money_that_was_paid_online_goes_back_from_a_persons_page():
         text = await ada.open(page)
         assert "The refund goes to whoever bought it" in await refund_dialog(ada)
         assert "is being refunded" not in text, "that was not money of this registration"
-        assert "The refund is on its way." in await ada.send(given | {"key": strong_key()}, page)
-        assert provider.page_of(answer.json()["id"]).refunded_minor == 1000
+        assert "The refund is on its way." in await ada.send(refund_form | {"key": strong_key()}, page)
+        assert provider.page_of(response.json()["id"]).refunded_minor == 1000
 
 
-async def test_a_date_that_was_paid_with_others_was_not_passed_on():
-    """Although the payment was begun on the page of another one."""
+async def test_jointly_paid_date_is_not_mistaken_for_transferred_ticket():
     provider = SimulatedProvider()
     async with a_console(payment_providers={"stripe": provider}) as (house, _, browser):
         await house.adopted()
         await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"})
         events = [await house.open_event(slug=slug, payment={"online": {}}) for slug in ("one", "two")]
         links = [
-            each["link"] for each in (await book(house, booking(events, payment="online"))).json()["dates"]
+            booked_date["link"]
+            for booked_date in (await book(house, booking(events, payment="online"))).json()["dates"]
         ]
         provider.pay((await begun(house, links[0]))["id"])
         await house.public.get(f"/r/{links[0]}/paid")
@@ -221,26 +229,26 @@ async def test_a_date_that_was_paid_with_others_was_not_passed_on():
         assert "It goes to the card or account that paid" in text
 
 
-async def test_a_dispute_and_a_failed_refund_wait_on_the_overview():
-    """Until somebody says that they have dealt with them. The fee may be known later, too."""
+async def test_dispute_and_failed_refund_stay_on_overview_until_handled():
+    """The provider may also report its fee late."""
     provider = SimulatedProvider()
     async with a_console(payment_providers={"stripe": provider}) as (house, _, browser):
         await house.adopted()
         await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"})
         event = await house.open_event(payment={"online": {}})
-        made = (await house.register(event, person("Ada"))).json()
-        answer = await house.public.post(
-            f"/v1/registrations/{made['link']}/online-payments",
+        order = (await house.register(event, person("Ada"))).json()
+        response = await house.public.post(
+            f"/v1/registrations/{order['link']}/online-payments",
             json={},
             headers={"idempotency-key": strong_key()},
         )
-        payment = answer.json()["id"]
+        payment = response.json()["id"]
         provider.pay(payment)
-        await house.public.get(f"/r/{made['link']}/paid")
+        await house.public.get(f"/r/{order['link']}/paid")
         body = {"payment": payment, "amount_minor": 500}
-        path = f"/v1/registrations/{made['registration']['id']}/refunds"
+        path = f"/v1/registrations/{order['registration']['id']}/refunds"
         refund = (await house.organizer.post(path, json=body)).json()["refunds"][0]["id"]
-        owner, overview, money = (
+        owner, overview, payments_path = (
             await browser(),
             f"/console/events/{event}",
             f"/console/events/{event}/payments",
@@ -255,15 +263,14 @@ async def test_a_dispute_and_a_failed_refund_wait_on_the_overview():
                 await asyncio.sleep(POLL_S)
         listed = (await house.organizer.get(f"/v1/events/{event}/online-payments")).json()["items"]
         assert (listed[0]["fee_minor"], listed[0]["disputed"]) == (55, True)
-        text = await owner.open(money)
+        text = await owner.open(payments_path)
         assert "has disputed this payment" in text and "The refund of €5 failed" in text
-        await owner.send({"action": "dealt_with", "payment": payment}, money)
+        await owner.send({"action": "dealt_with", "payment": payment}, payments_path)
         text = await owner.open(overview)
         assert "disputed" not in text and "refund failed" not in text
 
 
-async def test_what_a_bank_took_back_does_not_go_back_again():
-    """Neither by itself nor by the organizer, until they have won the dispute."""
+async def test_charged_back_payment_is_not_refunded_until_dispute_is_won():
     provider = SimulatedProvider()
     async with a_console(payment_providers={"stripe": provider}) as (house, _, browser):
         await house.adopted()
@@ -272,21 +279,21 @@ async def test_what_a_bank_took_back_does_not_go_back_again():
         registration, link, payment = await paid(house, provider, event)
         page, path = provider.page_of(payment), f"/v1/registrations/{registration}"
 
-        async def bank_has(minor):
+        async def set_chargeback(minor):
             page.disputed, page.withdrawn_minor = True, minor
             await noticed(house, payment)
 
-            async def known():
+            async def is_recorded():
                 books = (await house.organizer.get(f"/v1/events/{event}/payment-books")).json()
                 return books["items"][0]["withdrawn_minor"] == minor
 
-            await eventually(known)
+            await eventually(is_recorded)
 
         async def refunds():
             return (await house.organizer.get(f"{path}/online-payments")).json()["items"][0]["refunds"]
 
         assert "You get €12.50 back" in await read(house, f"/r/{link}/cancel")
-        await bank_has(2500)
+        await set_chargeback(2500)
         text = await read(house, f"/r/{link}/cancel")
         assert "isn’t refunded a second time" in text and "You get €" not in text
         body = {"payment": payment, "amount_minor": 1250}
@@ -302,12 +309,11 @@ async def test_what_a_bank_took_back_does_not_go_back_again():
         assert (await refunds(), page.refunded_minor) == ([], 0)
         text = await (await browser()).open(f"/console/events/{event}/people/{registration}")
         assert "refund nothing" in text and "Send the money, then" not in text
-        await bank_has(0)
+        await set_chargeback(0)
         await gone_back(provider, payment, 1250)
 
 
-async def test_the_question_names_the_sum_that_goes_back():
-    """Not what a bank has taken, also after that was dealt with, nor a refund that failed before."""
+async def test_refund_confirmation_excludes_chargebacks_and_failed_refunds():
     provider = SimulatedProvider()
     async with a_console(payment_providers={"stripe": provider}) as (house, _, browser):
         await house.adopted()
@@ -332,22 +338,22 @@ async def test_the_question_names_the_sum_that_goes_back():
         await eventually(both_are_listed)
         await house.organizer.post(f"{path}/online-payment-problems/{disputed}/dismiss")
 
-        async def previewed(**order):
+        async def preview(**order):
             job = await house.organizer.post(f"{path}/actions", json=order)
             return await owner.open(f"/console/events/{event}/jobs/{job.json()['id']}")
 
-        text = await previewed(action="return_part", percent=10)
+        text = await preview(action="return_part", percent=10)
         assert "In total, €4.50 is refunded" in text and "Another €2.50 is not sent" in text
         await owner.open(f"/console/events/{event}")
-        asked = await owner.client.post(
+        confirmation = await owner.client.post(
             f"/console/events/{event}", data=owner.hidden() | {"action": "cancel"}
         )
-        assert "€45 (orders: 2)" in asked.text and "Another €30 is not sent" in asked.text
+        assert "€45 (orders: 2)" in confirmation.text and "Another €30 is not sent" in confirmation.text
         await house.organizer.post(f"{path}/cancel")
-        text = await previewed(action="return_part", percent=10)
+        text = await preview(action="return_part", percent=10)
         assert "In total, €4.50 is refunded" in text and "Another €2.50 is not sent" in text
         assert "You keep the rest" in text and "stay valid" not in text
-        text = await previewed(action="return_money")
+        text = await preview(action="return_money")
         assert "In total, €45 is refunded" in text and "Another €30 is not sent" in text
         await owner.send({"action": "begin"})
         await gone_back(provider, good, 2500)
@@ -356,7 +362,7 @@ async def test_the_question_names_the_sum_that_goes_back():
 
 
 @pytest.mark.parametrize(
-    ("detail", "said"),
+    ("detail", "expected"),
     [
         ("expired_or_canceled_card", "the card has expired or was cancelled"),
         ("Stripe refused (400): charge_disputed", "the payment is disputed"),
@@ -369,13 +375,11 @@ async def test_the_question_names_the_sum_that_goes_back():
         ("", ""),
     ],
 )
-def test_why_a_refund_failed_is_said_in_words(detail, said):
-    """Providers answer with codes."""
-    assert why_failed(detail, "en") == said
+def test_refund_failure_codes_are_translated_into_plain_text(detail, expected):
+    assert why_failed(detail, "en") == expected
 
 
-async def test_money_that_came_too_late_is_undecided():
-    """The organizer reads that, as the buyer does, until they have decided."""
+async def test_payment_after_cancellation_is_undecided_until_refund_is_granted():
     async with a_console() as (house, _, browser):
         await house.adopted()
         event = await house.open_event(**TERMS)
@@ -395,8 +399,7 @@ async def test_money_that_came_too_late_is_undecided():
 
 @pytest.mark.parametrize("rules", [10, NEWEST_RULES])
 @pytest.mark.parametrize("action", ["returned", "dealt_with"])
-async def test_a_failed_refund_is_owed_to_who_paid(action, rules):
-    """Not to whom they passed the ticket on. Until it was sent, nobody reads that it goes back by itself."""
+async def test_failed_refund_is_owed_to_payer_rather_than_new_holder(action, rules):
     provider = SimulatedProvider()
     async with a_console(payment_providers={"stripe": provider}, rules_version=rules) as (house, _, browser):
         await house.adopted()
@@ -411,50 +414,51 @@ async def test_a_failed_refund_is_owed_to_who_paid(action, rules):
         await failed(house, provider, event, payment)
         holder = (await house.public.get(f"/r/{house.signer.link(registration, 2)}?lang=en")).text
         assert ("Order cancelled" in holder, "your card" in holder, sums(holder)) == (True, False, {})
-        owner, money = await browser(), f"/console/events/{event}/payments"
-        page, whose = f"/console/events/{event}/people/{registration}", "belongs to Ada (ada@example.org)"
+        owner, payments_path = await browser(), f"/console/events/{event}/payments"
+        page, payer_note = (
+            f"/console/events/{event}/people/{registration}",
+            "belongs to Ada (ada@example.org)",
+        )
         text = await owner.open(page)
-        assert whose in text
+        assert payer_note in text
         assert "Refund: \N{MINUS SIGN}€25" in text and "Refund failed: €25" in text
-        assert whose in await owner.open(money)
-        await owner.send({"action": action, "payment": payment}, money)
+        assert payer_note in await owner.open(payments_path)
+        await owner.send({"action": action, "payment": payment}, payments_path)
         if action == "dealt_with":
             text = await owner.open(page)
-            assert whose in text and "refunded automatically" not in text
+            assert payer_note in text and "refunded automatically" not in text
             return
         assert "Record a refund of €25?" in owner.asked
         assert "2 people get an e-mail." in owner.asked
-        assert whose not in await owner.open(page)
+        assert payer_note not in await owner.open(page)
         direct = [to for to, _, text in letters(house) if "€25" in text and "refunded you directly" in text]
         assert direct == (["ada@example.org"] if rules == 10 else []), "otherwise the fact notifies her"
 
 
-async def test_who_got_money_back_need_not_pay_it_again():
-    """If a part of an online payment went back and the tickets stay, the page offers to let it off."""
+async def test_amount_due_after_partial_refund_can_be_waived():
     provider = SimulatedProvider()
     async with a_console(payment_providers={"stripe": provider}) as (house, _, browser):
         await house.adopted()
         await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"})
         event = await house.open_event(payment={"online": {}})
-        made = (await house.register(event, person("Ada"))).json()
-        registration, link = made["registration"]["id"], made["link"]
-        answer = await house.public.post(
+        order = (await house.register(event, person("Ada"))).json()
+        registration, link = order["registration"]["id"], order["link"]
+        response = await house.public.post(
             f"/v1/registrations/{link}/online-payments", json={}, headers={"idempotency-key": strong_key()}
         )
-        provider.pay(answer.json()["id"])
+        provider.pay(response.json()["id"])
         await house.public.get(f"/r/{link}/paid")
         ada, page = await browser(), f"/console/events/{event}/people/{registration}"
         assert 'value="enough"' not in await ada.open(page)
-        back = {"payment": answer.json()["id"], "amount_minor": 500}
+        refund = {"payment": response.json()["id"], "amount_minor": 500}
         path = f"/v1/registrations/{registration}"
-        await house.organizer.post(f"{path}/refunds", json=back, headers={"idempotency-key": strong_key()})
+        await house.organizer.post(f"{path}/refunds", json=refund, headers={"idempotency-key": strong_key()})
         assert 'value="enough"' in await ada.open(page)
         await ada.send({"action": "enough", "key": strong_key()}, page)
         assert (await house.organizer.get(path)).json()["registration"]["payment"]["due_minor"] == 0
 
 
-async def test_money_goes_back_with_a_file_for_the_bank():
-    """A button asks for missing accounts, others make the file, get it, and say that the bank has it."""
+async def test_refunds_are_paid_with_bank_transfer_file():
     async with a_console() as (house, _, browser):
         office = Office(house, await house.open_event(**TERMS))
         ada, bo = await office.paid("Ada", IBAN), await office.paid("Bo")
@@ -468,8 +472,8 @@ async def test_money_goes_back_with_a_file_for_the_bank():
         text = await owner.send({"action": "make"}, page)
         assert "File with 1 transfer, €25" in text
         (file,) = set(re.findall(r"refund-[0-9a-f]{16}", text))
-        answer = await owner.client.get(f"{page}/{file}")
-        assert (answer.headers["content-type"], IBAN in answer.text) == ("application/xml", True)
+        response = await owner.client.get(f"{page}/{file}")
+        assert (response.headers["content-type"], IBAN in response.text) == ("application/xml", True)
         await owner.open(page)
         await owner.send({"action": "sent", "file": file}, page)
         assert owner.asked.startswith("Has the bank received the file for €25? 1 person gets an e-mail.")
@@ -479,13 +483,13 @@ async def test_money_goes_back_with_a_file_for_the_bank():
 
 
 async def test_the_sums_and_the_list_of_payments_agree():
-    """What arrived less what was given back is the income, there and on the overview."""
+    """Revenue is money received minus refunds, on the payments page and on the overview."""
     async with a_console() as (house, _, browser):
         desk = Desk(house, await house.open_event(**TERMS))
         ada = await paid_by_transfer(house, desk.event, "Ada")
         for amount_minor in (5100, -2550):
-            sent = {"amount_minor": amount_minor}
-            paid = await house.organizer.post(f"/v1/registrations/{ada['id']}/payments", json=sent)
+            body = {"amount_minor": amount_minor}
+            paid = await house.organizer.post(f"/v1/registrations/{ada['id']}/payments", json=body)
             assert paid.status_code == 200
         owner = await browser()
         text = await owner.open(f"/console/events/{desk.event}/payments")
@@ -503,8 +507,7 @@ async def test_the_sums_and_the_list_of_payments_agree():
         ]
 
 
-async def test_what_is_to_go_back_stands_at_one_payment():
-    """At each of somebody's payments, it would seem to be owed several times."""
+async def test_refund_due_is_shown_once_for_several_payments():
     async with a_console() as (house, _, browser):
         event = await house.open_event(**TERMS)
         ada = await paid_by_transfer(house, event, "Ada")
@@ -514,8 +517,7 @@ async def test_what_is_to_go_back_stands_at_one_payment():
         assert text.count("€25 to refund") == 1
 
 
-async def test_cash_to_give_back_does_not_lead_to_the_file_for_the_bank():
-    """The list there would be empty. An empty list of payments does not say that nobody has ever paid."""
+async def test_cash_refund_does_not_link_to_bank_transfer_file():
     async with a_console() as (house, _, browser):
         event, owner = await house.open_event(payment={"at_door": True}), await browser()
         assert "No payments to show." in await owner.open(f"/console/events/{event}/payments")
@@ -526,9 +528,7 @@ async def test_cash_to_give_back_does_not_lead_to_the_file_for_the_bank():
         assert ("€25 to refund" in text, "/payments/refunds" in text) == (True, False)
 
 
-async def test_an_organizer_gives_money_back_online_with_one_button():
-    """Somebody gave a ticket back, and nothing was promised: the organizer decides, and sends nothing
-    themselves. Until then the buyer does not read that it comes by itself."""
+async def test_organizer_grants_undecided_refund_and_it_is_paid_online():
     provider = SimulatedProvider()
     async with a_console(payment_providers={"stripe": provider}) as (house, _, browser):
         await house.adopted()
@@ -557,9 +557,7 @@ async def test_an_organizer_gives_money_back_online_with_one_button():
         assert await eventually(returned) == 2500
 
 
-async def test_a_provider_that_refuses_payments_is_no_secret(monkeypatch):
-    """Such as after its key was revoked: who wanted to pay reads that it did not work, and the organizer why.
-    The overview also says that an account for tests takes no real money."""
+async def test_provider_refusal_is_shown_to_buyer_and_organizer(monkeypatch):
     provider = SimulatedProvider()
     async with a_console(payment_providers={"stripe": provider}) as (house, _, browser):
         await house.adopted()
@@ -583,8 +581,7 @@ async def _refused(*_):
     raise Rejected("api_key_expired")
 
 
-async def test_an_amount_that_cannot_go_back_is_refused_before_any_question():
-    """More than was paid, nothing, or no number: the form says what is wrong with it."""
+async def test_invalid_refund_amount_is_refused_before_confirmation():
     provider = SimulatedProvider()
     async with a_console(payment_providers={"stripe": provider}) as (house, _, browser):
         await house.adopted()
@@ -603,8 +600,7 @@ async def test_an_amount_that_cannot_go_back_is_refused_before_any_question():
         assert owner.asked.startswith("Refund €3 to Ada?")
 
 
-async def test_a_cancelled_event_says_what_becomes_of_the_money():
-    """Until the organizer decides, its buyers read that this is still open."""
+async def test_buyer_of_cancelled_event_sees_refund_as_undecided_until_granted():
     provider = SimulatedProvider()
     async with a_console(payment_providers={"stripe": provider}) as (house, _, _):
         await house.adopted()
@@ -620,32 +616,33 @@ async def test_a_cancelled_event_says_what_becomes_of_the_money():
         assert undecided not in (await house.public.get(f"/r/{link}")).text
 
 
-async def test_a_cancelled_event_asks_before_a_part_goes_back():
-    """Because the rest is kept then. Of an order that was paid in part, nobody reads that more is to come."""
+async def test_partial_refund_for_cancelled_event_warns_that_rest_is_kept():
     async with a_console() as (house, _, browser):
         event = await house.open_event(**TERMS)
         ada = (await house.register(event, person("Ada") | {"payment": "transfer"})).json()
         registration, owner = ada["registration"]["id"], await browser()
-        hers = f"/console/events/{event}/people/{registration}"
+        person_path = f"/console/events/{event}/people/{registration}"
         await house.organizer.post(f"/v1/registrations/{registration}/payments", json={"amount_minor": 1000})
         await house.organizer.post(f"/v1/events/{event}/cancel")
         assert "Total €10 " in await read(house, f"/r/{ada['link']}/details")
         for typed, keeps in (("4", True), ("6", False)):
-            await owner.open(hers)
-            await owner.send({"action": "paid", "amount": typed, "refund": "1"}, hers)
+            await owner.open(person_path)
+            await owner.send({"action": "paid", "amount": typed, "refund": "1"}, person_path)
             assert owner.asked.startswith("Record a refund") and ("you keep the rest" in owner.asked) is keeps
 
 
 async def test_nobody_owes_anything_for_a_cancelled_event():
-    """Neither on the page of the registration, nor for the organizer, in pages and in the workbook."""
     async with a_console() as (house, _, browser):
         event = await house.open_event(payment={"at_door": True})
         ada = (await house.register(event, person("Ada") | {"payment": "at_door"})).json()
-        here, owner = f"/console/events/{event}", await browser()
-        hers = f"{here}/people/{ada['registration']['id']}"
+        event_path, owner = f"/console/events/{event}", await browser()
+        person_path = f"{event_path}/people/{ada['registration']['id']}"
 
-        async def said():
-            pages = [await owner.open(path) for path in (here, f"{here}/payments", f"{here}/people", hers)]
+        async def debt_indicators():
+            pages = [
+                await owner.open(path)
+                for path in (event_path, f"{event_path}/payments", f"{event_path}/people", person_path)
+            ]
             pages.append((await house.public.get(f"/r/{ada['link']}")).text)
             path = f"/v1/events/{event}/export?format=readable"
             book = CalamineWorkbook.from_filelike(io.BytesIO((await house.organizer.get(path)).content))
@@ -655,20 +652,23 @@ async def test_nobody_owes_anything_for_a_cancelled_event():
                 zip(headings, row, strict=True)
             )
 
-        found, row = await said()
-        assert (found, row["Status"], row["Still owed"]) == ([True] * 5, "Confirmed, not paid", 25)
+        shows_debt, row = await debt_indicators()
+        assert (shows_debt, row["Status"], row["Still owed"]) == ([True] * 5, "Confirmed, not paid", 25)
         await house.organizer.post(f"/v1/events/{event}/cancel")
-        found, row = await said()
-        assert (found, row["Status"], row["Still owed"]) == ([False] * 5, "Cancelled by the organizer", 0)
+        shows_debt, row = await debt_indicators()
+        assert (shows_debt, row["Status"], row["Still owed"]) == (
+            [False] * 5,
+            "Cancelled by the organizer",
+            0,
+        )
         await house.organizer.post(
             f"/v1/registrations/{ada['registration']['id']}/payments", json={"amount_minor": 1000}
         )
-        text = await owner.open(f"{here}/payments")
+        text = await owner.open(f"{event_path}/payments")
         assert "€10.00" in text and "€15 due" not in text
 
 
-async def test_the_end_of_practice_names_the_sales_that_it_stops():
-    """Only open events that cannot be paid otherwise. Their overview says it afterwards."""
+async def test_ending_test_mode_lists_events_with_only_online_payment():
     async with a_console() as (house, _, browser):
         await house.adopted()
         await house.organizer.put("/v1/payment-account", json={"provider": "practice"})
@@ -683,44 +683,47 @@ async def test_the_end_of_practice_names_the_sales_that_it_stops():
         assert "Needs you" in text
 
 
-async def test_the_console_says_what_was_promised_back():
-    """It goes back by itself and cannot be kept, and a moved event that is cancelled returns everything."""
+async def test_refund_promised_after_venue_change_cannot_be_kept():
+    """Such refunds are automatic, and cancelling the moved event refunds everything."""
     provider = SimulatedProvider()
     async with a_console(payment_providers={"stripe": provider}) as (house, _, browser):
         await house.adopted()
         await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"})
         event = await house.open_event(payment={"online": {}})
-        made = [await bought(house, event, name) for name in ("Ada", "Bo")]
-        payments = [(await begun(house, link))["id"] for _, link in made]
-        for (_, link), payment in zip(made, payments, strict=True):
+        orders = [await bought(house, event, name) for name in ("Ada", "Bo")]
+        payments = [(await begun(house, link))["id"] for _, link in orders]
+        for (_, link), payment in zip(orders, payments, strict=True):
             provider.pay(payment)
             await house.public.get(f"/r/{link}/paid")
         await house.organizer.patch(f"/v1/events/{event}", json={"venue": "New Barn"})
-        ada = made[0][0]
+        ada = orders[0][0]
         await house.organizer.post(f"/v1/registrations/{ada}/cancel")
         owner = await browser()
         text = await owner.open(f"/console/events/{event}/people/{ada}")
         assert "Keep as fee" not in text
         await refund_recorded(house, provider, payments[0], 2500)
         await owner.open(f"/console/events/{event}")
-        asks = await owner.client.post(f"/console/events/{event}", data=owner.hidden() | {"action": "cancel"})
-        assert "Everybody is refunded: €25" in asks.text
-        assert "Those who bought before the event was moved" in asks.text, "later buyers have no promise"
-        assert 'name="return_money" hidden>\n1</textarea>' in asks.text
+        confirmation = await owner.client.post(
+            f"/console/events/{event}", data=owner.hidden() | {"action": "cancel"}
+        )
+        assert "Everybody is refunded: €25" in confirmation.text
+        assert "Those who bought before the event was moved" in confirmation.text, (
+            "later buyers have no promise"
+        )
+        assert 'name="return_money" hidden>\n1</textarea>' in confirmation.text
         await house.organizer.post(f"/v1/events/{event}/cancel")
-        text = await owner.open(f"/console/events/{event}/people/{made[1][0]}")
-        for gone in ("Add a ticket", "Cancel ticket", "Pass on", "Cancel order", "Resend tickets"):
-            assert gone not in text
+        text = await owner.open(f"/console/events/{event}/people/{orders[1][0]}")
+        for label in ("Add a ticket", "Cancel ticket", "Pass on", "Cancel order", "Resend tickets"):
+            assert label not in text
         assert ">confirmed<" not in text
 
 
-async def test_money_for_a_cancelled_event_is_to_be_refunded_or_decided():
-    """Both what was paid before, and what is owed because it came later."""
+async def test_payments_before_and_after_event_cancellation_count_as_refundable():
     async with a_console() as (house, _, browser):
         await house.adopted()
         event = await house.open_event(payment={"transfer": BANK})
-        made = (await house.register(event, person("Ada"))).json()
-        path = f"/v1/registrations/{made['registration']['id']}/payments"
+        order = (await house.register(event, person("Ada"))).json()
+        path = f"/v1/registrations/{order['registration']['id']}/payments"
         await house.organizer.post(path, json={"amount_minor": 1000})
         await house.organizer.post(f"/v1/events/{event}/cancel")
         await house.organizer.post(path, json={"amount_minor": 1500})

@@ -1,4 +1,4 @@
-"""A bank's file whose columns nobody can recognize, from the upload to the record of its payments."""
+"""Importing a bank statement whose columns or number format are not recognized."""
 
 from tests.support.console.browsing import a_console
 from tests.support.house import person
@@ -8,7 +8,7 @@ UNKNOWN = "A1,B1,C1,D1\n2026-05-04,{},25.00,99.00\n"
 
 
 async def sent(browser, event, name, content, action):
-    """Upload a bank's file; the page that follows."""
+    """Upload a bank statement and return the resulting page."""
     path = f"/console/events/{event}/payments/files"
     await browser.open(path)
     fields = {"csrf": browser.hidden()["csrf"], "kind": "payments", "action": action}
@@ -18,8 +18,7 @@ async def sent(browser, event, name, content, action):
     return browser.page.text
 
 
-async def test_the_columns_of_an_unknown_file_are_chosen():
-    """First to see what would happen, then to record it."""
+async def test_unknown_columns_are_mapped_then_previewed_and_recorded():
     async with a_console() as (house, _, browser):
         event = await house.open_event(**TERMS)
         ada = (await house.register(event, person("Ada", payment="transfer"))).json()["registration"]
@@ -37,8 +36,7 @@ async def test_the_columns_of_an_unknown_file_are_chosen():
             assert after["payment"]["paid_minor"] == paid_minor
 
 
-async def test_amounts_that_can_be_read_in_two_ways_are_asked_about():
-    """1.250 alone may be a thousand or one."""
+async def test_ambiguous_amount_asks_for_decimal_separator():
     async with a_console() as (house, _, browser):
         event, eve = await house.open_event(**TERMS), await browser()
         await sent(eve, event, "x.csv", "Datum;Zweck;Betrag\n04.05.2026;x;1.250\n", "check")

@@ -1,4 +1,4 @@
-"""Online money that is unaccounted for, in the console."""
+"""The console page for online payments that the provider knows but that match no order."""
 
 from __future__ import annotations
 
@@ -11,8 +11,7 @@ from veltrix.lab.simulator.payment_provider import Page, SimulatedProvider
 from veltrix.ports.payment_provider import ProviderPaymentState
 
 
-async def test_unknown_payments_are_settled_on_a_page():
-    """The overview and Finances lead there. One is assigned, one refunded, and one marked as handled."""
+async def test_unaccounted_payments_are_assigned_refunded_or_marked_as_handled():
     provider = SimulatedProvider()
     async with a_console(payment_providers={"stripe": provider}) as (house, _, browser):
         await house.adopted()

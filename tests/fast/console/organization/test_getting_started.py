@@ -1,4 +1,4 @@
-"""The dialogs with which an organizer starts without an administrator or a website."""
+"""The dialogs in which a new organizer sets up a mail account, seller details and legal texts."""
 
 from __future__ import annotations
 
@@ -11,7 +11,7 @@ from veltrix.ports.members import Role
 
 
 async def test_an_owner_sets_up_mail_and_sends_the_waiting_tickets(tmp_path):
-    """The standing notice leads there and then disappears. The password is on no page."""
+    """The mail warning disappears afterwards, and no page shows the password."""
     async with a_post_office(tmp_path) as office:
         house, owner, manager = office.house, await office.sign_in(), await office.sign_in(Role.MANAGER)
         await house.register(await house.open_event(), person())
@@ -19,35 +19,35 @@ async def test_an_owner_sets_up_mail_and_sends_the_waiting_tickets(tmp_path):
         assert "Mail doesn’t work." in await owner.open("/console/team")
         assert "Only an owner" in await manager.open("/console/mail-account")
         await owner.open("/console/mail-account")
-        typed = {name: str(value) for name, value in office.account.items()}
-        text = await owner.send(typed | {"password": "not-this"})
+        fields = {name: str(value) for name, value in office.account.items()}
+        text = await owner.send(fields | {"password": "not-this"})
         assert ("refused the user name or password" in text, "not-this" in text) == (True, False)
-        text = await owner.send(typed)
+        text = await owner.send(fields)
         assert "A test was sent to owner@example.org" in text
         assert "1 person is waiting for their tickets (all events)." in text
         assert "on their way" in await owner.send({}, "/console/mail-account/catch-up")
         await until(lambda: len(office.sent()) == 2)
         assert "Mail doesn’t work." not in await owner.open("/console/team")
         form = await owner.open("/console/mail-account?edit=1")
-        assert typed["password"] not in form.replace("client secret", "")
-        assert "A test was sent" in await owner.send(typed | {"password": ""})
+        assert fields["password"] not in form.replace("client secret", "")
+        assert "A test was sent" in await owner.send(fields | {"password": ""})
         assert "Not set up" in await owner.send({"action": "remove"})
         assert "Remove the mail account?" in owner.asked
 
 
-async def test_who_sells_is_one_dialog():
-    """Texts are typed in or linked, a mistake keeps what was typed, and saving leads back to the event."""
+async def test_seller_details_and_legal_texts_are_saved_in_one_dialog():
+    """Texts can be typed or linked, invalid input is preserved, and saving returns to the event."""
     async with a_console() as (house, _, browser):
         ada, event = await browser(), f"/console/events/{await house.open_event()}"
         path = f"/console/legal?back={event}"
         assert 'value="owner@example.org"' in await ada.open(path)
-        typed = {"name": "Pottery", "address": "Quay 1, Hamburg", "contact": "a@example.org"}
-        typed |= {"imprint": "Pottery\r\nQuay 1", "privacy": "example.org/privacy", "terms": "ä" * 20_000}
+        fields = {"name": "Pottery", "address": "Quay 1, Hamburg", "contact": "a@example.org"}
+        fields |= {"imprint": "Pottery\r\nQuay 1", "privacy": "example.org/privacy", "terms": "ä" * 20_000}
         for mistake in ({"contact": "nobody"}, {"privacy": "ftp://ours"}):
-            page = await ada.send(typed | mistake, path)
+            page = await ada.send(fields | mistake, path)
             assert re.findall(r'name="(\w+)"[^>]*aria-invalid="true"', page) == list(mistake)
-            assert all(text in page for text in (typed | mistake).values())
-        await ada.send(typed, path)
+            assert all(text in page for text in (fields | mistake).values())
+        await ada.send(fields, path)
         assert ada.page.url.path == event
         texts = (await house.organizer.get("/v1/legal-texts")).json()
         assert texts["imprint"]["text"] == "Pottery\nQuay 1"

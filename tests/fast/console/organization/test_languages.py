@@ -11,7 +11,10 @@ EVENING = {"starts_at": "2037-02-25T19:00", "ends_at": "2037-02-25T21:00"}
 
 
 async def test_pages_follow_the_region_and_the_offered_languages():
-    """An event's own languages come first. An older client that saves the branding changes neither."""
+    """An event's own languages take precedence.
+
+    Saving the branding without region and languages keeps both.
+    """
     async with a_console() as (house, _, browser):
         member = await browser()
         assert "English, Deutsch, Français" in await member.open("/console/branding")
@@ -40,7 +43,6 @@ async def test_pages_follow_the_region_and_the_offered_languages():
     ("body", "field"), [({"region": "XX"}, "/region"), ({"languages": ["en", "tlh"]}, "/languages/1")]
 )
 async def test_an_unknown_region_or_language_is_refused(body, field):
-    """The error names its field."""
     async with a_house() as house:
         refused = await house.organizer.put("/v1/branding", json=body)
         assert [error["field"] for error in refused.json()["errors"]] == [field]

@@ -1,4 +1,4 @@
-"""What the console says about mails while mail does not work, and once it does again."""
+"""The console announces mails only if they can be sent, and sends missed tickets once mail works."""
 
 import pytest
 
@@ -9,25 +9,24 @@ from tests.support.messaging.accounts import a_post_office, until
 
 
 async def test_no_dialog_promises_a_mail_while_mail_is_not_set_up():
-    """Each says instead that nobody gets one."""
     async with a_console(quick(mail_leaves=False)) as (house, _, browser):
         event, member = await house.open_event(), await browser()
         base = f"/console/events/{event}"
-        shown = [await member.open(f"{base}/add")]
+        pages = [await member.open(f"{base}/add")]
         added = await member.send({"name": "Ada", "email": "ada@example.org", "category": "std"})
         assert "get an e-mail" not in added
         order = member.page.url.path
-        shown.append(await member.open(f"{order}?open=edit"))
-        shown.append((await member.client.post(order, data=member.hidden() | {"action": "cancel"})).text)
+        pages.append(await member.open(f"{order}?open=edit"))
+        pages.append((await member.client.post(order, data=member.hidden() | {"action": "cancel"})).text)
         await member.open(f"{base}/actions")
-        shown.append(await member.send({"action": "cancel"}))
-        for page in shown:
+        pages.append(await member.send({"action": "cancel"}))
+        for page in pages:
             assert page.count("Nobody gets an e-mail, because mail is not set up.") == 1
             assert "get an e-mail" not in page and "person gets" not in page
 
 
-async def test_catching_up_asks_first_and_leaves_out_people_who_were_imported_without_mail(tmp_path):
-    """A message that they missed does not mean that they wait for a ticket."""
+async def test_sending_missed_tickets_needs_confirmation_and_skips_silent_imports(tmp_path):
+    """A person who was imported without mail is not waiting for a ticket, even after missing a message."""
     async with a_post_office(tmp_path) as office:
         house, event = office.house, await office.house.open_event()
         await house.register(event, person("Ada"))
@@ -56,8 +55,7 @@ async def test_catching_up_asks_first_and_leaves_out_people_who_were_imported_wi
 
 
 @pytest.mark.parametrize("mail_leaves", [True, False])
-async def test_a_question_describes_a_mail_only_if_it_is_sent(mail_leaves):
-    """Here the mail about a moved event."""
+async def test_venue_change_confirmation_describes_mail_only_if_mail_works(mail_leaves):
     async with a_console(quick(mail_leaves=mail_leaves)) as (house, _, browser):
         event, member = await house.open_event(), await browser()
         await house.register(event, person("Ada"))

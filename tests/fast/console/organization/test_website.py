@@ -10,15 +10,15 @@ from veltrix.domain import limits
 
 
 async def test_branding_is_saved_with_its_logo_and_an_event_can_differ():
-    """What a form does not change stays. A mistake is shown at its input, and nothing is lost."""
+    """Unchanged fields are kept, and invalid input is shown with an error at its field."""
     async with a_console() as (house, _, browser):
         event, ada = await house.open_event(), await browser()
 
         async def send(path, files=None, **fields):
             await ada.open(path if "events" in path else f"{path}/look")
             data = {"csrf": ada.hidden()["csrf"], "colour": "#3b3fb6"} | fields
-            none = {"logo": ("", b"", "application/octet-stream")}
-            ada.page = await ada.client.post(path, data=data, files=files or none, follow_redirects=True)
+            no_file = {"logo": ("", b"", "application/octet-stream")}
+            ada.page = await ada.client.post(path, data=data, files=files or no_file, follow_redirects=True)
             return ada.page.text
 
         logo = {"logo": ("logo.png", image("PNG"), "image/png")}
@@ -31,18 +31,21 @@ async def test_branding_is_saved_with_its_logo_and_an_event_can_differ():
         text = await send("/console/branding", {"logo": ("a.svg", b"<svg/>")}, name="Acme")
         assert re.search(r'id="logo"[^>]*aria-invalid="true"', text)
         await send(f"/console/events/{event}/branding", colour="#0a7d5a", name="Party people")
-        own = (await house.organizer.get(f"/v1/events/{event}/branding")).json()
-        assert (own["name"], own["colour"], own["logo"]) == ("Party people", "", ""), "the rest is inherited"
+        event_branding = (await house.organizer.get(f"/v1/events/{event}/branding")).json()
+        assert (event_branding["name"], event_branding["colour"], event_branding["logo"]) == (
+            "Party people",
+            "",
+            "",
+        ), "the rest is inherited"
         await send("/console/branding", name="Acme", remove="1")
         assert (await house.organizer.get("/v1/branding")).json()["logo_url"] is None
 
 
-async def test_websites_and_the_public_list():
-    """Sites are one in each line. An event without a tick leaves the list; others stay."""
+async def test_embedding_sites_and_unlisted_events_are_saved():
     async with a_console() as (house, _, browser):
         event, other = await house.open_event(title="One"), await house.open_event(title="Two")
-        gone = "evt_" + "0" * 32
-        await house.organizer.put("/v1/website", json={"unlisted": [gone]})
+        deleted_event = "evt_" + "0" * 32
+        await house.organizer.put("/v1/website", json={"unlisted": [deleted_event]})
         ada = await browser()
         assert f"/console/website/code/{other}" in await ada.open("/console/website")
         text = await ada.open(f"/console/website/code/{event}")
@@ -54,7 +57,7 @@ async def test_websites_and_the_public_list():
         await ada.send({"sites": "www.example.org\nhttps://a.example/x"}, "/console/website")
         assert (await house.organizer.get("/v1/website")).json() == {
             "sites": ["https://www.example.org", "https://a.example"],
-            "unlisted": [gone, other],
+            "unlisted": [deleted_event, other],
         }
         await ada.open("/console/website/sites")
         await ada.send({"sites": "https://*"}, "/console/website")
@@ -62,21 +65,20 @@ async def test_websites_and_the_public_list():
         assert "is not a web address" in ada.page.text
 
 
-async def test_mail_texts_from_the_first_preview_to_the_standard_text():
-    """The preview follows what is written, a mistake is named, and a test is sent."""
+async def test_mail_template_is_previewed_tested_saved_and_deleted():
     async with a_console() as (house, _, browser):
         ada = await browser()
         await ada.open("/console/templates?kind=reminder&locale=en")
         assert ada.page.url.path == "/console/templates/reminder/en"
         assert "Sample event" in ada.page.text, "the standard text"
-        words = {"subject": "See you: {{ title }}", "text": "Hello {{ name }} {{ link }}"}
-        text = await ada.send(words | {"action": "preview"})
+        template = {"subject": "See you: {{ title }}", "text": "Hello {{ name }} {{ link }}"}
+        text = await ada.send(template | {"action": "preview"})
         assert "See you: Sample event" in text
-        text = await ada.send(words | {"text": "{{ nobody }}", "action": "save"})
+        text = await ada.send(template | {"text": "{{ nobody }}", "action": "save"})
         assert (ada.page.status_code, 'id="text"' in text) == (422, True)
-        text = await ada.send(words | {"action": "test", "email": "me@example.org"})
+        text = await ada.send(template | {"action": "test", "email": "me@example.org"})
         assert "me@example.org" in text.partition('class="toast"')[2]
-        await ada.send(words | {"action": "save"})
+        await ada.send(template | {"action": "save"})
         assert "See you: {{ title }}" in ada.page.text
         assert "Hello Alex Sample" in await ada.open("/console/templates/reminder/en/mail")
         policy = ada.page.headers["content-security-policy"]
@@ -88,8 +90,8 @@ async def test_mail_texts_from_the_first_preview_to_the_standard_text():
         assert (await house.organizer.get("/v1/templates")).json()["items"] == []
 
 
-async def test_an_address_gets_no_mail_until_it_is_taken_off_the_list():
-    """It is found by the whole address only, because it is not stored."""
+async def test_suppressed_address_is_added_found_and_removed():
+    """Only the complete address finds the entry, because the address itself is not stored."""
     async with a_console() as (_, _, browser):
         ada = await browser()
         await ada.open("/console/suppressions/new")
@@ -102,25 +104,24 @@ async def test_an_address_gets_no_mail_until_it_is_taken_off_the_list():
         assert "by phone" not in ada.page.text
 
 
-async def test_a_webhook_from_its_secret_to_its_end():
-    """The secret is shown once. A webhook can be changed, tested, switched off and deleted."""
+async def test_webhook_is_created_pinged_rotated_disabled_and_deleted():
     async with a_console() as (house, _, browser):
         ada = await browser()
         await ada.open("/console/webhooks/new")
         await ada.send({"url": "https://127.0.0.1/x"}, "/console/webhooks")
         assert (ada.page.status_code, 'aria-invalid="true"' in ada.page.text) == (422, True)
-        wanted = {"url": "https://crm.example.org/x", "description": "CRM", "registration.confirmed": "1"}
-        text = await ada.send(wanted)
+        fields = {"url": "https://crm.example.org/x", "description": "CRM", "registration.confirmed": "1"}
+        text = await ada.send(fields)
         assert "whsec_" in text
-        (made,) = (await house.organizer.get("/v1/endpoints")).json()["items"]
-        assert made["kinds"] == ["registration.confirmed"]
-        path = f"/console/webhooks/{made['id']}"
+        (endpoint,) = (await house.organizer.get("/v1/endpoints")).json()["items"]
+        assert endpoint["kinds"] == ["registration.confirmed"]
+        path = f"/console/webhooks/{endpoint['id']}"
         assert "whsec_" not in await ada.open(path)
         await ada.send({"action": "ping"})
         assert ada.page.url.query == b"done=webhook_ping"
         assert "whsec_" in await ada.send({"action": "rotate"}, path)
         await ada.open(f"{path}/settings")
-        await ada.send(wanted | {"description": "Sales", "enabled": "", "action": "save"}, path)
+        await ada.send(fields | {"description": "Sales", "enabled": "", "action": "save"}, path)
         (changed,) = (await house.organizer.get("/v1/endpoints")).json()["items"]
         assert (changed["description"], changed["enabled"], len(changed["secrets"])) == ("Sales", False, 2)
         await ada.send({"action": "delete"}, path)
@@ -128,7 +129,7 @@ async def test_a_webhook_from_its_secret_to_its_end():
 
 
 async def test_a_new_event_is_continued_on_another_device():
-    """Whatever was typed is there, and the draft goes when the event is created."""
+    """The draft keeps all input, and is deleted when the event is created."""
     async with a_console() as (house, _, browser):
         phone, desktop = await browser(), await browser()
         await phone.open("/console/events/new")
@@ -138,14 +139,13 @@ async def test_a_new_event_is_continued_on_another_device():
         text = await desktop.open("/console")
         path = re.findall(r'href="(/console/events/new\?draft=[0-9a-f]+)"', text)[0]
         text = await desktop.open(path)
-        assert all(f'value="{each}"' in text for each in typed.values())
+        assert all(f'value="{value}"' in text for value in typed.values())
         await desktop.send(typed | {"time_zone": "UTC", "seats": "9"}, "/console/events/new")
         assert "Summer party" in desktop.page.text
         assert (await house.organizer.get("/v1/drafts")).json() == {"items": [], "next_cursor": None}
 
 
 async def test_a_file_that_is_too_large_is_refused_at_its_field(monkeypatch):
-    """The page names the limit."""
     monkeypatch.setattr(limits, "IMAGE_MAX_BYTES", 2**20)
     async with a_console() as (house, _, browser):
         event, ada = await house.open_event(), await browser()

@@ -1,4 +1,7 @@
-"""People whom the organizer enters keep their tickets, however they pay."""
+"""Organizers add people to an event by hand.
+
+An "arrangement" says how such a person pays: later, elsewhere, or not at all.
+"""
 
 import asyncio
 
@@ -23,7 +26,7 @@ async def added(house, member, event, fields):
 
 
 @pytest.mark.parametrize(
-    ("fields", "due_minor", "shown"),
+    ("fields", "due_minor", "expected"),
     [
         ({}, 5000, "€50.00"),
         ({"arrangement": "paid_elsewhere"}, 0, "Paid elsewhere"),
@@ -31,20 +34,20 @@ async def added(house, member, event, fields):
         ({"arrangement": "free"}, 0, "Free of charge"),
     ],
 )
-async def test_an_added_person_has_no_deadline(fields, due_minor, shown):
-    """They pay later, unless they have paid or come for free. Then their page has no sums of zero."""
+async def test_an_added_person_has_no_deadline(fields, due_minor, expected):
+    """The default is to pay later. Orders that are free or paid elsewhere show no zero amounts."""
     async with a_console() as (house, _, browser):
         event, member = await house.open_event(**PAID), await browser()
         assert 'value="pay_later" checked' in await member.open(f"/console/events/{event}/add")
         registration = await added(house, member, event, fields)
         assert (registration["status"], registration["payment"]["due_minor"]) == ("confirmed", due_minor)
-        assert shown in member.page.text
-        assert shown == "€50.00" or "€0.00" not in member.page.text
+        assert expected in member.page.text
+        assert expected == "€50.00" or "€0.00" not in member.page.text
 
 
 @pytest.mark.parametrize("arrangement", ["paid_elsewhere", "free"])
 async def test_cancelling_mentions_money_paid_elsewhere(arrangement):
-    """Veltrix cannot refund it."""
+    """Veltrix cannot refund such money."""
     async with a_console() as (house, _, browser):
         event, member = await house.open_event(**PAID), await browser()
         await member.open(f"/console/events/{event}/add")
@@ -72,12 +75,11 @@ async def test_only_organizers_make_an_arrangement():
         path = f"/v1/events/{await house.open_event(**PAID)}/registrations"
         refused = await house.public.post(path, json=person(arrangement="free"))
         assert refused.json()["type"].endswith("organizers_only")
-        made = await house.organizer.post(path, json=person(arrangement="free"))
-        assert made.json()["registration"]["seats"][0]["arrangement"] == "free"
+        accepted = await house.organizer.post(path, json=person(arrangement="free"))
+        assert accepted.json()["registration"]["seats"][0]["arrangement"] == "free"
 
 
-async def test_pinned_rules_know_no_arrangement():
-    """The API says why, and the console adds people on the event's payment terms."""
+async def test_arrangements_are_unavailable_under_rules_version_10():
     async with a_console(rules_version=10) as (house, _, browser):
         event, member = await house.open_event(**PAID), await browser()
         path = f"/v1/events/{event}/registrations"
@@ -88,19 +90,18 @@ async def test_pinned_rules_know_no_arrangement():
 
 
 async def mails_after_adding(office, **fields):
-    made = await office.house.organizer.post(
+    response = await office.house.organizer.post(
         f"/v1/events/{office.event}/registrations", json=person(**fields)
     )
-    assert made.status_code == 201, made.text
+    assert response.status_code == 201, response.text
     await office.until(office.notification.settled)
-    return made.json(), [opened(mail.content) for mail in office.mailbox.sent.values()]
+    return response.json(), [opened(mail.content) for mail in office.mailbox.sent.values()]
 
 
 async def test_a_guest_who_has_paid_gets_one_mail_that_asks_for_nothing():
-    """The price is in the response and in the journal."""
     async with an_office(**PAID) as office:
-        made, (mail,) = await mails_after_adding(office, paid=True)
-        payment = made["registration"]["payment"]
+        order, (mail,) = await mails_after_adding(office, paid=True)
+        payment = order["registration"]["payment"]
         assert (payment["paid_minor"], payment["due_minor"]) == (5000, 0)
         assert "Paid" in mail.text and "IBAN" not in mail.text
         entries = [entry for fact in await office.house.ledger.facts(0, 0, 99) for entry in fact.fact.entries]
@@ -108,12 +109,14 @@ async def test_a_guest_who_has_paid_gets_one_mail_that_asks_for_nothing():
 
 
 async def test_a_guest_who_pays_later_online_gets_a_link_to_pay():
-    """The seat has no deadline."""
     async with an_office(**PAID | {"payment": {"online": {}}}) as office:
         await office.house.organizer.put("/v1/payment-account", json={"provider": "practice"})
-        made, (mail,) = await mails_after_adding(office, arrangement="pay_later")
-        assert (made["registration"]["status"], made["registration"]["hold_deadline"]) == ("confirmed", None)
-        assert f"Pay now:\r\nhttp://house/r/{made['link']}" in mail.text
+        order, (mail,) = await mails_after_adding(office, arrangement="pay_later")
+        assert (order["registration"]["status"], order["registration"]["hold_deadline"]) == (
+            "confirmed",
+            None,
+        )
+        assert f"Pay now:\r\nhttp://house/r/{order['link']}" in mail.text
 
 
 async def test_a_guest_can_be_added_without_a_mail():
@@ -139,7 +142,7 @@ async def test_money_is_recorded_only_by_organizers_and_only_for_a_seat():
 
 
 async def test_a_guest_who_has_paid_another_price_owes_nothing():
-    """The amount becomes their ticket's price. It does not count with another arrangement."""
+    """The entered amount becomes the ticket's price, but only with the arrangement "paid"."""
     async with a_console() as (house, _, browser):
         event, member = await house.open_event(**PAID), await browser()
         for arrangement, sums in ("paid", (3750, 3750)), ("pay_later", (5000, 0)):
@@ -172,7 +175,6 @@ async def test_the_amount_that_the_dialog_showed_is_recorded_although_the_price_
 
 
 async def test_the_dialogs_show_todays_price_and_no_ticket_for_a_cancelled_day():
-    """Both for a new guest and for a further ticket."""
     async with a_console() as (house, _, browser):
         categories = [*PAID["categories"], {"key": "opening", "days": ["day-1"]}]
         event, member = await a_course_without_its_first_day(house, categories), await browser()

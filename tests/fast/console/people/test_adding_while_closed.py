@@ -4,8 +4,10 @@ from tests.support.console.browsing import a_console
 from tests.support.house import person, strong_key
 
 
-async def test_only_an_organizer_who_asks_for_it_adds_somebody():
-    """A shop with an API key still stops selling."""
+async def test_only_console_adds_person_while_sale_is_closed():
+    """An ordinary API request is refused even with an organizer's key, and the public cannot use
+    `while_closed`.
+    """
     async with a_console() as (house, _, browser):
         await house.adopted()
         event = await house.open_event()

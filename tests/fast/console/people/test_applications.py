@@ -1,4 +1,6 @@
-"""People apply on the event's page, and the organizer answers in the console or by the API."""
+"""Events that need approval: people apply, and the organizer approves or declines in the console or the
+API.
+"""
 
 import asyncio
 
@@ -36,8 +38,7 @@ async def begin(house, member):
         await asyncio.sleep(POLL_S)
 
 
-async def test_the_form_applies_and_asks_for_no_payment():
-    """Its button orders nothing, and the applicant's page says what happens next."""
+async def test_application_form_asks_for_no_payment_and_explains_next_steps():
     async with a_house() as house:
         event = await house.open_event(**APPROVAL)
         assert "By approval" in (await house.public.get(f"/e/{event}")).text
@@ -71,7 +72,7 @@ async def test_a_full_event_with_a_waitlist_still_takes_applications():
 
 
 async def test_the_organizer_reads_answers_and_approves():
-    """The overview leads to the applications. One that changed since the page showed it is not approved."""
+    """An application that changed after the page was loaded is not approved."""
     async with a_console() as (house, _, browser):
         event, member = await house.open_event(**APPROVAL), await browser()
         (ada,) = await applied(house, event, "Ada")
@@ -86,39 +87,41 @@ async def test_the_organizer_reads_answers_and_approves():
 
 
 @pytest.mark.parametrize(
-    ("waitlist", "shown"), [({"size": 2}, "Approve for the waitlist"), (None, "No seat left")]
+    ("waitlist", "expected"), [({"size": 2}, "Approve for the waitlist"), (None, "No seat left")]
 )
-async def test_the_page_says_beforehand_that_no_seat_is_left(waitlist, shown):
-    """Without a waitlist, it offers no approval."""
+async def test_the_page_says_beforehand_that_no_seat_is_left(waitlist, expected):
+    """Without a waitlist, the page offers no approval."""
     async with a_console() as (house, _, browser):
         event, member = await house.open_event(**APPROVAL, waitlist=waitlist), await browser()
         await applied(house, event, "Ada")
         await house.organizer.post(f"/v1/events/{event}/registrations", json=person("Eve", seats=3))
         page = await member.open(f"/console/events/{event}/guests")
-        assert shown in page
+        assert expected in page
         assert ('name="approve"' in page) == bool(waitlist)
 
 
-async def test_a_note_of_refusal_is_the_applicants_personal_data():
-    """They read it on their page. It is exported and erased with the rest."""
+async def test_decline_note_is_shown_to_applicant_exported_and_erased():
     async with a_console() as (house, _, browser):
         event, member = await house.open_event(**APPROVAL), await browser()
         (ada,) = await applied(house, event, "Ada")
-        identity = ada["registration"]["id"]
-        assert "needs your answer" in await member.open(f"/console/events/{event}/people/{identity}")
-        await member.open(f"/console/events/{event}/people/{identity}?open=decline&list=1")
+        registration_id = ada["registration"]["id"]
+        assert "needs your answer" in await member.open(f"/console/events/{event}/people/{registration_id}")
+        await member.open(f"/console/events/{event}/people/{registration_id}?open=decline&list=1")
         await member.send({"action": "decline", "note": "Try <next> year"})
         assert member.page.url.path.endswith("/guests")
         assert "Try &lt;next&gt; year" in (await house.public.get(f"/r/{ada['link']}")).text
-        assert "Try <next> year" in (await house.organizer.get(f"/v1/registrations/{identity}/export")).text
-        history = await member.open(f"/console/events/{event}/people/{identity}")
+        assert (
+            "Try <next> year"
+            in (await house.organizer.get(f"/v1/registrations/{registration_id}/export")).text
+        )
+        history = await member.open(f"/console/events/{event}/people/{registration_id}")
         assert "registration." not in history.partition('class="timeline')[2]
         await house.organizer.post(f"/v1/events/{event}/erasures", json={"email": "ada@example.org"})
-        assert "next" not in (await house.organizer.get(f"/v1/registrations/{identity}")).text
+        assert "next" not in (await house.organizer.get(f"/v1/registrations/{registration_id}")).text
 
 
 async def test_approving_all_fills_seats_and_waitlist_in_order():
-    """The preview says what is left. The rest stays open, and is then declined with one note."""
+    """Applications that do not fit stay open, and are then declined with a shared note."""
     async with a_console() as (house, _, browser):
         event, member = await house.open_event(needs_approval=True, **WHY), await browser()
         *_, last = await applied(house, event, *"ABCDEF")
@@ -142,8 +145,7 @@ async def test_approving_all_fills_seats_and_waitlist_in_order():
         assert (view["registration"]["status"], view["decline_note"]) == ("declined", "Next time")
 
 
-async def test_applicants_are_in_no_total():
-    """Neither before nor after they withdraw."""
+async def test_applicants_do_not_count_towards_ticket_or_payment_totals():
     async with a_house() as house:
         event = await house.open_event(**APPROVAL)
         before = (await house.organizer.get(f"/v1/events/{event}/summary")).json()["tickets"]
@@ -154,8 +156,7 @@ async def test_applicants_are_in_no_total():
         assert [(row["taken"], row["waiting"]) for row in summary["tickets"]] == [(0, 0)] * len(before)
 
 
-async def test_the_console_turns_approval_on():
-    """For the event in Settings, and for one ticket type in Tickets."""
+async def test_approval_can_be_enabled_per_event_and_per_ticket_type():
     async with a_console() as (house, _, browser):
         event, member = await house.open_event(**TERMS), await browser()
         await member.open(f"/console/events/{event}/tickets?edit=t-vip")
@@ -177,7 +178,6 @@ async def test_a_copy_names_approval_only_if_the_event_has_it():
 
 
 async def test_an_event_with_approval_cannot_be_repeated():
-    """The refusal says why."""
     async with a_house() as house:
         event = await house.open_event(needs_approval=True)
         response = await house.organizer.post(
@@ -186,34 +186,35 @@ async def test_an_event_with_approval_cannot_be_repeated():
         assert "cannot combine a series with approval" in response.text
 
 
-async def test_an_approved_person_cannot_become_another():
+async def test_approved_applicant_cannot_change_names_or_address():
     """Answers can still be changed, and the organizer can correct the rest."""
     async with a_console() as (house, _, _):
         event, body = await house.open_event(**APPROVAL), person("Ada", seats=2)
         body["seats"][1]["attendee"] = {"name": "Bob"}
         ada = (await house.register(event, body)).json()
-        own, identity = f"/v1/registrations/{ada['link']}", ada["registration"]["id"]
-        assert (await house.public.patch(own, json={"contact": {"name": "Ada King"}})).status_code == 200
-        await house.organizer.post(f"/v1/registrations/{identity}/approve", json={})
+        link_path, registration_id = f"/v1/registrations/{ada['link']}", ada["registration"]["id"]
+        assert (
+            await house.public.patch(link_path, json={"contact": {"name": "Ada King"}})
+        ).status_code == 200
+        await house.organizer.post(f"/v1/registrations/{registration_id}/approve", json={})
         second = ada["registration"]["seats"][1]["number"]
         for change in (
             {"contact": {"name": "Eve"}},
             {"seats": [{"number": second, "attendee": {"name": "Eve"}}]},
         ):
-            assert "organizer_must_change" in (await house.public.patch(own, json=change)).text
-        moved = await house.public.post(f"{own}/address", json={"email": "eve@example.org"})
+            assert "organizer_must_change" in (await house.public.patch(link_path, json=change)).text
+        moved = await house.public.post(f"{link_path}/address", json={"email": "eve@example.org"})
         assert "organizer_must_change" in moved.text
         assert "Change e-mail address" not in (await house.public.get(f"/r/{ada['link']}/details")).text
         same = {"contact": {"name": "Ada King"}, "answers": {"why": "Sails"}}
-        assert (await house.public.patch(own, json=same)).status_code == 200
+        assert (await house.public.patch(link_path, json=same)).status_code == 200
         corrected = {"contact": {"name": "Ada Byron"}}
         assert (
-            await house.organizer.patch(f"/v1/registrations/{identity}", json=corrected)
+            await house.organizer.patch(f"/v1/registrations/{registration_id}", json=corrected)
         ).status_code == 200
 
 
-async def test_pages_say_what_became_of_an_application():
-    """Approved, withdrawn, or left open by a cancelled event."""
+async def test_pages_show_approved_withdrawn_and_unanswered_applications():
     async with a_console() as (house, _, browser):
         event, member = await house.open_event(**APPROVAL), await browser()
         ada, bob, _ = await applied(house, event, "Ada", "Bob", "Cy")
@@ -237,7 +238,7 @@ async def test_an_application_form_offers_an_invoice_without_a_payment_heading()
 
 
 async def test_the_tickets_of_a_series_offer_no_approval():
-    """The API would refuse it."""
+    """The API refuses approval in a series."""
     async with a_console() as (house, _, browser):
         event, member = await house.open_event(), await browser()
         path = f"/console/events/{event}/tickets?edit=t-std"

@@ -6,8 +6,7 @@ from tests.support.series.bookings import book, booking
 from tests.support.series.courses import a_course
 
 
-async def test_a_course_is_erased_on_all_dates():
-    """The question says how many there are. Before, the page of the person's data has their mails."""
+async def test_person_is_erased_from_all_dates_of_a_course():
     async with a_console() as (house, _, browser):
         _, course = await a_course(house)
         assert (await book(house, booking(course, "Zenobia", payment="at_door"))).is_success
@@ -21,8 +20,8 @@ async def test_a_course_is_erased_on_all_dates():
         )
         assert "Other e-mails" in await owner.open(f"{path}/data")
         await owner.open(path)
-        question = (await owner.client.post(path, data=owner.hidden() | {"action": "erase"})).text
-        assert f"This includes {len(course) - 1} other dates" in question
+        confirmation = (await owner.client.post(path, data=owner.hidden() | {"action": "erase"})).text
+        assert f"This includes {len(course) - 1} other dates" in confirmation
         await owner.open(path)
         assert "The data is erased." in await owner.send({"action": "erase"}, path)
 

@@ -5,7 +5,7 @@ from veltrix.ports.members import Role
 
 
 async def test_a_manager_of_one_event_previews_invitations():
-    """The preview reads the forecast of the whole mail account."""
+    """The preview needs the sending forecast of the mail account, which spans all events."""
     async with a_console() as (house, _, browser):
         event = await house.open_event()
         manager = await browser(Role.MANAGER, events=(event,))

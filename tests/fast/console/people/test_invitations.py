@@ -43,7 +43,7 @@ async def test_inviting_shows_who_gets_a_mail_first():
 
 
 async def test_the_list_filters_reminds_and_revokes():
-    """Both ask first. A viewer can do neither, and sees no personal link."""
+    """Reminding and revoking need a confirmation. A viewer can do neither, and sees no personal link."""
     async with a_console() as (house, _, sign_in):
         event, member = await house.open_event(), await sign_in()
         path = f"/console/events/{event}/invitations"
@@ -68,8 +68,7 @@ async def test_the_list_filters_reminds_and_revokes():
         assert [item["name"] for item in await invitations(house, event)] == ["Ada Lovelace"]
 
 
-async def test_an_event_becomes_one_for_invited_people_and_so_does_its_copy():
-    """The copy has no invitations."""
+async def test_copy_of_invitation_only_event_keeps_setting_but_no_invitations():
     async with a_console() as (house, _, sign_in):
         event, member = await house.open_event(), await sign_in()
         await house.organizer.post(f"/v1/events/{event}/invitations", json={"addresses": ADDRESSES})
@@ -81,8 +80,7 @@ async def test_an_event_becomes_one_for_invited_people_and_so_does_its_copy():
         assert (copy["invited_only"], await invitations(house, copy["id"])) == (True, [])
 
 
-async def test_somebody_who_was_only_invited_is_erased_in_the_console():
-    """It asks first."""
+async def test_invited_person_without_order_is_erased_after_confirmation():
     async with a_console() as (house, _, sign_in):
         event, member = await house.open_event(), await sign_in()
         await house.organizer.post(f"/v1/events/{event}/invitations", json={"addresses": ADDRESSES})
@@ -92,8 +90,7 @@ async def test_somebody_who_was_only_invited_is_erased_in_the_console():
         assert [item["name"] for item in await invitations(house, event)] == ["Ada Lovelace"]
 
 
-async def test_a_closed_sale_says_so_instead_of_the_form():
-    """Nobody could accept an invitation."""
+async def test_invite_form_is_replaced_by_notice_while_sale_is_closed():
     async with a_console() as (house, _, sign_in):
         event, member = await house.open_event(), await sign_in()
         await house.organizer.post(f"/v1/events/{event}/close")
@@ -101,14 +98,13 @@ async def test_a_closed_sale_says_so_instead_of_the_form():
         assert ("Open the sale first" in page, "<textarea" in page) == (True, False)
 
 
-async def test_the_list_has_the_name_and_the_waitlist_of_an_answer():
-    """The invitation itself had only an address."""
+async def test_invitation_list_shows_name_and_waitlist_status_from_registration():
     async with a_console() as (house, _, sign_in):
         event = await house.open_event(pools=[{"key": "main", "capacity": 1}], waitlist={"size": 5})
         await house.organizer.post(f"/v1/events/{event}/invitations", json={"addresses": "isa@example.org"})
         await house.register(event)
         isa = person() | {"contact": {"name": "Isa Four", "email": "isa@example.org"}}
-        made = await house.register(event, isa)
-        assert "waitlisted" in made.text, made.text
+        response = await house.register(event, isa)
+        assert "waitlisted" in response.text, response.text
         page = await (await sign_in()).open(f"/console/events/{event}/invitations")
         assert ("Isa Four" in page, ">Waitlist<" in page) == (True, True)

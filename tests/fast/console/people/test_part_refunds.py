@@ -13,7 +13,7 @@ REFUND = {"action": "paid", "refund": "1", "amount": "50"}
 
 
 async def a_paid_order(house, member):
-    """A ticket for 199 and one for 69; the addresses in the API and in the console."""
+    """Create a paid order with tickets for 199 and 69 euros, and return its API and console paths."""
     event = await house.open_event(
         pools=[{"key": "main", "capacity": 9}],
         categories=[
@@ -23,45 +23,45 @@ async def a_paid_order(house, member):
         payment={"at_door": True},
     )
     body = person() | {"seats": [{"category": "std"}, {"category": "workshop"}]}
-    made = (await house.register(event, body)).json()["registration"]["id"]
-    await house.organizer.post(f"/v1/registrations/{made}/payments", json={"amount_minor": 26800})
-    await member.open(page := f"/console/events/{event}/people/{made}?open=paid&refund=1")
-    return f"/v1/registrations/{made}", page.partition("?")[0]
+    registration_id = (await house.register(event, body)).json()["registration"]["id"]
+    await house.organizer.post(f"/v1/registrations/{registration_id}/payments", json={"amount_minor": 26800})
+    await member.open(page := f"/console/events/{event}/people/{registration_id}?open=paid&refund=1")
+    return f"/v1/registrations/{registration_id}", page.partition("?")[0]
 
 
 @pytest.mark.parametrize(
     ("seat", "amount", "prices"),
     [("1", "50", [14900, 6900]), ("2", "50", [19900, 1900]), ("2", "70", [19800, 0])],
 )
-async def test_the_organizer_chooses_the_ticket_that_costs_less(seat, amount, prices):
-    """None is chosen beforehand. Only what exceeds its price lowers another."""
+async def test_refund_lowers_price_of_the_chosen_ticket(seat, amount, prices):
+    """No ticket is preselected. An amount beyond the chosen ticket's price lowers the other ticket."""
     async with a_console() as (house, _, browser):
         member = await browser()
-        api, page = await a_paid_order(house, member)
-        question = (await member.client.post(page, data=member.hidden() | REFUND)).text
-        radios = re.findall(r'<input[^>]*name="refund_for"[^>]*>', question)
+        api_path, page = await a_paid_order(house, member)
+        confirmation = (await member.client.post(page, data=member.hidden() | REFUND)).text
+        radios = re.findall(r'<input[^>]*name="refund_for"[^>]*>', confirmation)
         assert [("required" in radio, "checked" in radio) for radio in radios] == [(True, False)] * 2
         await member.send(REFUND | {"cost_less": "1", "refund_for": seat, "amount": amount}, page)
-        registration = (await house.organizer.get(api)).json()["registration"]
+        registration = (await house.organizer.get(api_path)).json()["registration"]
         assert [ticket["price"]["amount_minor"] for ticket in registration["seats"]] == prices
         assert registration["payment"]["due_minor"] == 0
 
 
-async def test_only_a_refund_names_a_ticket_of_its_order():
-    """Nothing is recorded otherwise."""
+async def test_ticket_number_is_accepted_only_for_refund_of_existing_ticket():
     async with a_console() as (house, _, browser):
-        api, _ = await a_paid_order(house, await browser())
+        api_path, _ = await a_paid_order(house, await browser())
         for path, amount_minor, seat, problem in (
             ("payments", -100, 7, "unknown_seat"),
             ("payments", 100, 1, "invalid_body"),
             ("dates/payments", -100, 1, "invalid_body"),
         ):
             body = {"amount_minor": amount_minor, "seat": seat}
-            assert (await house.organizer.post(f"{api}/{path}", json=body)).json()["type"].endswith(problem)
+            assert (
+                (await house.organizer.post(f"{api_path}/{path}", json=body)).json()["type"].endswith(problem)
+            )
 
 
 async def test_more_than_was_paid_is_refused_at_the_field():
-    """Before any question."""
     async with a_console() as (house, _, browser):
         member = await browser()
         _, page = await a_paid_order(house, member)
@@ -71,8 +71,7 @@ async def test_more_than_was_paid_is_refused_at_the_field():
         assert "at most €268" in text
 
 
-async def test_received_means_the_same_everywhere():
-    """The overview deducts refunds, so its figure has another name."""
+async def test_overview_revenue_deducts_refunds():
     async with a_console() as (house, _, browser):
         member = await browser()
         _, page = await a_paid_order(house, member)
@@ -80,8 +79,7 @@ async def test_received_means_the_same_everywhere():
         assert figures(await member.open(page.partition("/people")[0]))["Revenue"] == "€218"
 
 
-async def test_a_problem_s_title_ends_before_its_text():
-    """They stand in one line."""
+async def test_error_title_ends_with_period_before_its_detail():
     async with a_console() as (house, _, browser):
         member = await browser()
         _, page = await a_paid_order(house, member)
@@ -95,17 +93,17 @@ async def test_an_online_refund_lowers_the_chosen_ticket_whichever_payment_it_ta
         await house.adopted()
         await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_live_1"})
         event = await house.open_event(payment={"online": {}})
-        made = (await house.register(event, person(seats=2))).json()
-        api, link = f"/v1/registrations/{made['registration']['id']}", made["link"]
-        await house.organizer.post(f"{api}/payments", json={"amount_minor": 2500})
+        order = (await house.register(event, person(seats=2))).json()
+        api_path, link = f"/v1/registrations/{order['registration']['id']}", order["link"]
+        await house.organizer.post(f"{api_path}/payments", json={"amount_minor": 2500})
         begun = await house.public.post(
             f"/v1/registrations/{link}/online-payments", json={}, headers={"idempotency-key": strong_key()}
         )
         provider.pay(payment := begun.json()["id"])
         await house.public.get(f"/r/{link}/paid")
         member = await browser()
-        await member.open(f"/console/events/{event}/people/{made['registration']['id']}")
+        await member.open(f"/console/events/{event}/people/{order['registration']['id']}")
         await member.send({"action": "give_back", "payment": payment, "amount": "5", "refund_for": "1"})
-        registration = (await house.organizer.get(api)).json()["registration"]
+        registration = (await house.organizer.get(api_path)).json()["registration"]
         assert [ticket["price"]["amount_minor"] for ticket in registration["seats"]] == [2000, 2500]
         assert (registration["payment"]["due_minor"], provider.page_of(payment).refunded_minor) == (0, 500)

@@ -1,4 +1,4 @@
-"""The form for a recurrence offers what calendar programs offer, and changes only what somebody changed."""
+"""The form for the recurrence of a series, and its conversion to and from iCalendar recurrence rules."""
 
 import random
 from datetime import timedelta
@@ -41,50 +41,51 @@ def plan_of(fields, calendar):
         ("2031-11-27", {"repeat": "year_week"}, "2032-11-25 2033-11-24"),
     ],
 )
-def test_a_choice_gives_its_dates(first, fields, expected):
-    """Three times, or until the last day inclusive."""
+def test_each_repeat_option_gives_expected_dates_by_count_or_end_date(first, fields, expected):
     calendar = Recurrence(f"{first}T19:00")
     assert fields["repeat"] in choice_labels(calendar, ZONE, WORDS, "en")
     for end in ({"end": "count", "count": "3"}, {"end": "until", "until": expected[-10:]}):
-        assert [at[:10] for at, _ in plan_of(fields | end, calendar).dates] == [first, *expected.split()]
+        assert [start[:10] for start, _ in plan_of(fields | end, calendar).dates] == [
+            first,
+            *expected.split(),
+        ]
 
 
 @pytest.mark.parametrize("seed", range(3))
-def test_a_form_comes_back_from_its_rule(seed):
-    """With the same dates, as many as it asked for."""
-    chance = random.Random(seed)
+def test_form_round_trips_through_recurrence_rule(seed):
+    rng = random.Random(seed)
     for _ in range(80):
-        new, count = Recurrence(random_start(chance)), chance.randint(1, 6)
-        boxes = chance.sample([*(f"day.{day}" for day in DAYS), *position_labels("en")], 4)
+        calendar, count = Recurrence(random_start(rng)), rng.randint(1, 6)
+        boxes = rng.sample([*(f"day.{day}" for day in DAYS), *position_labels("en")], 4)
         fields = dict.fromkeys(boxes, "1") | {"end": "count", "count": str(count), "day_numbers": "3, 17"}
-        repeat = chance.choice([name for name in choice_labels(new, ZONE, WORDS, "en") if name != "none"])
-        fields |= {"repeat": repeat, "every": chance.choice("135")}
-        again = fields_of(new._replace(rule=rule_of(fields, new, ZONE)), ZONE)
-        assert again["repeat"] != "kept"
-        assert plan_of(again, new).dates == plan_of(fields, new).dates
-        assert len(plan_of(fields, new).dates) == count, (new, fields)
+        repeat = rng.choice([name for name in choice_labels(calendar, ZONE, WORDS, "en") if name != "none"])
+        fields |= {"repeat": repeat, "every": rng.choice("135")}
+        restored = fields_of(calendar._replace(rule=rule_of(fields, calendar, ZONE)), ZONE)
+        assert restored["repeat"] != "kept"
+        assert plan_of(restored, calendar).dates == plan_of(fields, calendar).dates
+        assert len(plan_of(fields, calendar).dates) == count, (calendar, fields)
 
 
 @pytest.mark.parametrize("seed", range(3))
 def test_saving_an_unchanged_form_changes_nothing(seed):
-    """Neither the rule as it was written, nor added dates, nor exceptions that are not listed."""
-    chance = random.Random(seed)
+    """The rule's exact text, added dates and unlisted exceptions are all preserved."""
+    rng = random.Random(seed)
     for _ in range(60):
-        first = random_start(chance)
-        rule = random_rule(chance, first) + chance.choice(["", ";COUNT=5", ";UNTIL=20330301T120000Z"])
-        further = (random_start(chance), first)
-        without = (further[0][:10], random_start(chance), "2029-01-01", "2040-12-24")
-        calendar = Recurrence(first, rule, further, without)
+        first = random_start(rng)
+        rule = random_rule(rng, first) + rng.choice(["", ";COUNT=5", ";UNTIL=20330301T120000Z"])
+        extra_dates = (random_start(rng), first)
+        without = (extra_dates[0][:10], random_start(rng), "2029-01-01", "2040-12-24")
+        calendar = Recurrence(first, rule, extra_dates, without)
         fields = fields_of(calendar, ZONE)
-        shown = plan_of(fields, calendar).dates
-        saved = plan_of(fields | {f"on.{at}": "1" * ticked for at, ticked in shown}, calendar)
-        assert saved.body == {"rule": rule, "dates": list(further), "without": list(without)}
+        listed = plan_of(fields, calendar).dates
+        saved = plan_of(fields | {f"on.{start}": "1" * ticked for start, ticked in listed}, calendar)
+        assert saved.body == {"rule": rule, "dates": list(extra_dates), "without": list(without)}
         stored = read_recurrence(calendar, ZONE, stored_exceptions=without)
-        assert [at for at, ticked in shown if ticked] == starts_of(stored)
+        assert [start for start, ticked in listed if ticked] == starts_of(stored)
 
 
 def test_a_change_keeps_what_the_form_does_not_show():
-    """The first day of the week, and the other date of a day that was an exception."""
+    """The week start (WKST) is kept, and the other date on an excluded day stays excluded."""
     rule = "FREQ=WEEKLY;WKST=SU;INTERVAL=2;BYDAY=TU,SU;COUNT="
     calendar = Recurrence(FIRST, f"{rule}4", ("2031-04-01T10:00",), ("2031-04-01",))
     body = plan_of(fields_of(calendar, ZONE) | {"count": "5", "on.2031-04-01T10:00": "1"}, calendar).body

@@ -1,4 +1,4 @@
-"""A run of performances has one address, one door link and one hall, and staff move callers within it."""
+"""A run is a series of performances that share one URL, one check-in link and one hall (seating plan)."""
 
 import pytest
 
@@ -26,8 +26,7 @@ async def a_run(house, price=None, **settings):
     return series, [date["event"] for date in await dates(house, series)]
 
 
-async def test_staff_move_a_caller_who_cannot_rebook():
-    """The seat stays the same."""
+async def test_staff_move_order_to_another_date_keeping_its_seat():
     async with a_console() as (house, _, sign_in):
         browser, (_, events) = await sign_in(), await a_run(house)
         order = (await house.register(events[0], person() | IN_LAST_ROW)).json()
@@ -38,8 +37,7 @@ async def test_staff_move_a_caller_who_cannot_rebook():
         assert [list(await house.ledger.taken_spots(event)) for event in events[:3]] == [[], [], ["/B/1"]]
 
 
-async def test_a_date_that_refuses_a_hall_is_reported():
-    """The others get the hall."""
+async def test_hall_change_skips_and_reports_date_with_conflicting_sold_seat():
     async with a_console() as (house, _, sign_in):
         series, events = await a_run(house)
         sold = await house.register(events[2], person() | IN_LAST_ROW)
@@ -81,7 +79,7 @@ async def test_a_hall_is_removed_from_all_dates():
 
 
 async def test_the_first_address_and_the_poster_lead_to_all_dates():
-    """An address with a date or a choice of tickets stays with its date."""
+    """A URL that names a date or selects tickets does not redirect."""
     async with a_console() as (house, _, sign_in):
         browser, (series, events) = await sign_in(), await a_run(house)
         await house.organizer.put(f"/v1/events/{events[0]}/short-address", json={"word": "storm"})
@@ -97,7 +95,7 @@ async def test_the_first_address_and_the_poster_lead_to_all_dates():
 
 
 async def a_moved_sale(house, paid_by):
-    """The paths of a sale without an address before and after its move."""
+    """Move a box office sale without e-mail address to another date, and return its old and new paths."""
     await house.adopted()
     _, events = await a_run(house, {"amount_minor": 1400, "currency": "EUR"}, payment={"transfer": ACCOUNT})
     body = {"scan_id": "sale", "seats": [{"category": "std"}], "name": "Caller", "paid_by": paid_by}
@@ -110,7 +108,7 @@ async def a_moved_sale(house, paid_by):
 
 @pytest.mark.parametrize("paid_by", [None, "at_door"])
 async def test_the_box_office_prints_and_releases_a_moved_reservation(paid_by):
-    """A payment for the other date is not its to reverse."""
+    """A sale that was paid for the original date cannot be undone on the new one."""
     async with a_console() as (house, _, _):
         _, new = await a_moved_sale(house, paid_by)
         till, path = house.client(await house.new_key("door")), "/v1" + new.replace("people", "door-sales")
@@ -120,7 +118,6 @@ async def test_the_box_office_prints_and_releases_a_moved_reservation(paid_by):
 
 
 async def test_a_buyer_without_an_address_is_erased_from_both_dates():
-    """No mail to them is offered."""
     async with a_console() as (house, _, sign_in):
         browser, (old, new) = await sign_in(), await a_moved_sale(house, None)
         page = await browser.open(f"/console{new}")
@@ -132,7 +129,7 @@ async def test_a_buyer_without_an_address_is_erased_from_both_dates():
 
 
 async def test_a_buyer_with_an_address_is_not_erased_by_registration():
-    """That would miss whatever is stored under the address."""
+    """Erasing by registration would miss data that is stored under the e-mail address."""
     async with a_console() as (house, _, _):
         _, events = await a_run(house)
         order = (await house.register(events[0], person())).json()["registration"]

@@ -1,4 +1,7 @@
-"""Series in the console: made in two steps from an event, and seen in one place."""
+"""Creating and managing a series in the console.
+
+A series repeats an event; each occurrence ("date") is an event of its own.
+"""
 
 import re
 from datetime import UTC, datetime, timedelta
@@ -22,24 +25,24 @@ DAY = {"starts_at": "2031-03-18T19:00", "ends_at": "2031-03-18T21:00"}
 
 
 async def a_course(house, **changes):
-    """An open event on a Tuesday in 2031."""
+    """Open an event on a Tuesday in 2031, and return its id."""
     return await house.open_event(slug="pottery", title="Pottery", **DAY, **changes)
 
 
 def ticked(browser):
-    """The boxes of all dates on the open page."""
+    """Return form fields that tick every date on the open page."""
     return {name: "1" for name in browser.hidden() if name.startswith("on.")}
 
 
 def new_in(page):
-    """What the open page says is new about a date: before and now, by field."""
+    """Return the (old, new) values that a change preview shows, by field label."""
     cells = r'<th scope="row">(.*?)</th>\s*<td[^>]*>(.*?)</td>\s*<td>(.*?)</td>'
     rows = re.findall(cells, re.sub("</?s>", "", page))
     return {name: (before, now) for name, before, now in rows}
 
 
-async def test_a_series_is_made_in_two_steps():
-    """First the dates are shown, to untick some and to add others; changing the rule shows them again."""
+async def test_series_is_created_after_previewing_its_dates():
+    """Adding a date or changing the rule shows the preview again instead of saving."""
     async with a_console() as (house, _, browser):
         ada = await browser()
         event = await a_course(house, access_codes=[{"code": "OLD", "label": "Friends", "locks": False}])
@@ -47,43 +50,48 @@ async def test_a_series_is_made_in_two_steps():
         await ada.open(f"/console/events/{event}/repeat")
         weekly = {"repeat": "week", "day.TU": "1", "every": "1", "end": "count", "count": "4", "open": "1"}
         assert ">4 dates</h2>" in await ada.send(chosen(ada) | weekly)
-        shown = weekly | ticked(ada) | {"add": "2031-03-30T11:00", "step": "save"}
-        assert 'name="on.2031-03-30T11:00"' in await ada.send(shown), "adding a date shows them first"
+        with_added_date = weekly | ticked(ada) | {"add": "2031-03-30T11:00", "step": "save"}
+        assert 'name="on.2031-03-30T11:00"' in await ada.send(with_added_date), (
+            "adding a date shows them first"
+        )
         code = (await house.organizer.get(f"/v1/events/{event}")).json()["access_codes"][0]["id"]
-        given = weekly | {f"code.{code}": "CLAY", "people": "5", "on.2031-03-25T19:00": "", "step": "save"}
-        fewer = await ada.send(ticked(ada) | given | {"count": "3"})
+        options = weekly | {f"code.{code}": "CLAY", "people": "5", "on.2031-03-25T19:00": "", "step": "save"}
+        fewer = await ada.send(ticked(ada) | options | {"count": "3"})
         assert ">3 dates</h2>" in fewer, "the rule has changed since"
-        made = ticked(ada) | given | {"count": "3"}
-        text = await ada.send(made)
+        final_form = ticked(ada) | options | {"count": "3"}
+        text = await ada.send(final_form)
         series = ada.page.url.path.rpartition("/")[2]
         assert "Series created." in text, text
         await settled(house, series)
-        found = await dates(house, series)
-        assert [each["starts_at"][5:] for each in found] == ["03-18T19:00", "03-30T11:00", "04-01T19:00"]
-        last = (await house.organizer.get(f"/v1/events/{found[-1]['event']}")).json()
-        assert [each["label"] for each in last["access_codes"]] == ["Friends"]
+        occurrences = await dates(house, series)
+        assert [occurrence["starts_at"][5:] for occurrence in occurrences] == [
+            "03-18T19:00",
+            "03-30T11:00",
+            "04-01T19:00",
+        ]
+        last = (await house.organizer.get(f"/v1/events/{occurrences[-1]['event']}")).json()
+        assert [access_code["label"] for access_code in last["access_codes"]] == ["Friends"]
         warn = (await house.organizer.get(f"/v1/series/{series}")).json()["warn"]
         assert warn == {"people": 5, "days": 3}
 
 
 def chosen(browser):
-    """What a browser sends of the open page if nobody changes anything."""
-    found = browser.hidden()
+    """Return the fields that a browser would submit from the unchanged open page."""
+    fields = browser.hidden()
     for tag in re.findall(r"<input[^>]*>", browser.page.text):
         name, value = re.search(r'name="([^"]*)"', tag), re.search(r'value="([^"]*)"', tag)
         if name and ("checked" in tag or not re.search(r'type="(radio|checkbox)"', tag)):
-            found[name[1]] = value[1] if value else ""
+            fields[name[1]] = value[1] if value else ""
     for name, options in re.findall(
         r'<select[^>]* name="([^"]*)"(.*?)</select>', browser.page.text, re.DOTALL
     ):
-        found[name] = (
+        fields[name] = (
             re.findall(r'value="([^"]*)" selected', options) or re.findall(r'value="([^"]*)"', options)
         )[0]
-    return found
+    return fields
 
 
-async def test_a_series_is_made_as_the_form_says():
-    """Also if somebody changes only the number of dates. Dates of an open event are open, too."""
+async def test_default_form_creates_requested_number_of_open_dates():
     async with a_console() as (house, _, browser):
         ada, event = await browser(), await a_course(house)
         await ada.open(f"/console/events/{event}/repeat")
@@ -92,13 +100,12 @@ async def test_a_series_is_made_as_the_form_says():
         await ada.send(chosen(ada) | {"step": "save"})
         series = ada.page.url.path.rpartition("/")[2]
         await settled(house, series)
-        assert [each["status"] for each in await dates(house, series)] == ["open"] * 6
+        assert [occurrence["status"] for occurrence in await dates(house, series)] == ["open"] * 6
         await ada.open(f"/console/series/{series}/calendar")
         assert ">3 dates</h2>" in await ada.send(chosen(ada) | {"count": "3"})
 
 
-async def test_the_organizer_reads_what_a_whole_course_costs():
-    """If a series is sold as a whole: where they change its dates, and where they set the price of one."""
+async def test_total_price_is_shown_for_series_sold_only_as_a_whole():
     price = {"amount_minor": 20000, "currency": "EUR"}
     ticket = {"key": "std", "title": "Course", "price": price}
     async with a_console() as (house, _, browser):
@@ -128,8 +135,7 @@ async def test_the_organizer_reads_what_a_whole_course_costs():
         assert "Course: €1,450 for 7 dates" in await ada.open(f"/console/series/{series}/calendar")
 
 
-async def test_the_page_of_a_series_says_what_cannot_be_practised():
-    """Changes of date, and the visits of a pass; only to those who offer them."""
+async def test_series_with_date_changes_warns_of_test_mode_limits():
     async with a_console() as (house, _, browser):
         ada = await browser()
         assert (await house.organizer.put("/v1/payment-account", json={"provider": "practice"})).is_success
@@ -140,8 +146,7 @@ async def test_the_page_of_a_series_says_what_cannot_be_practised():
         assert "passes can’t book them" in await ada.open(f"/console/series/{series}")
 
 
-async def test_a_rule_that_the_form_cannot_show_ends_as_it_says():
-    """How it repeats stays."""
+async def test_end_of_unsupported_rule_can_be_changed_without_losing_its_pattern():
     async with a_console() as (house, _, browser):
         ada, event = await browser(), await a_course(house)
         body = {"event": event, "rule": "FREQ=MONTHLY;BYMONTHDAY=1,15;BYDAY=TU,TH;COUNT=4"}
@@ -152,8 +157,7 @@ async def test_a_rule_that_the_form_cannot_show_ends_as_it_says():
         assert ada.hidden()["for"] == "FREQ=MONTHLY;BYMONTHDAY=1,15;BYDAY=TU,TH;COUNT=6"
 
 
-async def test_the_page_of_a_series_has_all_dates_and_lists_have_one_line():
-    """In a table, with what was booked. Its dates are not in the list of events."""
+async def test_series_page_lists_all_dates_and_event_list_shows_one_entry():
     async with a_console() as (house, _, browser):
         ada, event = await browser(), await a_course(house)
         body = {"event": event, "rule": "FREQ=WEEKLY;COUNT=3"}
@@ -169,7 +173,7 @@ async def test_the_page_of_a_series_has_all_dates_and_lists_have_one_line():
         assert f'href="/console/series/{series}"' in listed
         assert "/console/events/evt_" not in listed
         assert f"/console/series/{series}" in await ada.open(f"/console/events/{second}")
-        for query in ("month=0000-01", "from=2031-03-01", "when=x"):  # of earlier releases, or cut off
+        for query in ("month=0000-01", "from=2031-03-01", "when=x"):  # obsolete or malformed queries
             assert second in await ada.open(f"/console/series/{series}?{query}"), query
         wall_clock.move_to(round(datetime(2031, 6, 1, tzinfo=UTC).timestamp() * 1000))
         later = await browser(Role.MANAGER)
@@ -178,8 +182,7 @@ async def test_the_page_of_a_series_has_all_dates_and_lists_have_one_line():
         )
 
 
-async def test_a_single_date_is_cancelled_as_such():
-    """The button, the question and the answer to it say that it is only this date."""
+async def test_cancelling_one_date_is_labelled_as_such_and_keeps_the_others():
     async with a_console() as (house, _, browser):
         ada, event = await browser(), await a_course(house)
         assert "Cancel event" in await ada.open(f"/console/events/{event}")
@@ -189,10 +192,14 @@ async def test_a_single_date_is_cancelled_as_such():
         page = await ada.open(f"/console/events/{event}")
         assert ("Cancel event" in page, "Cancel this date" in page) == (False, True)
         await house.register(event)
-        answer = await ada.send({"action": "cancel"})
-        assert "This date is cancelled." in answer
-        assert [each["status"] for each in await dates(house, series)] == ["cancelled", "open", "open"]
-        assert ("The other dates stay." in ada.asked, "of 3" in answer) == (True, False)
+        result_page = await ada.send({"action": "cancel"})
+        assert "This date is cancelled." in result_page
+        assert [occurrence["status"] for occurrence in await dates(house, series)] == [
+            "cancelled",
+            "open",
+            "open",
+        ]
+        assert ("The other dates stay." in ada.asked, "of 3" in result_page) == (True, False)
         assert ">2 dates</h2>" in await ada.open(f"/console/series/{series}/calendar")
         page = await ada.open(f"/console/series/{series}")
         assert ("1 of 3" in page, ">Cancelled<" in page) == (False, True)
@@ -200,8 +207,7 @@ async def test_a_single_date_is_cancelled_as_such():
         assert ("next on 25 March" in listed, ">2 dates<" in listed) == (True, True)
 
 
-async def test_dates_change_on_the_same_form():
-    """It shows the calendar as it is. A rule that the form cannot show stays."""
+async def test_calendar_form_excludes_date_and_keeps_unsupported_rule():
     async with a_console() as (house, _, browser):
         ada, event = await browser(), await a_course(house)
         body = {
@@ -213,18 +219,17 @@ async def test_dates_change_on_the_same_form():
         await settled(house, series)
         path = f"/console/series/{series}/calendar"
         assert 'value="kept" checked' in await ada.open(path)
-        kept = {"repeat": "kept", "end": "count", "count": "4", "open": "1", "step": "save"}
-        assert "Saved." in await ada.send(ticked(ada) | kept | {"on.2031-05-01T19:00": ""})
-        now = (await house.organizer.get(f"/v1/series/{series}")).json()
-        assert (now["rule"], now["without"]) == (body["rule"], ["2031-05-01T19:00"])
+        fields = {"repeat": "kept", "end": "count", "count": "4", "open": "1", "step": "save"}
+        assert "Saved." in await ada.send(ticked(ada) | fields | {"on.2031-05-01T19:00": ""})
+        saved = (await house.organizer.get(f"/v1/series/{series}")).json()
+        assert (saved["rule"], saved["without"]) == (body["rule"], ["2031-05-01T19:00"])
         assert "don’t work" in await ada.send({"repeat": "week", "end": "count", "count": "0"}, path)
         await ada.open(f"/console/series/{series}/options/dissolve")
         assert "dissolved" in await ada.send({"action": "dissolve"}, f"/console/series/{series}")
         assert (await house.organizer.get(f"/v1/events/{event}")).status_code == 200
 
 
-async def test_dates_are_shown_and_added_as_they_begin_after_later_ones_moved():
-    """In the headings and on the form. A date that is added begins when the organizer said."""
+async def test_moved_dates_are_shown_and_added_with_actual_start_times():
     async with a_console() as (house, _, browser):
         ada = await browser()
         series = await a_series(house, event=await a_course(house), rule="FREQ=WEEKLY;COUNT=3")
@@ -240,16 +245,15 @@ async def test_dates_are_shown_and_added_as_they_begin_after_later_ones_moved():
         await ada.send(chosen(ada) | {"step": "save"})
         await settled(house, series)
         added = await dates(house, series, **{"from": "2031-04-09"})
-        assert [each["starts_at"] for each in added] == ["2031-04-09T18:00", "2031-04-12T11:00"]
+        assert [occurrence["starts_at"] for occurrence in added] == ["2031-04-09T18:00", "2031-04-12T11:00"]
 
 
-async def test_the_organizer_reads_that_people_of_a_course_do_not_get_new_dates():
-    """Before they save them, and only if somebody has booked."""
+async def test_adding_dates_to_booked_course_warns_that_buyers_do_not_get_them():
     async with a_console() as (house, _, browser):
         ada, event = await browser(), await a_course(house)
         series = await a_series(house, event=event, rule="FREQ=WEEKLY;COUNT=2", only_together=True)
         assert "/options/passes" not in await ada.open(f"/console/series/{series}"), (
-            "for a part of the course"
+            "a pass would cover only part of the course"
         )
         warning = "do not get the new dates"
         await ada.open(f"/console/series/{series}/calendar")
@@ -261,40 +265,46 @@ async def test_the_organizer_reads_that_people_of_a_course_do_not_get_new_dates(
 
 
 async def test_later_dates_change_after_a_preview():
-    """Saving one date offers it. The page names what is new, and leaves out what was changed by hand."""
+    """The preview lists the changes, and skips dates that were edited individually."""
     async with a_console() as (house, _, browser):
         ada, event = await browser(), await a_course(house)
         body = {"event": event, "rule": "FREQ=WEEKLY;COUNT=4"}
         series = (await house.organizer.post("/v1/series", json=body)).json()["id"]
         await settled(house, series)
-        found = [each["event"] for each in await dates(house, series)]
-        await house.organizer.patch(f"/v1/events/{found[2]}", json={"venue": "The old mill"})
-        await house.organizer.patch(f"/v1/events/{found[1]}", json={"venue": "Quay 12"})
-        page = await ada.open(f"/console/events/{found[1]}/settings?done=saved")
+        event_ids = [occurrence["event"] for occurrence in await dates(house, series)]
+        await house.organizer.patch(f"/v1/events/{event_ids[2]}", json={"venue": "The old mill"})
+        await house.organizer.patch(f"/v1/events/{event_ids[1]}", json={"venue": "Quay 12"})
+        page = await ada.open(f"/console/events/{event_ids[1]}/settings?done=saved")
         path = f"/console/series/{series}/later"
-        assert f'href="{path}?event={found[1]}"' in page
-        page = await ada.open(f"{path}?event={found[1]}")
+        assert f'href="{path}?event={event_ids[1]}"' in page
+        page = await ada.open(f"{path}?event={event_ids[1]}")
         assert new_in(page) == {"Venue": ("–", "Quay 12")}
         assert "1 date will change" in page
-        assert f'name="also.{found[2]}"' in page
+        assert f'name="also.{event_ids[2]}"' in page
         assert "are being changed" in await ada.send({}, path)
         await settled(house, series)
-        events = [(await house.organizer.get(f"/v1/events/{each}")).json()["venue"] for each in found]
-        assert [each and each["values"]["en"] for each in events] == [
+        venues = [
+            (await house.organizer.get(f"/v1/events/{event_id}")).json()["venue"] for event_id in event_ids
+        ]
+        assert [venue and venue["values"]["en"] for venue in venues] == [
             None,
             "Quay 12",
             "The old mill",
             "Quay 12",
         ]
-        await ada.open(f"{path}?event={found[2]}&what=cancel")
+        await ada.open(f"{path}?event={event_ids[2]}&what=cancel")
         assert "are being cancelled" in await ada.send({}, path)
         await settled(house, series)
-        now = await dates(house, series)
-        assert [each["status"] for each in now] == ["open", "open", "cancelled", "cancelled"]
+        occurrences = await dates(house, series)
+        assert [occurrence["status"] for occurrence in occurrences] == [
+            "open",
+            "open",
+            "cancelled",
+            "cancelled",
+        ]
 
 
-async def test_everything_new_about_a_date_has_its_values():
-    """Before and now, in words."""
+async def test_change_preview_shows_old_and_new_value_of_each_field():
     async with a_console() as (house, _, browser):
         ada, event = await browser(), await a_course(house)
         body = {"event": event, "rule": "FREQ=WEEKLY;COUNT=2"}
@@ -319,8 +329,10 @@ async def test_everything_new_about_a_date_has_its_values():
         for name, value in changes.items():
             changed = await house.organizer.patch(f"/v1/events/{event}", json={name: value})
             assert changed.status_code == 200, (name, changed.text)
-        found = new_in((await ada.open(f"/console/series/{series}/later?event={event}")).replace("\xa0", " "))
-        assert found == {
+        previewed = new_in(
+            (await ada.open(f"/console/series/{series}/later?event={event}")).replace("\xa0", " ")
+        )
+        assert previewed == {
             "Start": ("Tuesday 18 March 2031, 19:00", "Tuesday 18 March 2031, 18:00"),
             "Seats": ("3", "8"),
             "Description": ("–", "Bring an apron."),
@@ -339,40 +351,47 @@ async def test_everything_new_about_a_date_has_its_values():
 
 
 async def test_all_drafts_of_a_series_open_at_once():
-    """Dates of a draft are drafts. What is answered before the first one opens holds for all."""
+    """The settings entered when opening the first date apply to all dates."""
     async with a_console() as (house, _, browser):
         ada = await browser()
-        made = await house.organizer.post("/v1/events", json=PAID | DAY)
-        event = made.json()["id"]
+        response = await house.organizer.post("/v1/events", json=PAID | DAY)
+        event = response.json()["id"]
         await ada.open(f"/console/events/{event}/repeat")
         page = await ada.send(chosen(ada) | {"count": "4"})
         assert 'name="open"' not in page
         await ada.send(chosen(ada) | {"step": "save"})
         series = ada.page.url.path.rpartition("/")[2]
         await settled(house, series)
-        found = await dates(house, series)
-        assert [each["status"] for each in found] == ["draft"] * 4
-        await house.organizer.patch(f"/v1/events/{found[3]['event']}", json={"venue": "The old mill"})
+        occurrences = await dates(house, series)
+        assert [occurrence["status"] for occurrence in occurrences] == ["draft"] * 4
+        await house.organizer.patch(f"/v1/events/{occurrences[3]['event']}", json={"venue": "The old mill"})
         page = await ada.open(f"/console/series/{series}")
         await ada.open(unescape(re.search(r'href="([^"]*what=open[^"]*)"', page)[1]))
         assert ada.page.url.path == f"/console/events/{event}/opening"
         assert "3 dates go on sale" in ada.page.text
-        answers = SELLER | {"tax": "included", "returning": "no", f"also.{found[3]['event']}": "1"}
+        answers = SELLER | {"tax": "included", "returning": "no", f"also.{occurrences[3]['event']}": "1"}
         assert re.search(r'name="also[^>]* checked', await ada.send(answers)), "the rate is missing"
-        assert "going on sale" in await ada.send(answers | {"percent": "19"}), "no page is left to leave"
+        assert "going on sale" in await ada.send(answers | {"percent": "19"}), "no further step is needed"
         await settled(house, series)
-        assert [each["by_hand"] for each in await dates(house, series)] == [False, False, False, True]
-        events = [(await house.organizer.get(f"/v1/events/{each['event']}")).json() for each in found]
-        assert [each["status"] for each in events] == ["open"] * 4
-        assert [each["categories"][0]["tax_percent"] for each in events] == [19] * 4
-        assert [each["returning"] for each in events] == [False] * 4
+        assert [occurrence["by_hand"] for occurrence in await dates(house, series)] == [
+            False,
+            False,
+            False,
+            True,
+        ]
+        events = [
+            (await house.organizer.get(f"/v1/events/{occurrence['event']}")).json()
+            for occurrence in occurrences
+        ]
+        assert [occurrence["status"] for occurrence in events] == ["open"] * 4
+        assert [occurrence["categories"][0]["tax_percent"] for occurrence in events] == [19] * 4
+        assert [occurrence["returning"] for occurrence in events] == [False] * 4
         assert events[3]["venue"]["values"]["en"] == "The old mill"
         assert (await house.organizer.get(f"/v1/series/{series}")).json()["open"]
         assert "what=open" not in await ada.open(f"/console/series/{series}")
 
 
-async def test_what_is_answered_for_one_date_is_offered_for_the_later_ones():
-    """Also if those are open already."""
+async def test_opening_settings_of_one_date_can_be_applied_to_later_open_dates():
     async with a_console() as (house, _, browser):
         ada = await browser()
         event = (await house.organizer.post("/v1/events", json=PAID | DAY)).json()["id"]
@@ -390,14 +409,13 @@ async def test_what_is_answered_for_one_date_is_offered_for_the_later_ones():
         await ada.send({})
         await settled(house, series)
         events = [
-            (await house.organizer.get(f"/v1/events/{each['event']}")).json()
-            for each in await dates(house, series)
+            (await house.organizer.get(f"/v1/events/{occurrence['event']}")).json()
+            for occurrence in await dates(house, series)
         ]
-        assert [each["categories"][0]["tax_percent"] for each in events] == [19] * 3
+        assert [occurrence["categories"][0]["tax_percent"] for occurrence in events] == [19] * 3
 
 
 async def test_the_team_is_warned_once_of_dates_that_few_have_booked():
-    """Some days before, by mail. Dates with enough people are not named."""
     async with a_console() as (house, _, browser):
         await browser()
         soon = datetime.now(UTC) + timedelta(days=2)
@@ -408,17 +426,16 @@ async def test_the_team_is_warned_once_of_dates_that_few_have_booked():
         await settled(house, series)
         second = (await dates(house, series))[1]["event"]
         await house.register(second)
-        maker = house.service.features.series.generator
+        generator = house.service.features.series.generator
         for _ in range(2):
-            await maker.reconcile(await maker.store.find("acme", series))
+            await generator.reconcile(await generator.store.find("acme", series))
         ((_, mail),) = mails(house)
         text = mail.get_body(("plain",)).get_content()
         assert (mail["subject"], f"/console/series/{series}" in text) == ("Low bookings: Pottery", True)
         assert text.count("19:00") == 1 + (await dates(house, series))[2]["too_few"]
 
 
-async def test_somebody_may_work_on_a_series_and_all_its_dates():
-    """Also on those that are made later, and on nothing else."""
+async def test_member_restricted_to_series_reaches_only_its_dates_including_new_ones():
     async with a_console() as (house, _, browser):
         await browser()
         other, event = await house.open_event(), await a_course(house)
@@ -437,8 +454,7 @@ async def test_somebody_may_work_on_a_series_and_all_its_dates():
         assert f"/console/events/{other}" not in listed
 
 
-async def test_who_has_one_date_of_a_series_works_on_it_like_on_a_single_event():
-    """As when their event was repeated. Nothing leads them to the pages of the series."""
+async def test_member_restricted_to_one_date_sees_no_series_links():
     async with a_console() as (house, _, browser):
         event = await a_course(house)
         limited = await browser(Role.MANAGER, events=(event,))
@@ -450,17 +466,19 @@ async def test_who_has_one_date_of_a_series_works_on_it_like_on_a_single_event()
 
 
 async def test_saving_a_member_gives_them_no_other_events():
-    """Theirs are ticked, also a date of a series and an event that was deleted. None would mean all."""
+    """Dates of a series and deleted events must stay ticked, because an empty selection means all events."""
     async with a_console() as (house, sign_ins, browser):
         ada, date = await browser(), await a_course(house)
         await a_series(house, event=date)
-        gone = await house.open_event()
-        await house.organizer.post(f"/v1/events/{gone}/cancel")
-        assert (await house.organizer.delete(f"/v1/events/{gone}")).is_success
-        for events in ([date], [gone]):
+        deleted = await house.open_event()
+        await house.organizer.post(f"/v1/events/{deleted}/cancel")
+        assert (await house.organizer.delete(f"/v1/events/{deleted}")).is_success
+        for events in ([date], [deleted]):
             await browser(Role.VIEWER, events=tuple(events))
             (member,) = [
-                each.id for each in await sign_ins.members.members("acme") if each.role is Role.VIEWER
+                candidate.id
+                for candidate in await sign_ins.members.members("acme")
+                if candidate.role is Role.VIEWER
             ]
             page = await ada.open(f"/console/team/{member}")
             chosen = dict.fromkeys(re.findall(r'name="(event\.\w+)" value="1" checked', page), "1")
@@ -469,8 +487,7 @@ async def test_saving_a_member_gives_them_no_other_events():
             assert (saved.role, list(saved.events)) == (Role.MANAGER, events)
 
 
-async def test_who_had_a_series_keeps_its_dates_when_it_is_dissolved():
-    """And gets no others."""
+async def test_restricted_member_keeps_dates_of_dissolved_series():
     async with a_console() as (house, _, browser):
         other, event = await house.open_event(), await a_course(house)
         series = await a_series(house, event=event)
@@ -479,28 +496,31 @@ async def test_who_had_a_series_keeps_its_dates_when_it_is_dissolved():
         assert (await house.organizer.delete(f"/v1/series/{series}")).status_code == 204
         listed = await limited.open("/console")
         assert (event in listed, last in listed, other in listed) == (True, True, False)
-        for who in (limited, await browser()):
+        for member in (limited, await browser()):
             for page in ("", "/tickets"):
-                assert "/console/series/" not in await who.open(f"/console/events/{last}{page}")
-                assert who.page.status_code == 200, page
+                assert "/console/series/" not in await member.open(f"/console/events/{last}{page}")
+                assert member.page.status_code == 200, page
 
 
-async def test_who_got_more_dates_than_can_be_chosen_keeps_them():
-    """After a long series was dissolved, their page is saved. They get no more."""
+async def test_member_over_event_limit_can_be_saved_but_gets_no_more_events():
+    """Dissolving a long series can leave a member with more events than the limit."""
     async with a_console() as (house, sign_ins, browser):
         ada, other = await browser(), await house.open_event()
         events = [f"evt_{number:0{len(other) - 4}x}" for number in range(limits.EVENTS_PER_MEMBER_MAX + 1)]
         await browser(Role.VIEWER, events=tuple(events))
-        (member,) = [each.id for each in await sign_ins.members.members("acme") if each.role is Role.VIEWER]
+        (member,) = [
+            candidate.id
+            for candidate in await sign_ins.members.members("acme")
+            if candidate.role is Role.VIEWER
+        ]
         await ada.open(f"/console/team/{member}")
-        await ada.send({f"event.{each}": "1" for each in events} | {"role": "manager"})
+        await ada.send({f"event.{event_id}": "1" for event_id in events} | {"role": "manager"})
         assert (await sign_ins.members.member(member)).role is Role.MANAGER
-        await ada.send({f"event.{each}": "1" for each in (*events, other)} | {"role": "manager"})
+        await ada.send({f"event.{event_id}": "1" for event_id in (*events, other)} | {"role": "manager"})
         assert list((await sign_ins.members.member(member)).events) == events
 
 
-async def test_a_moved_date_is_found_where_it_is_now():
-    """In the list, and by its new day."""
+async def test_moved_date_is_listed_and_filtered_by_its_new_day():
     async with a_console() as (house, _, browser):
         ada, event = await browser(), await a_course(house)
         body = {"event": event, "rule": "FREQ=WEEKLY;COUNT=2"}
@@ -511,13 +531,12 @@ async def test_a_moved_date_is_found_where_it_is_now():
         await house.organizer.patch(f"/v1/events/{second}", json=times)
         assert "Wed 2\xa0Apr" in await ada.open(f"/console/series/{series}")
         assert ">moved<" in ada.page.text
-        assert [each["starts_at"] for each in await dates(house, series, **{"from": "2031-04-01"})] == [
-            "2031-04-02T19:00"
-        ]
+        assert [
+            occurrence["starts_at"] for occurrence in await dates(house, series, **{"from": "2031-04-01"})
+        ] == ["2031-04-02T19:00"]
 
 
-async def test_a_card_is_sold_in_a_minute_and_corrected_by_hand():
-    """The page of the series says how many were sold, and the page of its owner what is left."""
+async def test_pass_is_offered_sold_and_adjusted_by_organizer():
     async with a_console() as (house, _, browser):
         ada = await browser()
         event = await a_course(house, payment={"at_door": True})
@@ -527,32 +546,32 @@ async def test_a_card_is_sold_in_a_minute_and_corrected_by_hand():
         await settled(house, series)
         assert "/options/passes" in await ada.open(f"/console/series/{series}")
         await ada.open(f"/console/series/{series}/options/passes")
-        wrong = await ada.send(
+        error_page = await ada.send(
             {"action": "card", "visits": "10", "months": "12", "price": "a lot"}, f"/console/series/{series}"
         )
-        assert "is not an amount" in wrong
+        assert "is not an amount" in error_page
         page = await ada.send({"action": "card", "visits": "10", "months": "12", "price": "90"})
         assert "The pass is on sale" in page
         assert "€90 for 10 visits (Standard)" in page
         sale = (await house.organizer.get(f"/v1/series/{series}/cards")).json()["event"]
-        made = (await house.register(sale, person(category="visits-10"))).json()["registration"]
-        path = f"/console/events/{sale}/people/{made['id']}"
+        registration = (await house.register(sale, person(category="visits-10"))).json()["registration"]
+        path = f"/console/events/{sale}/people/{registration['id']}"
         assert "10 of 10 visits are left." in await ada.open(path)
         page = await ada.send({"action": "card", "visits": "12", "until": "2031-06-30"})
         assert "12 of 12 visits are left. Valid until 30 June 2031." in page.replace("\xa0", " ")
         assert "1 pass sold" in await ada.open(f"/console/series/{series}/options/passes")
         paid = await house.organizer.post(
-            f"/v1/registrations/{made['id']}/payments", json={"amount_minor": 9000, "source": "at_door"}
+            f"/v1/registrations/{registration['id']}/payments",
+            json={"amount_minor": 9000, "source": "at_door"},
         )
         assert paid.is_success, paid.text
         limited = await browser(Role.MANAGER, events=(series,))
         assert "€90.00" in await limited.open(f"/console/series/{series}/money")
-        asked = await limited.open(f"/console/series/{series}/later?event={event}&what=cancel")
-        assert "They have 12 visits left." in asked
+        confirmation = await limited.open(f"/console/series/{series}/later?event={event}&what=cancel")
+        assert "They have 12 visits left." in confirmation
 
 
-async def test_a_card_is_not_called_on_sale_while_all_dates_are_drafts():
-    """It is sold from when a date is open."""
+async def test_pass_is_not_called_on_sale_while_all_dates_are_drafts():
     async with a_console() as (house, _, browser):
         ada = await browser()
         draft = DAY | {
@@ -580,13 +599,14 @@ async def test_a_date_says_where_online_payments_for_it_may_be_listed():
         event = await a_course(house)
         page = await ada.open(f"/console/events/{event}/payments/online")
         assert ("Nothing was paid" in page, "first of them" in page) == (False, False)
-        made = await house.organizer.post("/v1/series", json={"event": event, "rule": "FREQ=WEEKLY;COUNT=2"})
-        await settled(house, made.json()["id"])
+        response = await house.organizer.post(
+            "/v1/series", json={"event": event, "rule": "FREQ=WEEKLY;COUNT=2"}
+        )
+        await settled(house, response.json()["id"])
         assert "first of them" in await ada.open(f"/console/events/{event}/payments/online")
 
 
-async def test_a_date_and_the_later_ones_change_at_once():
-    """The question before people are mailed offers it."""
+async def test_change_confirmation_can_include_all_later_dates():
     async with a_console() as (house, _, browser):
         ada = await browser()
         event = await a_course(house)
@@ -599,23 +619,22 @@ async def test_a_date_and_the_later_ones_change_at_once():
         await ada.open(f"/console/events/{event}/settings/venue")
         fields = {"venue": "Quay 12", "later_dates": "1"}
         form = chosen(ada) | fields | {"sure": "move_event"}
-        shown = await ada.client.post(f"/console/events/{event}/settings/venue", data=form)
-        assert new_in(shown.text) == {"Venue": ("–", "Quay 12")}
-        assert ("3 dates will change" in shown.text, "1 of 3" in shown.text) == (True, True)
+        preview = await ada.client.post(f"/console/events/{event}/settings/venue", data=form)
+        assert new_in(preview.text) == {"Venue": ("–", "Quay 12")}
+        assert ("3 dates will change" in preview.text, "1 of 3" in preview.text) == (True, True)
         page = await ada.send(fields)
         assert "Tickets booked for these dates: 1." in ada.asked
         assert ("mail" in ada.asked, ada.page.url.path) == (True, f"/console/series/{series}"), page
         await settled(house, series)
         venues = [
-            (await house.organizer.get(f"/v1/events/{each['event']}")).json()["venue"]["values"]["en"]
-            for each in await dates(house, series)
+            (await house.organizer.get(f"/v1/events/{occurrence['event']}")).json()["venue"]["values"]["en"]
+            for occurrence in await dates(house, series)
         ]
         assert venues == ["Quay 12"] * 3
         assert [to for to, mail in mails(house) if "Pottery" in mail["subject"]] == ["bo@example.org"]
 
 
-async def test_dates_of_a_series_are_told_apart_or_named_once():
-    """Among the events to compare with, and in the warning of a key for tests."""
+async def test_dates_are_distinct_in_comparison_menu_but_named_once_in_warning():
     async with a_console() as (house, _, browser):
         ada, event = await browser(), await a_course(house, **(PRICED | {"payment": {"online": {}}}))
         assert (await house.organizer.put("/v1/payment-account", json={"provider": "practice"})).is_success
@@ -632,21 +651,19 @@ async def test_dates_of_a_series_are_told_apart_or_named_once():
 
 
 async def test_the_invoice_for_several_dates_is_changed_from_any_of_them():
-    """The person's page of each date shows it, and has the form for another address. It marks cancelled
-    dates."""
     async with a_console() as (house, _, browser):
         ada, event = await browser(), await a_course(house, **PRICED)
         await house.organizer.put("/v1/invoice-details", json=INVOICE_DETAILS)
         series = await a_series(house, event=event, rule="FREQ=WEEKLY;COUNT=2")
-        events = [each["event"] for each in await dates(house, series)]
+        events = [occurrence["event"] for occurrence in await dates(house, series)]
         await book(house, booking(events, payment="at_door", invoice=COMPANY))
         (second,) = (await house.organizer.get(f"/v1/events/{events[1]}/registrations")).json()["items"]
         path = f"/console/events/{events[1]}/people/{second['id']}"
 
-        async def shown():
+        async def shows_invoice():
             return COMPANY["name"] in unescape(await ada.open(path))
 
-        await eventually(shown)
+        await eventually(shows_invoice)
         assert f'href="{path}/invoices"' in ada.page.text
         assert COMPANY["name"] in unescape(await ada.open(f"{path}/invoices"))
         assert "Clay Ltd" in await ada.send(COMPANY | {"name": "Clay Ltd"})
@@ -655,16 +672,15 @@ async def test_the_invoice_for_several_dates_is_changed_from_any_of_them():
         assert re.search(r'19:00</b>\s*<span class="badge plain">cancelled', await ada.open(path))
 
 
-async def test_the_preview_says_whose_places_change():
-    """If the event has several numbers of them."""
+async def test_change_preview_names_ticket_type_whose_capacity_changes():
     async with a_console() as (house, _, browser):
         kinds = [{"key": key, "title": key.title(), "pools": [key]} for key in ("seat", "wine")]
-        pools = [{"key": each["key"], "capacity": 5} for each in kinds]
+        pools = [{"key": kind["key"], "capacity": 5} for kind in kinds]
         event = await house.open_event(
             starts_at="2031-03-18T19:00", ends_at="2031-03-18T21:00", categories=kinds, pools=pools
         )
         series = await a_series(house, event=event)
-        more = [pools[0], pools[1] | {"capacity": 6}]
-        await house.organizer.patch(f"/v1/events/{event}", json={"pools": more})
+        larger_pools = [pools[0], pools[1] | {"capacity": 6}]
+        await house.organizer.patch(f"/v1/events/{event}", json={"pools": larger_pools})
         page = await (await browser()).open(f"/console/series/{series}/later?event={event}")
         assert new_in(page) == {"Seats": ("5 (Wine)", "6 (Wine)")}

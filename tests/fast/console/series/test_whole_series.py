@@ -1,4 +1,4 @@
-"""A series is one thing in the console: its tickets, settings, people and address."""
+"""The console manages a series (a repeating event) as a whole: its tickets, settings, people and URL."""
 
 import asyncio
 import re
@@ -16,14 +16,13 @@ DAY = {"starts_at": "2031-03-18T19:00", "ends_at": "2031-03-18T21:00"}
 
 
 async def pottery(house, **changes):
-    """A series with four dates, and their events."""
+    """Create a series of four dates, and return its id and their event ids."""
     event = await house.open_event(title="Töpfern & Tee", **DAY, **changes)
     series = await a_series(house, event=event, rule="FREQ=WEEKLY;COUNT=4")
     return series, [date["event"] for date in await dates(house, series)]
 
 
-async def test_a_series_has_a_readable_address_that_can_change():
-    """Earlier ones keep working, and no other series can have them until it is dissolved."""
+async def test_old_series_slugs_keep_working_and_stay_reserved_until_dissolved():
     async with a_console() as (house, _, browser):
         ada, (series, _), (other, _) = await browser(), await pottery(house), await pottery(house)
         assert "/series/acme/toepfern-tee-2" in await ada.open(f"/console/series/{other}/share")
@@ -41,8 +40,7 @@ async def test_a_series_has_a_readable_address_that_can_change():
         assert freed.json()["slug"] == "toepfern-tee"
 
 
-async def test_what_is_saved_on_the_tabs_of_a_series_holds_for_all_its_dates():
-    """Also for new ones, and for one that differs in something else. One with its own value keeps that."""
+async def test_series_setting_applies_to_all_dates_that_do_not_override_it():
     async with a_console() as (house, _, browser):
         ada, (series, events) = await browser(), await pottery(house, payment={"at_door": True})
         await house.organizer.patch(f"/v1/events/{events[1]}", json={"venue": "The old mill"})
@@ -62,7 +60,7 @@ async def test_what_is_saved_on_the_tabs_of_a_series_holds_for_all_its_dates():
 
 
 async def test_other_pages_of_events_do_not_act_on_a_series():
-    """They lead to it. Members without it, and those who only read, change nothing."""
+    """Those pages redirect to the series. Viewers and members without access to it cannot change it."""
     async with a_console() as (house, _, browser):
         ada, (series, events) = await browser(), await pottery(house)
         await ada.open(f"/console/events/{series}/settings/venue")
@@ -75,8 +73,7 @@ async def test_other_pages_of_events_do_not_act_on_a_series():
         assert (await viewer.client.get(f"/console/series/{series}/options/booking")).status_code == 403
 
 
-async def test_a_person_has_one_row_with_all_their_dates():
-    """With what they owe for them."""
+async def test_person_has_one_row_with_all_dates_and_amount_due():
     async with a_console() as (house, _, browser):
         ada, (series, events) = await browser(), await pottery(house, **PRICED)
         for event, name in ((events[0], "Bo"), (events[2], "Bo"), (events[2], "Cy")):
@@ -90,7 +87,6 @@ async def test_a_person_has_one_row_with_all_their_dates():
 
 
 async def test_a_dialog_changes_only_its_own_options():
-    """And so does the form for the dates."""
     async with a_console() as (house, _, browser):
         ada, (series, _) = await browser(), await pottery(house)
         await ada.open(f"/console/series/{series}/options/booking")
@@ -102,7 +98,7 @@ async def test_a_dialog_changes_only_its_own_options():
         assert (saved["open"], saved["changeable_until"]) == (True, 48)
 
 
-async def test_a_price_changes_for_all_dates_and_seats_stay_enough_for_the_fullest():
+async def test_price_applies_to_all_dates_and_capacity_must_cover_fullest_date():
     """Single-use codes belong to single dates, so the tab offers none."""
     async with a_console() as (house, _, browser):
         ticket = {"key": "std", "title": "Evening", "price": {"amount_minor": 2500, "currency": "EUR"}}
@@ -138,7 +134,10 @@ def held_back(monkeypatch, owner, method):
 
 @pytest.mark.parametrize("step", ["_update_series", "_update_occurrence"])
 async def test_pages_show_what_was_saved_while_dates_are_updated(monkeypatch, step):
-    """They say so and refresh, and the total of a course waits until all dates have the new price."""
+    """The pages show a notice and refresh.
+
+    A course's total appears only when all dates have the new price.
+    """
     async with a_console() as (house, _, browser):
         ticket = {"key": "std", "title": "Evening", "price": {"amount_minor": 18000, "currency": "EUR"}}
         ada = await browser()

@@ -1,4 +1,4 @@
-"""Copies of events."""
+"""Copying an event to a new date in the console."""
 
 from tests.support.console.browsing import a_console
 from veltrix.console.setup.copies import next_times
@@ -6,8 +6,8 @@ from veltrix.console.setup.copies import next_times
 PLANNED = ({"when": "before_start", "hours": 24}, {"when": "at", "time": "2031-03-01T08:00:00Z"})
 
 
-async def test_a_copy_asks_for_what_must_change():
-    """Dates, codes and planned messages. All other dates move by as many days, at the same hour."""
+async def test_copy_takes_new_dates_and_codes_and_shifts_other_times():
+    """Other times move by the same number of days and keep their local hour."""
     async with a_console() as (house, _, browser):
         ada = await browser()
         event = await house.open_event(
@@ -21,11 +21,13 @@ async def test_a_copy_asks_for_what_must_change():
             passing_on=False,
         )
         texts = {"en": {"subject": "Soon", "text": "See you"}}
-        for send in ({}, *({"send": each} for each in PLANNED)):
-            made = await house.organizer.post(f"/v1/events/{event}/messages", json={"texts": texts} | send)
-            assert made.status_code == 201, made.text
-        look = {"name": "Sea Club", "colour": "#0a7d5a"}
-        assert (await house.organizer.put(f"/v1/events/{event}/branding", json=look)).status_code == 200
+        for send in ({}, *({"send": schedule} for schedule in PLANNED)):
+            response = await house.organizer.post(
+                f"/v1/events/{event}/messages", json={"texts": texts} | send
+            )
+            assert response.status_code == 201, response.text
+        branding = {"name": "Sea Club", "colour": "#0a7d5a"}
+        assert (await house.organizer.put(f"/v1/events/{event}/branding", json=branding)).status_code == 200
         path = f"/console/events/{event}/copy"
         assert "Copy 2 scheduled messages" in await ada.open(path)
         old = (await house.organizer.get(f"/v1/events/{event}")).json()
@@ -43,19 +45,18 @@ async def test_a_copy_asks_for_what_must_change():
         assert new["check_in_lists"][0]["opens_at"] == "2031-04-10T16:00:00.000Z", (
             "summer time begins between"
         )
-        same = ("categories", "pools", "form", "passing_on")
-        assert [new[name] for name in same] == [old[name] for name in same]
-        shown = (await house.organizer.get(f"/v1/events/{new['id']}/branding")).json()
-        assert look.items() <= shown.items()
-        sent = (await house.organizer.get(f"/v1/events/{new['id']}/messages")).json()["items"]
-        assert sorted(each["sends_at"] for each in sent) == [
+        unchanged = ("categories", "pools", "form", "passing_on")
+        assert [new[name] for name in unchanged] == [old[name] for name in unchanged]
+        copied_branding = (await house.organizer.get(f"/v1/events/{new['id']}/branding")).json()
+        assert branding.items() <= copied_branding.items()
+        messages = (await house.organizer.get(f"/v1/events/{new['id']}/messages")).json()["items"]
+        assert sorted(message["sends_at"] for message in messages) == [
             "2031-03-22T08:00:00.000Z",
             "2031-04-09T18:00:00.000Z",
         ]
 
 
-def test_an_event_that_is_over_moves_to_a_later_year():
-    """To the same weekday. One that is to come keeps its date."""
-    over = {"starts_at": "2024-02-29T23:30", "ends_at": "2024-03-01T02:00"}
-    starts, ends = next_times(**over, now_ms=1_797_000_000_000)  # December 2026
+def test_copy_of_past_event_defaults_to_same_weekday_in_a_future_year():
+    past = {"starts_at": "2024-02-29T23:30", "ends_at": "2024-03-01T02:00"}
+    starts, ends = next_times(**past, now_ms=1_797_000_000_000)  # December 2026
     assert (f"{starts:%Y-%m-%dT%H:%M}", f"{ends:%Y-%m-%dT%H:%M}") == ("2027-02-25T23:30", "2027-02-26T02:00")

@@ -1,4 +1,4 @@
-"""The forms for appointments, performances, tours and courses, and the console of what they create."""
+"""Creating appointments, performances, tours and camps from the new-event form, and their console pages."""
 
 import asyncio
 import re
@@ -101,7 +101,7 @@ async def test_a_parent_books_one_time_with_each_host():
 
 
 async def test_appointments_that_are_added_to_a_meetup_raise_its_capacity():
-    """By default, a ticket gets one of them."""
+    """By default, each ticket can book one appointment."""
     async with a_console() as (house, _, browser):
         member = await browser()
         event = (await opened(house, member, MEETUP))["id"]
@@ -113,7 +113,10 @@ async def test_appointments_that_are_added_to_a_meetup_raise_its_capacity():
 
 
 async def test_performances_keep_their_own_times_and_can_reuse_a_hall():
-    """Each price area gets tickets. Few dates are a list, and each has the picture of its series."""
+    """Each price area gets ticket types.
+
+    A few dates are shown as a list, and share the picture of their series.
+    """
     async with a_console() as (house, _, browser):
         member = await browser()
         pools = [{"key": "front", "capacity": 4}, {"key": "rear", "capacity": 6}]
@@ -224,8 +227,8 @@ async def test_people_and_messages_are_selected_by_slot_or_by_row():
         for name, slot in (("Ada", "tour/1"), ("Bo", "tour/2"), ("Cy", "roof/1")):
             await house.register(event, visit(name, "entry/1", slot))
         for slot, names in (("tour", ["Bo", "Ada"]), ("tour/2", ["Bo"]), ("tou", [])):
-            found = (await house.organizer.get(f"/v1/events/{event}/registrations?slot={slot}")).json()
-            assert [order["contact"]["name"] for order in found["items"]] == names
+            result = (await house.organizer.get(f"/v1/events/{event}/registrations?slot={slot}")).json()
+            assert [order["contact"]["name"] for order in result["items"]] == names
         page = await member.open(f"/console/events/{event}/messages/new?slot=tour/2")
         assert "<b>Tour, 19:30</b>" in page and form_of(page)["slot"] == "tour/2"
         message = {"to": {"slot": "tour"}, "texts": {"en": {"subject": "Gate", "text": "North"}}}

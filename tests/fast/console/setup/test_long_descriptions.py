@@ -4,8 +4,8 @@ from tests.support.console.browsing import a_console
 from veltrix.domain import limits
 
 
-async def test_a_form_may_be_larger_than_its_texts():
-    """Browsers send three bytes for each byte of a letter that is not ASCII."""
+async def test_longest_non_ascii_description_fits_the_form_size_limit():
+    """URL encoding triples each non-ASCII byte."""
     async with a_console() as (house, _, browser):
         member, event = await browser(), await house.open_event()
         await member.open(f"/console/events/{event}/settings/details")

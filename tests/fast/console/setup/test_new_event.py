@@ -1,4 +1,4 @@
-"""A new event, from a few fields to open registration."""
+"""The console's form for a new event: defaults, validation, preview and opening."""
 
 import re
 from datetime import UTC, datetime
@@ -26,8 +26,7 @@ FIELDS = {
 NOW = datetime(2026, 12, 21, tzinfo=UTC)
 
 
-async def test_an_event_is_made_and_opened_on_pages():
-    """A draft from the form, then opened; people can register for it."""
+async def test_event_is_created_as_draft_and_opened_in_console():
     async with a_console() as (house, _, browser):
         ada = await browser()
         await ada.open("/console/events/new")
@@ -36,10 +35,13 @@ async def test_an_event_is_made_and_opened_on_pages():
         event = ada.page.url.path.rpartition("/")[2]
         await ada.send({"action": "open"})
         await ada.send(SELLER | {"tax": "none", "returning": "yes"}, f"/console/events/{event}/opening")
-        made = (await house.public.get(f"/v1/events/{event}")).json()
-        assert (made["status"], made["slug"]) == ("open", "muellers-dev-days")
-        assert [each["price"]["amount_minor"] for each in made["categories"]] == [19950, 9900]
-        assert made["pools"] == [{"key": "all", "capacity": 1000}]
+        created = (await house.public.get(f"/v1/events/{event}")).json()
+        assert (created["status"], created["slug"]) == ("open", "muellers-dev-days")
+        assert [ticket_type["price"]["amount_minor"] for ticket_type in created["categories"]] == [
+            19950,
+            9900,
+        ]
+        assert created["pools"] == [{"key": "all", "capacity": 1000}]
         assert "Müller&#39;s Dev Days" in await ada.open("/console")
 
 
@@ -48,7 +50,7 @@ async def test_an_event_is_made_and_opened_on_pages():
     "kind", [kind for kind in KINDS if kind not in ("appointments", "performances", "tours")]
 )
 async def test_every_kind_of_event_can_be_opened(kind, language):
-    """With a price and without one. All its texts are in the language of the page."""
+    """Each kind is tested with and without a price. Generated texts use the language of the page."""
     async with a_console() as (house, _, browser):
         ada, page = await browser(), f"/console/events/new?lang={language}"
         for price in ("", "120"):
@@ -58,29 +60,29 @@ async def test_every_kind_of_event_can_be_opened(kind, language):
             assert ada.page.url.path.endswith("/days/plan") == (kind == "course")
             opened = await house.organizer.post(f"/v1/events/{event}/open")
             assert opened.status_code == 200, opened.text
-            made = opened.json()
-            named = [made["title"], *(each["title"] for each in made["categories"])]
-            assert made["description"] is None, "nothing is published that the organizer did not write"
-            assert not made["programme"] and not any(ticket["summary"] for ticket in made["categories"])
-            asked = [each["label"] for each in made["form"]["questions"]]
-            assert {each["default"] for each in (*named, *asked)} == {language}
-            assert made["pools"][0]["capacity"] == KINDS[kind].seats
-            dearest = max(each["price"]["amount_minor"] for each in made["categories"])
-            assert dearest == (12000 if price and kind != "free" else 0)
+            created = opened.json()
+            titles = [created["title"], *(ticket_type["title"] for ticket_type in created["categories"])]
+            assert created["description"] is None, "nothing is published that the organizer did not write"
+            assert not created["programme"] and not any(ticket["summary"] for ticket in created["categories"])
+            labels = [question["label"] for question in created["form"]["questions"]]
+            assert {text["default"] for text in (*titles, *labels)} == {language}
+            assert created["pools"][0]["capacity"] == KINDS[kind].seats
+            highest_price = max(ticket_type["price"]["amount_minor"] for ticket_type in created["categories"])
+            assert highest_price == (12000 if price and kind != "free" else 0)
 
 
 def test_the_early_price_ends_two_months_before():
-    """Then the regular one follows. An event that is near has no early price."""
+    """An event that starts sooner gets no early price."""
     for begins, keys in (("2031-06-10T09:00", ["early", "regular"]), ("2027-02-20T09:00", ["regular"])):
-        made = event_of(FIELDS | {"kind": "conference", "begins": begins, "ends": ""}, NOW)
-        assert [each["key"] for each in made["categories"]][: len(keys)] == keys
+        created = event_of(FIELDS | {"kind": "conference", "begins": begins, "ends": ""}, NOW)
+        assert [ticket_type["key"] for ticket_type in created["categories"]][: len(keys)] == keys
     early, regular, *_ = event_of(FIELDS | {"kind": "conference"}, NOW)["categories"]
     assert early["closes_at"] == "2031-04-11T00:00:00+02:00"
     assert (early["price"]["amount_minor"], regular["after"]) == (15900, "early")
 
 
-def test_a_party_may_end_on_the_next_morning():
-    """Nobody thinks of it as two days. An end just before the start stays a mistake."""
+def test_early_morning_end_time_moves_to_next_day():
+    """An end shortly before the start is left unchanged, as an input error."""
     begins = "2031-06-10T20:00"
     for ends, end in (
         ("2031-06-10T02:00", "2031-06-11T02:00"),
@@ -93,29 +95,27 @@ def test_a_party_may_end_on_the_next_morning():
         assert times_of({"begins": begins, "ends": ends}) == {"starts_at": begins, "ends_at": end}
 
 
-def test_a_form_that_was_begun_in_the_last_release_goes_on():
-    """It asked for a day and two times, and for kinds of tickets with prices."""
+def test_form_from_previous_release_is_converted():
     old = {"title": "Party", "day": "2031-06-10", "starts": "20:00", "ends": "02:00", "t0.price": "5"}
-    made = event_of(from_earlier_form(old | {"rows": "3", "seats": "100", "time_zone": "UTC"}), NOW)
-    assert (made["starts_at"], made["ends_at"]) == ("2031-06-10T20:00", "2031-06-11T02:00")
-    assert made["categories"][0]["price"]["amount_minor"] == 500
+    created = event_of(from_earlier_form(old | {"rows": "3", "seats": "100", "time_zone": "UTC"}), NOW)
+    assert (created["starts_at"], created["ends_at"]) == ("2031-06-10T20:00", "2031-06-11T02:00")
+    assert created["categories"][0]["price"]["amount_minor"] == 500
     assert from_earlier_form(old | {"last_day": "2031-06-12"})["ends"] == "2031-06-12T02:00"
 
 
-async def test_a_second_event_of_the_same_name_gets_an_address_of_its_own():
-    """Names may repeat, addresses may not."""
+async def test_second_event_with_same_title_gets_numbered_slug():
     async with a_console() as (house, _, browser):
         ada = await browser()
         for _ in range(2):
             await ada.open("/console/events/new")
             await ada.send(FIELDS)
-        slugs = [each["slug"] for each in (await house.organizer.get("/v1/events")).json()["items"]]
+        slugs = [event["slug"] for event in (await house.organizer.get("/v1/events")).json()["items"]]
         assert sorted(slugs) == ["muellers-dev-days", "muellers-dev-days-2"]
 
 
 @pytest.mark.parametrize("language", CONSOLE_LANGUAGES)
 async def test_mistakes_are_shown_at_their_fields(language):
-    """What was typed stays, and the field has a sentence in the words of the page."""
+    """The input is preserved, and the message is in the language of the page."""
     words, page = texts(language, "console")["new_event"], f"/console/events/new?lang={language}"
     async with a_console() as (_, _sign_ins, browser):
         ada = await browser()
@@ -128,15 +128,15 @@ async def test_mistakes_are_shown_at_their_fields(language):
         ):
             text = await ada.send(FIELDS | {field: value}, page)
             assert ada.page.status_code == 422
-            (shown,) = re.findall(r'<input id="(\w+)"[^>]*aria-invalid="true"', text)
-            assert shown == field
+            (invalid_field,) = re.findall(r'<input id="(\w+)"[^>]*aria-invalid="true"', text)
+            assert invalid_field == field
             assert f'value="{value}"' in text
             assert fault is None or f">{fault}<" in text
         assert words["needs_pay"] in await ada.send(FIELDS | {"at_door": ""}, page)
 
 
 async def test_prices_are_read_in_the_language_of_the_page():
-    """In the currency that was chosen. What can mean two amounts is asked about, beside its field."""
+    """An ambiguous amount is refused with an explanation at its field."""
     async with a_console() as (house, _, browser):
         ada = await browser()
         await ada.open("/console/events/new")
@@ -153,40 +153,41 @@ async def test_prices_are_read_in_the_language_of_the_page():
         assert '<option value="GBP" selected>' in await ada.open("/console/events/new")
         await ada.open("/console/events/new?lang=de")
         await ada.send(FIELDS | {"currency": "EUR", "price": "1.250"}, "/console/events/new?lang=de")
-        made = (await house.organizer.get("/v1/events")).json()["items"]
-        assert [each["categories"][0]["price"] for each in made] == [
+        created = (await house.organizer.get("/v1/events")).json()["items"]
+        assert [event["categories"][0]["price"] for event in created] == [
             {"amount_minor": 125000, "currency": currency} for currency in ("GBP", "EUR")
         ]
 
 
-async def test_the_page_of_the_event_appears_beside_the_form():
-    """From the first look on, with what was typed so far. What cannot be read changes nothing."""
+async def test_live_preview_shows_input_and_ignores_invalid_values():
     async with a_console() as (house, _, browser):
         ada = await browser()
         page = await ada.open("/console/events/new")
         assert re.findall(r'name="kind" value="(\w+)"', page) == ["free", "other", "conference"]
         assert "50 seats" in page
         typed = {"title": "Soirée <b>", "begins": "", "price": "12"}
-        shown = await ada.send(typed, "/console/events/new/preview")
-        assert "Soirée &lt;b&gt;" in shown and "€12" in shown
+        preview = await ada.send(typed, "/console/events/new/preview")
+        assert "Soirée &lt;b&gt;" in preview and "€12" in preview
         await ada.open("/console/events/new")
         await ada.send(typed | {"price": "much"}, "/console/events/new/preview")
         assert ada.page.status_code == 204
         await ada.open("/console/events/new")
         for changes, priced in (({}, True), ({"price": "much", "begins": "soon", "seats": "x"}, False)):
-            card = (await ada.send(typed | changes | {"look": "1"})).partition("data-previewed")[2]
-            assert ("Soirée &lt;b&gt;" in card, "€12" in card) == (True, priced)
+            preview_card = (await ada.send(typed | changes | {"look": "1"})).partition("data-previewed")[2]
+            assert ("Soirée &lt;b&gt;" in preview_card, "€12" in preview_card) == (True, priced)
         assert (await house.organizer.get("/v1/events")).json()["items"] == []
 
 
-def test_a_name_gives_an_address():
-    """In ASCII, and never empty."""
+def test_slug_is_ascii_and_never_empty():
     assert short_name("Ångström & Löß, 2031!") == "angstroem-loess-2031"
     assert event_of({}, NOW)["slug"] == "event"
 
 
-async def test_a_new_name_replaces_the_one_that_an_event_began_with_in_all_languages():
-    """Otherwise readers of other languages would see our words. People's own translations stay."""
+async def test_editing_a_default_text_drops_its_default_translations():
+    """Otherwise other languages would still show the default text.
+
+    The organizer's own translations are kept.
+    """
     async with a_console() as (house, _, browser):
         ada = await browser()
         await ada.open("/console/events/new")
@@ -197,29 +198,30 @@ async def test_a_new_name_replaces_the_one_that_an_event_began_with_in_all_langu
         await ada.send({"description": "Bring a laptop.", "q1.label": "T-shirt"})
         editor = form_of(await ada.open(f"{path}/tickets?edit=t-reduced"))
         await ada.send({name: "Maps" if text == "Reduced" else text for name, text in editor.items()})
-        made = (await house.organizer.get(f"/v1/events/{path.split('/')[3]}")).json()
-        maps = next(each for each in made["categories"] if each["key"] == "reduced")
-        changed = made["description"], made["form"]["questions"][1]["label"], maps["title"]
-        assert [each["values"] for each in changed] == [
+        created = (await house.organizer.get(f"/v1/events/{path.split('/')[3]}")).json()
+        maps = next(ticket_type for ticket_type in created["categories"] if ticket_type["key"] == "reduced")
+        changed = created["description"], created["form"]["questions"][1]["label"], maps["title"]
+        assert [value["values"] for value in changed] == [
             {"en": "Bring a laptop."},
             {"en": "T-shirt"},
             {"en": "Maps"},
         ]
-        assert made["form"]["questions"][0]["label"]["values"].keys() == {"en", "de"}
-    own = {"default": "en", "values": {"en": "Maps", "de": "Karten"}}
-    assert kept_translations(own, "Maps!") == {"de": "Karten"}
+        assert created["form"]["questions"][0]["label"]["values"].keys() == {"en", "de"}
+    custom = {"default": "en", "values": {"en": "Maps", "de": "Karten"}}
+    assert kept_translations(custom, "Maps!") == {"de": "Karten"}
 
 
 async def test_the_next_event_has_the_vat_and_payment_of_the_last():
-    """So they are asked once."""
     async with a_console() as (house, _, browser):
         ticket = {"key": "std", "price": {"amount_minor": 500}, "tax_percent": 5.5}
         await house.open_event(categories=[ticket], payment={"at_door": True})
         ada = await browser()
-        usual = form_of(await ada.open("/console/events/new"))
-        await ada.send(usual | {"kind": "other", "title": "Next", "begins": FIELDS["begins"], "price": "9"})
-        made = (await house.organizer.get(f"/v1/events/{ada.page.url.path.split('/')[3]}")).json()
-        assert (made["categories"][0]["tax_percent"], made["payment"]["at_door"]) == (5.5, True)
+        defaults = form_of(await ada.open("/console/events/new"))
+        await ada.send(
+            defaults | {"kind": "other", "title": "Next", "begins": FIELDS["begins"], "price": "9"}
+        )
+        created = (await house.organizer.get(f"/v1/events/{ada.page.url.path.split('/')[3]}")).json()
+        assert (created["categories"][0]["tax_percent"], created["payment"]["at_door"]) == (5.5, True)
 
 
 async def test_a_new_event_begins_with_the_languages_that_the_organizer_chose():
@@ -229,5 +231,5 @@ async def test_a_new_event_begins_with_the_languages_that_the_organizer_chose():
         ada = await browser()
         await ada.open("/console/events/new")
         await ada.send(FIELDS)
-        made = (await house.organizer.get(f"/v1/events/{ada.page.url.path.split('/')[3]}")).json()
-        assert made["languages"] == ["en", "fr"]
+        created = (await house.organizer.get(f"/v1/events/{ada.page.url.path.split('/')[3]}")).json()
+        assert created["languages"] == ["en", "fr"]

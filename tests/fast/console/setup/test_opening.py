@@ -1,4 +1,4 @@
-"""What is asked before registration opens, and the link to a draft."""
+"""The checklist that an organizer completes before a sale opens, and previews of a draft event."""
 
 import re
 from dataclasses import replace
@@ -14,8 +14,7 @@ from veltrix.messaging.mail_state import MailStates
 from veltrix.ports.notification.accounts import MailState
 
 
-async def test_a_paid_event_asks_what_buyers_must_know_before_it_opens():
-    """Who sells is asked once for all events. The API opens an event without questions."""
+async def test_paid_event_needs_seller_details_once_before_opening():
     async with a_console() as (house, _, browser):
         ada = await browser()
         event = (await house.organizer.post("/v1/events", json=PAID)).json()["id"]
@@ -36,7 +35,7 @@ async def test_a_paid_event_asks_what_buyers_must_know_before_it_opens():
 
 
 async def test_the_form_of_the_last_release_still_opens_an_event():
-    """It sends the seller, the VAT and the refunds at once."""
+    """That form submits seller, VAT and refund terms together."""
     async with a_console() as (house, _, browser):
         ada = await browser()
         event = (await house.organizer.post("/v1/events", json=PAID)).json()["id"]
@@ -47,14 +46,13 @@ async def test_the_form_of_the_last_release_still_opens_an_event():
             SELLER | {"tax": "included", "percent": "7.5", "returning": "no", "returning_until": "24"}
         )
         assert ada.page.url.query == b"done=event_open", ada.page.text
-        made = (await house.organizer.get(f"/v1/events/{event}")).json()
-        assert (made["status"], made["returning"], made["returning_until"]) == ("open", False, None)
-        assert [each["tax_percent"] for each in made["categories"]] == [7.5, 0]
+        stored = (await house.organizer.get(f"/v1/events/{event}")).json()
+        assert (stored["status"], stored["returning"], stored["returning_until"]) == ("open", False, None)
+        assert [ticket_type["tax_percent"] for ticket_type in stored["categories"]] == [7.5, 0]
         assert SELLER.items() <= (await house.organizer.get("/v1/branding")).json().items()
 
 
-async def test_a_preview_is_the_real_page():
-    """With the event's own branding, which nobody else can borrow."""
+async def test_preview_uses_event_branding_and_is_private_to_its_organizer():
     async with a_console() as (house, _, browser):
         ada = await browser()
         event = (await house.organizer.post("/v1/events", json=PAID)).json()["id"]
@@ -68,8 +66,10 @@ async def test_a_preview_is_the_real_page():
 
 
 async def test_opening_keeps_the_tax_of_each_ticket():
-    """The rate that is asked for is the highest. Tickets with another one or without keep that.
-    Who writes the invoices is not asked again."""
+    """The entered rate replaces only the highest rate.
+
+    The seller's address comes from the invoice details.
+    """
     async with a_console() as (house, _, browser):
         ada = await browser()
         await house.adopted()
@@ -87,8 +87,8 @@ async def test_opening_keeps_the_tax_of_each_ticket():
         text = await ada.open(path)
         assert "Missing: " in text and "address" not in text.partition("Missing: ")[2].partition("<")[0]
         await ada.send(SELLER | {"tax": "included", "percent": "20", "returning": "no"}, path)
-        made = (await house.organizer.get(f"/v1/events/{event}")).json()
-        assert [each["tax_percent"] for each in made["categories"]] == [20, 7, 0, 0]
+        stored = (await house.organizer.get(f"/v1/events/{event}")).json()
+        assert [ticket_type["tax_percent"] for ticket_type in stored["categories"]] == [20, 7, 0, 0]
 
 
 @pytest.mark.parametrize(("tax", "rates"), [("none", (0, 0)), ("included", (20, 7))])
@@ -107,8 +107,7 @@ async def test_a_part_of_a_price_keeps_its_rate_only_if_tax_is_due(tax, rates):
         assert (ticket["tax_percent"], part["tax_percent"]) == rates
 
 
-async def test_what_is_missing_to_be_paid_online_is_said_before_anything_is_typed():
-    """First the account, then that people would pay with practice money."""
+async def test_checklist_warns_of_missing_provider_and_of_test_mode():
     async with a_console() as (house, sign_ins, browser):
         ada = await browser()
         event = (await house.organizer.post("/v1/events", json=PAID | {"payment": {"online": {}}})).json()[
@@ -126,19 +125,18 @@ async def test_what_is_missing_to_be_paid_online_is_said_before_anything_is_type
         assert ada.page.status_code == 200
 
 
-async def test_tickets_are_not_given_away_by_mistake():
-    """With an account for tests, nobody pays, and the tickets are valid. So the organizer is asked, and the
-    event's page says it."""
+async def test_opening_with_provider_test_key_needs_confirmation():
+    """With a test key, tickets are valid although nobody pays."""
     async with a_console(payment_providers={"stripe": SimulatedProvider()}) as (house, _, browser):
         ada = await browser()
         await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_test_1"})
-        made = await house.organizer.post("/v1/events", json=PAID | {"payment": {"online": {}}})
-        event = made.json()["id"]
+        response = await house.organizer.post("/v1/events", json=PAID | {"payment": {"online": {}}})
+        event = response.json()["id"]
         path = f"/console/events/{event}/opening"
         await ada.open(path)
         answers = SELLER | {"tax": "none", "returning": "no"}
-        asks = await ada.client.post(path, data=ada.hidden() | answers)
-        assert "Open the sale with a test key?" in asks.text
+        confirmation = await ada.client.post(path, data=ada.hidden() | answers)
+        assert "Open the sale with a test key?" in confirmation.text
         assert (await house.organizer.get(f"/v1/events/{event}")).json()["status"] == "draft"
         await ada.send(answers, path)
         assert ada.asked.startswith("Open the sale with a test key?")
@@ -146,8 +144,7 @@ async def test_tickets_are_not_given_away_by_mistake():
         assert "Test mode: no real money moves." in (await house.public.get(f"/e/{event}")).text
 
 
-async def test_a_price_that_the_provider_refuses_is_known_before_somebody_pays():
-    """When the event is opened, when its prices are saved, and on the page of the account."""
+async def test_price_below_provider_minimum_is_flagged_on_related_pages():
     async with a_console(payment_providers={"stripe": SimulatedProvider()}) as (house, _, browser):
         ada = await browser()
         await house.organizer.put("/v1/payment-account", json={"provider": "stripe", "secret": "rk_test_1"})
@@ -188,8 +185,7 @@ async def test_a_planned_sale_is_not_called_open():
         assert ada.page.url.query == b"done=event_planned", ada.page.text
 
 
-async def test_a_draft_is_shown_to_others_by_a_link():
-    """It needs no account, and can be ended."""
+async def test_draft_preview_link_works_without_account_until_revoked():
     async with a_console() as (house, _, browser):
         ada = await browser()
         event = (await house.organizer.post("/v1/events", json=EVENT)).json()["id"]
@@ -201,8 +197,8 @@ async def test_a_draft_is_shown_to_others_by_a_link():
         assert (await house.public.get(url)).status_code == 404
 
 
-async def test_a_draft_with_many_codes_can_be_looked_at_and_copied():
-    """What is only known about the codes, such as how many were used, is no part of a new event."""
+async def test_draft_with_code_batches_can_be_previewed_and_copied():
+    """Read-only fields of a batch, such as its usage count, must not be sent for the new event."""
     async with a_console() as (house, _, browser):
         ada = await browser()
         codes = [{"key": "press", "count": 3, "discount": {"percent": 20}}]
@@ -214,12 +210,11 @@ async def test_a_draft_with_many_codes_can_be_looked_at_and_copied():
         times = {"begins": "2031-04-10T20:00", "ends": "2031-04-11T01:00"}
         await ada.send({"title": "Again"} | times, path)
         assert ada.page.url.query == b"done=copied", ada.page.text
-        made = (await house.organizer.get(f"/v1/events/{ada.page.url.path.split('/')[3]}")).json()
-        assert [(each["key"], each["count"]) for each in made["code_batches"]] == [("press", 3)]
+        stored = (await house.organizer.get(f"/v1/events/{ada.page.url.path.split('/')[3]}")).json()
+        assert [(batch["key"], batch["count"]) for batch in stored["code_batches"]] == [("press", 3)]
 
 
-async def test_mail_that_does_not_work_is_a_warning():
-    """A free event can open all the same, and needs no seller."""
+async def test_free_event_opens_despite_mail_warning():
     async with a_console() as (house, _, browser):
         ada = await browser()
         event = (

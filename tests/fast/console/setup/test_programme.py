@@ -1,4 +1,4 @@
-"""The programme of an event: a page to type it, and the event's page."""
+"""Editing an event's programme in the console, and showing it on the public page."""
 
 from __future__ import annotations
 
@@ -15,11 +15,8 @@ TALK = {
 }
 
 
-async def test_organizers_type_the_programme():
-    """It is sorted by time, a night ends after midnight, translations stay, and empty lines go.
-
-    This is the table of release 0.7.
-    """
+async def test_programme_table_is_saved_sorted_with_translations_and_without_empty_rows():
+    """The fields are those of release 0.7. Times after midnight sort last."""
     async with a_console() as (house, _, browser):
         event, member = await house.open_event(programme=[TALK]), await browser()
         await member.open(f"/console/events/{event}/settings/item")
@@ -30,18 +27,17 @@ async def test_organizers_type_the_programme():
             "r3.title": "", "r3.time": "", "r3.details": "",
         }  # fmt: skip
         assert "Saved." in await member.send(typed, f"/console/events/{event}/programme")
-        shown = (await house.public.get(f"/v1/events/{event}")).json()["programme"]
-        assert [each["title"]["values"][each["title"]["default"]] for each in shown] == [
+        programme = (await house.public.get(f"/v1/events/{event}")).json()["programme"]
+        assert [item["title"]["values"][item["title"]["default"]] for item in programme] == [
             "Welcome",
             "Dinner",
             "Dance",
         ]
-        assert shown[0]["title"]["values"]["de"] == "Eröffnung"
-        assert shown[0]["details"] is None
+        assert programme[0]["title"]["values"]["de"] == "Eröffnung"
+        assert programme[0]["details"] is None
 
 
-async def test_nothing_typed_is_lost():
-    """A mistake is shown at its field, and the next item can follow at once."""
+async def test_item_dialog_keeps_invalid_input_and_can_add_another_item():
     async with a_console() as (house, _, browser):
         event, member = await house.open_event(), await browser()
         await member.open(f"/console/events/{event}/settings/item")
@@ -54,8 +50,7 @@ async def test_nothing_typed_is_lost():
         assert re.findall(r"Talk \d", text) == ["Talk 2", "Talk 1"]
 
 
-async def test_two_people_edit_the_programme():
-    """Items may move meanwhile. One that the other has just changed is not overwritten."""
+async def test_concurrent_edits_follow_moved_items_and_refuse_conflicts():
     async with a_console() as (house, _, browser):
         event = await house.open_event(programme=[TALK, {"time": "12:00", "title": "Lunch"}])
         ada, bo, cy = await browser(), await browser(), await browser()
@@ -70,8 +65,7 @@ async def test_two_people_edit_the_programme():
         assert item["title"]["values"] == {"en": "Soup"}
 
 
-async def test_visitors_read_the_programme():
-    """With a heading for each day if there are several, in their language, and as text."""
+async def test_public_programme_is_grouped_by_day_translated_and_escaped():
     async with a_house() as house:
         second = {"time": "10:00", "title": "<b>Tide</b>", "day": 2}
         event = await house.open_event(programme=[TALK, second], ends_at="2031-05-02T18:00")

@@ -1,4 +1,4 @@
-"""New times in the console: for an event, for a whole series, and for a row of slots."""
+"""Rescheduling an event, a whole series, or a row of time slots in the console."""
 
 import pytest
 
@@ -13,13 +13,13 @@ NIGHT = {"starts_at": "2031-10-25T20:00", "ends_at": "2031-10-26T08:00"}
 
 
 async def first_response(browser, path, **fields):
-    """The page that follows a form, without answering its question."""
+    """Submit a form and return the next page, without confirming."""
     await browser.open(path)
     return (await browser.client.post(path, data=browser.hidden() | fields)).text
 
 
-async def test_the_confirmation_counts_what_follows():
-    """Nothing changes before it is answered, and a refusal comes instead of it."""
+async def test_confirmation_lists_everything_that_moves_with_the_event():
+    """Nothing changes until it is confirmed. Invalid times are refused before the confirmation."""
     async with a_console() as (house, _, sign_in):
         show, browser = await a_show(house, VISITS), await sign_in()
         await show.order(seats=[{"category": "std", "slot": "visit/2"}])
@@ -36,7 +36,7 @@ async def test_the_confirmation_counts_what_follows():
 
 
 async def test_an_unchanged_end_follows_a_start_that_passes_it():
-    """A rain date needs only the new start. A later start on the same evening keeps the end."""
+    """Postponing to another day needs only the new start. A later start on the same evening keeps the end."""
     async with a_console() as (house, _, sign_in):
         show, browser = await a_show(house), await sign_in()
         await show.buy()
@@ -70,7 +70,7 @@ async def test_pinned_rules_still_change_the_time():
 
 
 async def test_slots_follow_on_all_dates_of_a_series():
-    """A later start moves them, and earlier slots then move nobody."""
+    """A later start moves the slots. Adding earlier slots afterwards does not move the existing ones."""
     async with a_console() as (house, _, sign_in):
         show, browser = await a_show(house, VISITS), await sign_in()
         body = {"event": show.id, "rule": "FREQ=WEEKLY;COUNT=2", "open": True}
@@ -88,7 +88,6 @@ async def test_slots_follow_on_all_dates_of_a_series():
 
 @pytest.mark.parametrize(("choice", "refund_minor"), [("unused", 2000), ("1", 4000)])
 async def test_cancelling_after_the_end_refunds_used_tickets_only_by_choice(choice, refund_minor):
-    """The question has both amounts."""
     async with a_console() as (house, _, sign_in):
         show = await a_show(house)
         order = await show.buy(tickets=2)
@@ -104,8 +103,7 @@ async def test_cancelling_after_the_end_refunds_used_tickets_only_by_choice(choi
         assert (await show.read(order))["payment"]["refund_minor"] == refund_minor
 
 
-async def test_an_event_that_ended_long_ago_is_refused_before_any_question():
-    """Neither moving nor cancelling gets as far as its confirmation."""
+async def test_event_that_ended_long_ago_cannot_be_moved_or_cancelled():
     async with a_console() as (house, _, sign_in):
         show = await a_show(house)
         await show.buy()
@@ -129,7 +127,7 @@ async def test_an_event_that_ended_long_ago_is_refused_before_any_question():
     ],
 )
 async def test_shifts_are_created_at_the_times_that_the_dialog_shows(times, day, first, last, count):
-    """The chosen date counts, the night when clocks go back has an extra shift, and the event lasts."""
+    """The night when clocks go back has an extra shift, and the event is extended to cover the last shift."""
     async with a_console() as (house, _, sign_in):
         show, browser = await a_show(house, EVENING | times), await sign_in()
         fields = {"kind": "extra", "titles": "Bar", "capacity": "3", "minutes": "60"}
@@ -143,8 +141,7 @@ async def test_shifts_are_created_at_the_times_that_the_dialog_shows(times, day,
         assert f"{last[11:]} · {count} " in await browser.open(f"{show.console}/slots/rows/bar/edit")
 
 
-async def test_only_moving_a_row_asks_and_moves_its_bookings():
-    """Earlier slots are saved at once."""
+async def test_moving_slots_needs_confirmation_but_adding_earlier_ones_does_not():
     async with a_console() as (house, _, sign_in):
         show, browser = await a_show(house, VISITS), await sign_in()
         await show.order(seats=[{"category": "std", "slot": "visit/2"}])

@@ -1,4 +1,4 @@
-"""Changing everything about an event in the dialogs of its settings."""
+"""The dialogs of an event's settings: saving, validation and concurrent edits."""
 
 import re
 from datetime import UTC, datetime, timedelta
@@ -51,12 +51,11 @@ FULL = {
 
 
 async def read(house, event):
-    """The event as its organizer sees it."""
     return (await house.organizer.get(f"/v1/events/{event}")).json()
 
 
 async def opened_form(house, event):
-    """The single form of release 0.7, as it is when its page is opened."""
+    """Return the initial fields of the single settings form of release 0.7."""
     present = await read(house, event)
     fields, version = fields_of(present), str(present["version"])
     return fields | {"version": version, "seen": field_hashes(fields, version)}
@@ -69,7 +68,6 @@ async def change(member, event, part, typed):
 
 
 def marked(page):
-    """The names of the fields with a mistake."""
     return re.findall(r'name="([\w.]+)"[^>]*aria-invalid="true"', page)
 
 
@@ -92,7 +90,7 @@ async def test_saving_the_unchanged_page_changes_nothing():
             assert await read(house, event) == before, part
 
 
-async def test_one_button_saves_everything_on_the_page():
+async def test_legacy_form_saves_all_its_settings_at_once():
     """The form of release 0.7 has texts, questions, rules and payment. Tickets and codes stay as they are."""
     async with a_console() as (house, _, browser):
         event = await house.open_event(**FULL)
@@ -111,29 +109,31 @@ async def test_one_button_saves_everything_on_the_page():
             "at_door": "1",
             "days": "5",
         }
-        now = await read(house, event)
+        current = await read(house, event)
         await ada.open(f"{path}/details")
-        await ada.send(fields_of(now) | changed | {"version": str(now["version"])}, path)
+        await ada.send(fields_of(current) | changed | {"version": str(current["version"])}, path)
         assert ada.page.url.query == b"done=saved"
-        made = await read(house, event)
-        assert made["title"]["values"] == {"de": "Großes Fest", "en": "Party"}
-        assert (made["categories"], made["access_codes"]) == (now["categories"], now["access_codes"])
-        first, second = made["form"]["questions"]
+        saved = await read(house, event)
+        assert saved["title"]["values"] == {"de": "Großes Fest", "en": "Party"}
+        assert (saved["categories"], saved["access_codes"]) == (
+            current["categories"],
+            current["access_codes"],
+        )
+        first, second = saved["form"]["questions"]
         assert list(first["choices"]) == ["s", "l", "huge"]
         assert first["choices"]["l"]["values"]["de"] == "Groß"
         assert (second["key"], second["required"]) == ("name-of-your-firm", True)
         assert second["label"] == {"default": "de", "values": {"de": "Name of your firm"}}
-        assert made["waitlist"] is None
-        (window,) = made["windows"]
+        assert saved["waitlist"] is None
+        (window,) = saved["windows"]
         assert (window["opens_at"][:16], window["closes_at"][:16]) == ("2027-01-01T08:00", "2031-06-01T10:00")
-        assert (made["passing_on"], made["returning"], made["returning_until"]) == (False, True, 48)
-        assert (now["attendee_names"], made["attendee_names"]) == (False, True)
-        assert made["payment"]["at_door"]
-        assert (made["payment"]["transfer"]["days"], made["payment"]["transfer"]["iban"][:4]) == (5, "DE89")
+        assert (saved["passing_on"], saved["returning"], saved["returning_until"]) == (False, True, 48)
+        assert (current["attendee_names"], saved["attendee_names"]) == (False, True)
+        assert saved["payment"]["at_door"]
+        assert (saved["payment"]["transfer"]["days"], saved["payment"]["transfer"]["iban"][:4]) == (5, "DE89")
 
 
-async def test_the_times_to_pay_are_set_on_the_page():
-    """When transfers end, and how long tickets are held for online payment. Empty inputs mean the usual."""
+async def test_payment_deadlines_are_saved_validated_and_reset_by_empty_input():
     async with a_console() as (house, _, browser):
         event = await house.open_event(**FULL)
         ada = await browser()
@@ -159,8 +159,7 @@ async def test_the_times_to_pay_are_set_on_the_page():
         assert await times() == (0, 30, 1440)
 
 
-async def test_everybody_reads_that_the_only_way_to_pay_has_ended():
-    """Buyers before they fill in the form, and the organizer on the overview."""
+async def test_buyers_and_organizer_are_warned_when_only_payment_method_has_ended():
     async with a_console() as (house, _, browser):
         day = datetime.fromtimestamp(house.clock.now_ms() / 1000, UTC).date() + timedelta(days=10)
         times, ada = {"starts_at": f"{day}T10:00", "ends_at": f"{day}T18:00"}, await browser()
@@ -173,7 +172,7 @@ async def test_everybody_reads_that_the_only_way_to_pay_has_ended():
 
 
 async def test_questions_are_added_moved_and_removed():
-    """Each is one line. Removing one asks first, because people may have answered it."""
+    """Removing a question needs a confirmation, because people may have answered it."""
     questions = [{"key": key, "label": key.title()} for key in ("one", "two", "three")]
     async with a_console() as (house, _, browser):
         event, ada = await house.open_event(form={"questions": questions}), await browser()
@@ -195,8 +194,8 @@ async def test_questions_are_added_moved_and_removed():
         assert (await read(house, event))["form"]["questions"][2]["choices"] == {}
 
 
-async def test_settings_are_sentences_without_fields():
-    """Payment appears only where something costs money. Viewers are offered no changes."""
+async def test_settings_page_shows_summaries_instead_of_inputs():
+    """Payment settings appear only for paid events. Viewers get no edit links."""
     async with a_console() as (house, _, browser):
         paid, ada, viewer = await house.open_event(**FULL), await browser(), await browser(Role.VIEWER)
         page = await ada.open(f"/console/events/{paid}/settings")
@@ -213,7 +212,7 @@ async def test_settings_are_sentences_without_fields():
 
 
 async def test_refund_steps_appear_one_by_one():
-    """Asking for another one saves nothing, and shows what buyers will read."""
+    """Adding a step previews the text for buyers without saving."""
     async with a_console() as (house, _, browser):
         event, ada = await house.open_event(**FULL), await browser()
         assert "back.1." not in await ada.open(f"/console/events/{event}/settings/refunds")
@@ -260,23 +259,23 @@ async def test_the_check_in_lists_of_the_days_follow_the_event():
         assert (await read(house, event))["time_zone"] == "Europe/Lisbon"
 
 
-async def test_mistakes_are_shown_at_their_inputs_and_nothing_is_lost():
-    """Also those in lists; what was typed stays."""
+async def test_invalid_input_is_marked_and_preserved():
     async with a_console() as (house, _, browser):
         event = await house.open_event(**FULL)
         ada = await browser()
         path = f"/console/events/{event}/settings"
         for name, value in (("begins", "99:99"), ("waitlist", "few"), ("iban", "DE00")):
             await ada.open(f"{path}/details")
-            now = await read(house, event)
-            text = await ada.send(fields_of(now) | {name: value, "version": str(now["version"])}, path)
+            current = await read(house, event)
+            text = await ada.send(
+                fields_of(current) | {name: value, "version": str(current["version"])}, path
+            )
             assert ada.page.status_code == 422, name
             assert marked(text) == [name]
             assert f'value="{value}"' in text
 
 
-async def test_a_change_by_somebody_else_is_not_overwritten():
-    """The version that the page was made from no longer exists."""
+async def test_form_for_outdated_version_is_refused_with_412():
     async with a_console() as (house, _, browser):
         event = await house.open_event(**FULL)
         before = await read(house, event)
@@ -290,8 +289,7 @@ async def test_a_change_by_somebody_else_is_not_overwritten():
         assert (await read(house, event))["venue"]["values"] == {"en": "Elsewhere"}
 
 
-async def test_two_people_never_undo_each_others_changes():
-    """What only one of them changed stays; where both did, the second sees the words of the first."""
+async def test_concurrent_edits_are_merged_and_conflicts_show_both_values():
     async with a_console() as (house, _, browser):
         event = await house.open_event(**FULL)
         path = f"/console/events/{event}/settings"
@@ -302,23 +300,22 @@ async def test_two_people_never_undo_each_others_changes():
         await ada.send(opened | {"venue": "Town hall", "title": "Fest"}, path)
         await bo.send(opened | {"description": "Come!"}, path)
         assert bo.page.url.query == b"done=merged"
-        now = await read(house, event)
-        assert [now[name]["values"][now[name]["default"]] for name in ("venue", "title", "description")] == [
-            "Town hall", "Fest", "Come!"
-        ]  # fmt: skip
+        current = await read(house, event)
+        assert [
+            current[name]["values"][current[name]["default"]] for name in ("venue", "title", "description")
+        ] == ["Town hall", "Fest", "Come!"]
         await bo.open(f"{path}/venue")
         await change(ada, event, "venue", {"venue": "Garden"})
-        shown = await bo.send({"venue": "Cellar"})
+        conflict_page = await bo.send({"venue": "Cellar"})
         assert bo.page.status_code == 412
-        assert "Garden" in shown
-        assert "Cellar" in shown
+        assert "Garden" in conflict_page
+        assert "Cellar" in conflict_page
         assert (await read(house, event))["venue"]["values"]["de"] == "Garden"
         await bo.send({"venue": "Cellar"})
         assert (await read(house, event))["venue"]["values"]["de"] == "Cellar"
 
 
-async def test_rows_may_move_while_somebody_edits_them():
-    """A colleague removed the first question: the change of the second one still belongs to it."""
+async def test_edit_applies_to_right_question_after_another_is_removed():
     questions = [{"key": key, "label": key} for key in ("one", "two", "three")]
     async with a_console() as (house, _, browser):
         event = await house.open_event(form={"questions": questions})
@@ -331,51 +328,49 @@ async def test_rows_may_move_while_somebody_edits_them():
         await ada.send({"row": "one", "action": "remove"})
         await bo.send(editing | {"q1.label": "Second"})
         await cy.send({"q3.label": "Fourth"})
-        asked = (await read(house, event))["form"]["questions"]
-        labels = [(each["key"], each["label"]["values"]["en"]) for each in asked]
+        saved = (await read(house, event))["form"]["questions"]
+        labels = [(question["key"], question["label"]["values"]["en"]) for question in saved]
         assert labels == [("two", "Second"), ("three", "three"), ("fourth", "Fourth")]
 
 
-async def test_answers_survive_a_change_of_their_choice():
-    """Its text may be corrected, or the choice removed: who made it keeps it, also after another change."""
+async def test_answer_is_kept_when_its_choice_is_renamed_or_removed():
     diet = {"key": "diet", "label": "Diet", "kind": "choice", "choices": {"a": "Vegitarian", "b": "Vegan"}}
     form = {"questions": [diet]}
     async with a_console() as (house, _, browser):
         event = await house.open_event(form=form)
-        made = (await house.register(event, person("Ada", answers={"diet": "a"}))).json()
-        ada, own_page = await browser(), f"/r/{made['link']}/change"
+        order = (await house.register(event, person("Ada", answers={"diet": "a"}))).json()
+        ada, own_page = await browser(), f"/r/{order['link']}/change"
         for text, choices in (("Vegetarian", ["a", "b"]), ("", ["b"])):
             await change(ada, event, "question?row=diet", {"q0.choice.a": text})
             assert list((await read(house, event))["form"]["questions"][0]["choices"]) == choices
             await ada.open(own_page)
             assert "Vegetarian" in ada.page.text
             await ada.send({"name": "Ada King", "q.diet": "a"}, own_page)
-            view = (await house.organizer.get(f"/v1/registrations/{made['registration']['id']}")).json()
+            view = (await house.organizer.get(f"/v1/registrations/{order['registration']['id']}")).json()
             assert (view["contact"]["name"], view["answers"]) == ("Ada King", {"diet": "a"})
-        shown = await ada.open(f"/console/events/{event}/people/{made['registration']['id']}")
-        assert "Vegetarian" in shown
+        person_page = await ada.open(f"/console/events/{event}/people/{order['registration']['id']}")
+        assert "Vegetarian" in person_page
         refused = await house.register(event, person("Bo", answers={"diet": "a"}))
         assert refused.status_code == 422
 
 
-async def test_changes_that_reach_people_are_asked_about_first():
-    """A new time or place mails everybody, and an earlier end closes the sale. Nothing else asks."""
+async def test_only_new_time_venue_or_closing_the_sale_needs_confirmation():
     async with a_console() as (house, _, browser):
         event = await house.open_event(**FULL | {"access_codes": [], "windows": [], "form": {"version": 1}})
         await house.register(event, person(category="std"))
         ada = await browser()
         path = f"/console/events/{event}/settings"
-        about = await opened_form(house, event)
+        form = await opened_form(house, event)
         for fields, question in (
-            (about, ""),
-            (about | {"description": "New"}, ""),
+            (form, ""),
+            (form | {"description": "New"}, ""),
             (
-                about | {"venue": "Town hall"},
+                form | {"venue": "Town hall"},
                 "Tell people about the new time or place? 1 person gets",
             ),
-            (about | {"venue": "Town hall", "ends": "2031-06-12T19:00"}, "Tell people"),
-            (about | {"venue": "Town hall", "ends": "2031-06-12T19:00", "waitlist": "5"}, ""),
-            (about | {"venue": "Garden", "closes": "2026-01-01T00:00"}, "Close the sale?"),
+            (form | {"venue": "Town hall", "ends": "2031-06-12T19:00"}, "Tell people"),
+            (form | {"venue": "Town hall", "ends": "2031-06-12T19:00", "waitlist": "5"}, ""),
+            (form | {"venue": "Garden", "closes": "2026-01-01T00:00"}, "Close the sale?"),
         ):
             await ada.open(f"{path}/details")
             await ada.send(fields | {"version": str((await read(house, event))["version"])}, path)
@@ -384,8 +379,7 @@ async def test_changes_that_reach_people_are_asked_about_first():
             assert bool(ada.asked) == bool(question), fields
 
 
-async def test_an_event_has_its_own_languages():
-    """They are chosen once. Its pages and messages are offered in no others."""
+async def test_event_languages_limit_its_pages_and_messages():
     async with a_console() as (house, _, browser):
         event, member = await house.open_event(), await browser()
         assert 'hreflang="fr"' in (await house.public.get(f"/e/{event}")).text
@@ -395,6 +389,6 @@ async def test_an_event_has_its_own_languages():
         assert page.headers["content-language"] == "en"
         assert 'hreflang="de"' in page.text
         assert 'hreflang="fr"' not in page.text
-        written = await member.open(f"/console/events/{event}/messages/new")
-        assert "subject.de" in written
-        assert "subject.fr" not in written
+        editor = await member.open(f"/console/events/{event}/messages/new")
+        assert "subject.de" in editor
+        assert "subject.fr" not in editor
