@@ -14,7 +14,7 @@ from string import Template
 
 from tests.support.browser import Browser, browser
 from tests.support.filling.pictures.data import ORGANIZER, SALE_START, fill
-from tests.support.filling.pictures.scenes import BYTES_MAX, FOLDER, PHONE, SCENES, Scene, Step
+from tests.support.filling.pictures.scenes import BYTES_MAX, FOLDER, PHONE, SCENES, Follow, Scene, Step
 from tests.support.filling.platform import Platform
 from tests.support.filling.served import EVERYTHING, URL, config_of, moved_clock, new_key, served, spooled
 from tests.support.notification.mail_server import MailServer, serving
@@ -53,6 +53,8 @@ AREA = """((selector) => {
 async def perform(tab: Browser, step: Step, names: dict[str, str]) -> None:
     if isinstance(step, str):
         await tab.click(step)
+    elif isinstance(step, Follow):
+        await tab.follow(step.label)
     else:
         for label, template in step.items():
             value = Template(template).substitute(names)

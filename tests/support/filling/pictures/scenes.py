@@ -13,7 +13,15 @@ DIALOG = "dialog[open]"
 WITH_HEADER = "header.top, main"
 WITH_TABS = "header.top .heading, main"
 
-Step = str | dict[str, str]
+
+@dataclass(frozen=True)
+class Follow:
+    """A click on a button or link that leads to another page."""
+
+    label: str
+
+
+Step = str | Follow | dict[str, str]
 """The label of a button or link to click, or values for fields by their labels.
 
 A line break at the end of a value presses Enter. A single space presses the space bar, which ticks a choice.
@@ -42,6 +50,37 @@ NEW_EVENT = {
     "Seats": "120",
     "Ticket price (EUR)": "18",
 }
+APPOINTMENTS = {
+    "Name": "Parents’ evening",
+    "Day": "2031-09-18",
+    "From": "16:00",
+    "Until": "18:00",
+    "Hosts, one per line (optional)": "Mathematics, Room 12\nEnglish, Room 14\nBiology, Room 21",
+}
+PERFORMANCES = {
+    "Name": "The Tempest",
+    "Date 1": "2031-10-10T19:30",
+    "Date 2": "2031-10-11T19:30",
+    "Rows": "8",
+    "Seats each": "16",
+    "Ticket price (EUR)": "24",
+}
+TOURS = {
+    "Name": "Old town walk",
+    "Sat": " ",
+    "At": "11:00, 14:00",
+    "Starting": "2031-06-07",
+    "Ticket price (EUR)": "15",
+}
+COURSE = {
+    "Name": "Summer circus camp",
+    "Starts": "2031-08-04T09:00",
+    "Ends": "2031-08-08T16:00",
+    "Seats": "24",
+    "Price for the whole course (EUR)": "180",
+}
+NEW_OF_KIND = "/console/events/new?kind="
+CREATE = Follow("Create draft")
 INVITATION = {
     "E-mail addresses": "Nora Lind <nora@example.org>\nOskar Meier <oskar@example.org>",
     "Personal message (optional)": "We would love to have you with us.",
@@ -80,6 +119,12 @@ SCENES = {
     "unpaid-limit": Scene("$concert/settings/advanced", ("Change: Unpaid tickets",), DIALOG),
     "draw": Scene("$draft/settings/advanced", ("Change: Allocation", {"Draw": " "}, DRAW), DIALOG),
     "team": Scene("/console/team", height_max=492),
+    "new-appointments": Scene(NEW_OF_KIND + "appointments", (APPOINTMENTS,), "#new"),
+    "new-performances": Scene(NEW_OF_KIND + "performances", (PERFORMANCES,), "#new"),
+    "new-course": Scene(NEW_OF_KIND + "course", (COURSE,), "#new"),
+    "new-tours": Scene(NEW_OF_KIND + "tours", (TOURS,), "#new"),
+    "schedule": Scene(NEW_OF_KIND + "appointments", (APPOINTMENTS, CREATE, Follow("Schedule"))),
+    "seats": Scene(NEW_OF_KIND + "performances", (PERFORMANCES, CREATE, Follow("Seats"))),
     "door": Scene(
         "$door", ({"Your name": "Ben"}, "Start", {"Ticket code or name": "$ticket\n"}), ".result", PHONE, 844
     ),
