@@ -1,9 +1,9 @@
-"""Finds the sections of the manual that contain all words of a query."""
+"""Finds the sections of the manual that contain all words of a query, or their synonyms."""
 
 from __future__ import annotations
 
 import re
-from collections.abc import Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 from functools import cache
 from textwrap import shorten
@@ -11,9 +11,17 @@ from typing import Final
 
 from veltrix.domain import limits
 from veltrix.manual.pages import Section, all_pages
+from veltrix.manual.synonyms import SYNONYMS
 
 _EXCERPT_CHARS: Final = 160
 _EXCERPT_LEAD_CHARS: Final = 40
+_ENDING: Final = re.compile(r"(?<=\w{3})(?:ings?|ie[sd]|e[sd]?|y|(?<!s)s)\b")
+_REFERENCE_PAGE: Final = re.compile(
+    r"\b(?:reference|configuration|metrics|logs|runbooks|operations|problems|kinds|new|after-an-update)\.md"
+)
+
+_Term = Sequence[str]
+"""The stems of a word or phrase of the query, and those of its synonyms."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -28,7 +36,8 @@ class _Entry:
     title: str
     page: str
     section: Section
-    searchable: str
+    title_stems: str
+    stems: str
 
 
 def words_of(query: str) -> list[str]:
@@ -36,17 +45,51 @@ def words_of(query: str) -> list[str]:
 
 
 def search(words: Sequence[str]) -> list[Hit]:
-    """Sections with the words in their title come first, then those that use them most densely."""
+    """Return the matching sections: guides first, then reference pages, then pages for contributors.
 
-    def relevance(entry: _Entry) -> tuple[int, float]:
-        density = sum(map(entry.searchable.count, words)) / len(entry.searchable)
-        return sum(word in entry.title.lower() for word in words), density
+    Within each group, matches in the title count most, and the API follows the other guides.
+    """
+    terms = list(_terms(_stems(" ".join(words))))
 
-    found = [entry for entry in _index() if all(word in entry.searchable for word in words)] if words else []
+    def rank(entry: _Entry) -> tuple[float, ...]:
+        return (
+            entry.page.startswith("contributors/"),
+            bool(_REFERENCE_PAGE.search(entry.page)),
+            sum(not _count(term, entry.title_stems) for term in terms),
+            entry.page.startswith("api/"),
+            not entry.section.text,
+            -sum(_count(term, entry.stems) for term in terms) / len(entry.stems),
+        )
+
+    matches = [entry for entry in _index() if terms and all(_count(term, entry.stems) for term in terms)]
     return [
-        Hit(entry.title, f"{entry.page}#{entry.section.anchor}", _excerpt(entry.section.text, words[0]))
-        for entry in sorted(found, key=relevance, reverse=True)[: limits.MANUAL_SEARCH_HITS_MAX]
+        Hit(entry.title, f"{entry.page}#{entry.section.anchor}", _excerpt(entry.section.text, terms[0]))
+        for entry in sorted(matches, key=rank)[: limits.MANUAL_SEARCH_HITS_MAX]
     ]
+
+
+def _stems(text: str) -> str:
+    """Remove English endings, and enclose each word in spaces, so that only whole words match."""
+    return _ENDING.sub("", "".join(f" {word} " for word in re.findall(r"[^\W_]+", text.lower())))
+
+
+def _terms(stems: str) -> Iterator[_Term]:
+    """Split a query into the longest phrases that have synonyms, and single words."""
+    while stems:
+        first_word = f" {stems.split(maxsplit=1)[0]} "
+        phrase = max(filter(stems.startswith, _synonyms()), key=len, default=first_word)
+        yield _synonyms().get(phrase, [phrase])
+        stems = stems.removeprefix(phrase)
+
+
+def _count(term: _Term, stems: str) -> int:
+    return sum(map(stems.count, term))
+
+
+@cache
+def _synonyms() -> Mapping[str, _Term]:
+    groups = [list(map(_stems, group.split(","))) for group in SYNONYMS]
+    return {phrase: group for group in groups for phrase in group}
 
 
 @cache
@@ -55,11 +98,12 @@ def _index() -> list[_Entry]:
     for path, page in all_pages().items():
         for section in page.sections:
             title = page.title if section.heading == page.title else f"{page.title}: {section.heading}"
-            entries.append(_Entry(title, path, section, f"{title} {section.text}".lower()))
+            entries.append(_Entry(title, path, section, _stems(title), _stems(f"{title} {section.text}")))
     return entries
 
 
-def _excerpt(text: str, word: str) -> str:
-    start = text.rfind(" ", 0, max(0, text.lower().find(word) - _EXCERPT_LEAD_CHARS)) + 1
+def _excerpt(text: str, term: _Term) -> str:
+    match = re.search("|".join(r"\b" + r"\w*\W+".join(phrase.split()) for phrase in term), text.lower())
+    start = text.rfind(" ", 0, max(0, match.start() - _EXCERPT_LEAD_CHARS)) + 1 if match else 0
     excerpt = shorten(text[start : start + 2 * _EXCERPT_CHARS], _EXCERPT_CHARS, placeholder=" …")
     return f"… {excerpt}" if start else excerpt

@@ -1,0 +1,52 @@
+"""The manual's search understands its readers' words, and lists guides first."""
+
+import pytest
+
+from veltrix.manual.search import search, words_of
+from veltrix.manual.synonyms import SYNONYMS
+
+
+def paths_for(query):
+    return [hit.path for hit in search(words_of(query))]
+
+
+@pytest.mark.parametrize(
+    ("query", "guide"),
+    [
+        ("voucher", "organizers/tickets.md#create-a-code"),
+        ("Coupons", "organizers/tickets.md#create-a-code"),
+        ("create promo codes", "organizers/tickets.md#create-a-code"),
+        ("lottery", "organizers/draw.md"),
+        ("PayPal", "organizers/payments.md#connect-stripe-or-mollie"),
+        ("SSO", "operators/server.md#set-up-single-sign-on"),
+        ("upgrading", "operators/updating.md#update-"),
+        ("waiting list", "organizers/tickets.md#keep-a-waitlist"),
+        ("postpone", "organizers/reschedule.md"),
+        ("idempotency", "api/basics.md#idempotency"),
+    ],
+)
+def test_common_query_finds_its_guide_first(query, guide):
+    assert paths_for(query)[0].startswith(guide)
+
+
+def test_all_synonyms_of_a_group_find_the_same_sections():
+    for group in SYNONYMS:
+        expected, *others = map(paths_for, group.split(","))
+        assert expected, group
+        assert all(paths == expected for paths in others), group
+
+
+@pytest.mark.parametrize("query", ["aitlist", "waitl", "", "_", "?!"])
+def test_query_without_a_whole_word_finds_nothing(query):
+    assert paths_for(query) == []
+
+
+def test_guides_precede_reference_pages_and_internals():
+    pages = [path.partition("#")[0] for path in paths_for("SFTP")]
+    first_internal = next(index for index, page in enumerate(pages) if page.startswith("contributors/"))
+    assert pages.index("operators/backup.md") < pages.index("operators/configuration.md") < first_internal
+
+
+def test_excerpt_shows_the_synonym_that_matched():
+    excerpts = {hit.path: hit.excerpt for hit in search(["sso"])}
+    assert "single sign-on" in excerpts["organizers/team.md#sign-in-with-a-passkey"]
