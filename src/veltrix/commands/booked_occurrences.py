@@ -18,15 +18,6 @@ from veltrix.commands.event_cache import EventCache
 from veltrix.commands.feature_interfaces import SeriesReader
 from veltrix.commands.gateway import DecidedCommand
 from veltrix.domain import limits
-from veltrix.domain.accounts.statement import (
-    Statement,
-    holder_statement,
-    if_cancelled,
-    order_statement,
-    payable_minor,
-    statement_of,
-    statement_of_all,
-)
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.facts import FactKind
@@ -36,6 +27,15 @@ from veltrix.domain.money.refunds import may_return, percent_back
 from veltrix.domain.orders.registration import ACTIVE, MoneySource, Registration, RegistrationStatus
 from veltrix.domain.rules.billing import open_invoice
 from veltrix.domain.rules.bridge.accounts import account_of
+from veltrix.domain.statement import (
+    Statement,
+    holder_statement,
+    if_cancelled,
+    order_statement,
+    payable_minor,
+    statement_of,
+    statement_of_all,
+)
 from veltrix.encoding.encryption import Person
 from veltrix.formatting.email_addresses import same_email
 from veltrix.ports.queries import Queries

@@ -5,7 +5,7 @@ from __future__ import annotations
 
 from veltrix.commands.event_cache import CachedEvent
 from veltrix.commands.single_use_codes import find_code as find_single_use
-from veltrix.domain.events.codes import find_code
+from veltrix.domain.codes import find_code
 from veltrix.domain.events.event import AccessCode
 from veltrix.formatting.codes import bare_codes, loose_spellings
 from veltrix.web.problems import Problem

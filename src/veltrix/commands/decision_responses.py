@@ -13,11 +13,11 @@ from veltrix.commands.event_cache import EventCache
 from veltrix.commands.gateway import DecidedCommand
 from veltrix.commands.waitlist_positions import WaitlistPositions
 from veltrix.domain.accounts.journal import EntryKind
-from veltrix.domain.accounts.statement import statement_of
 from veltrix.domain.credentials import Signer
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.orders.registration import Registration, RegistrationStatus
 from veltrix.domain.slots.schedule import ticket_schedule
+from veltrix.domain.statement import statement_of
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.errors import PortError
 from veltrix.ports.queries import Queries

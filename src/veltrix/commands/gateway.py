@@ -23,7 +23,7 @@ from veltrix.domain.facts import NumberedFact
 from veltrix.domain.outcomes import Decision, Outcome
 from veltrix.domain.rules.bridge.commands import for_old_rules
 from veltrix.domain.rules.bridge.versions import oldest_rules_for, required_rules
-from veltrix.domain.rules.changes import Since
+from veltrix.domain.rules_versions import Since
 from veltrix.encoding.wire import encode_command
 from veltrix.observability.logging import get_logger
 from veltrix.observability.tracing import Tracer

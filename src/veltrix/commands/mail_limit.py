@@ -22,7 +22,6 @@ from msgspec import UNSET
 
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
-from veltrix.domain.accounts.statement import statement_of
 from veltrix.domain.commands import (
     Actor,
     AddTicket,
@@ -44,6 +43,7 @@ from veltrix.domain.identifiers import COMMAND
 from veltrix.domain.money.orders import buyer_in, order_of
 from veltrix.domain.orders.registration import EncryptedPayload, Registration
 from veltrix.domain.outcomes import Outcome
+from veltrix.domain.statement import statement_of
 from veltrix.encoding.encryption import NONCE_BYTES, Person, decrypt_payload, encrypt_person
 from veltrix.observability.logging import get_logger
 from veltrix.ports.errors import PortError

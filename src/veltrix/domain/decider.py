@@ -26,13 +26,13 @@ from veltrix.domain.events.event import EventStatus
 from veltrix.domain.facts import Fact, FactKind
 from veltrix.domain.identifiers import arrival_number
 from veltrix.domain.outcomes import KEY_SEPARATOR, Decided, Decision, Outcome, Refusal
-from veltrix.domain.rules.changes import Since, as_read_by
 from veltrix.domain.rules.context import Context, refused
 from veltrix.domain.rules.draws.drawing import is_drawing
 from veltrix.domain.rules.draws.guard import guard_entries
 from veltrix.domain.rules.legacy.table import LEGACY_RULES
 from veltrix.domain.rules.rule_set import RuleSet, Step, Steps
 from veltrix.domain.rules.table import CURRENT_RULES
+from veltrix.domain.rules_versions import Since, as_read_by
 from veltrix.domain.state import EventState, PartitionState, evolve
 
 

@@ -13,6 +13,7 @@ from dataclasses import dataclass, field
 from msgspec import UNSET
 
 from veltrix.domain import limits
+from veltrix.domain.codes import codes_of_rebooked, count_invitation, count_use, locked_categories
 from veltrix.domain.commands import (
     AddTicket,
     Approve,
@@ -27,14 +28,13 @@ from veltrix.domain.commands import (
     VerifyEntry,
 )
 from veltrix.domain.draws.entries import Entries
-from veltrix.domain.events.codes import codes_of_rebooked, count_invitation, count_use, locked_categories
 from veltrix.domain.events.counters import Counters
 from veltrix.domain.events.event import Event, EventSpec
 from veltrix.domain.events.programme import split_seat_kind
 from veltrix.domain.facts import Fact, FactKind
+from veltrix.domain.lapses import Lapses
 from veltrix.domain.money.unpaid import unpaid_tickets
 from veltrix.domain.orders.holder_versions import floor_after_restore
-from veltrix.domain.orders.lapses import Lapses
 from veltrix.domain.orders.registration import (
     ACTIVE,
     SEATED,
@@ -44,11 +44,11 @@ from veltrix.domain.orders.registration import (
     Ticket,
 )
 from veltrix.domain.outcomes import Decision, Refusal
-from veltrix.domain.rules.changes import Fix
+from veltrix.domain.rules_versions import Fix
 from veltrix.domain.seats.hall import hall_of
 from veltrix.domain.seats.occupancy import Occupancy
 from veltrix.domain.slots.timetable import pool_capacities
-from veltrix.domain.waitlist.queue import Need, WaitingLine
+from veltrix.domain.waitlist import Need, WaitingLine
 
 
 @dataclass(slots=True)

@@ -17,11 +17,11 @@ from veltrix.commands.event_cache import EventCache
 from veltrix.commands.submitter import CommandSubmitter, fingerprint_content
 from veltrix.domain import limits
 from veltrix.domain.accounts.journal import EntryKind
-from veltrix.domain.accounts.statement import statement_of
 from veltrix.domain.commands import RecordPayment, ReversePayment
 from veltrix.domain.events.event import Event
 from veltrix.domain.orders.registration import MoneySource, Registration, RegistrationStatus
 from veltrix.domain.outcomes import Refusal
+from veltrix.domain.statement import statement_of
 from veltrix.door.access import DoorAccess
 from veltrix.door.commands import DoorCommands, registration_after
 from veltrix.door.sales import offered_sources

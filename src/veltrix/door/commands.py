@@ -16,7 +16,6 @@ from msgspec import UNSET, UnsetType
 from veltrix.commands.event_cache import CachedEvent
 from veltrix.commands.gateway import DecidedCommand, QueuedCommand
 from veltrix.commands.submitter import CommandSubmitter, fingerprint_content
-from veltrix.domain.accounts.statement import statement_of
 from veltrix.domain.commands import (
     Cancel,
     CheckIn,
@@ -36,7 +35,8 @@ from veltrix.domain.orders.registration import (
     Source,
 )
 from veltrix.domain.outcomes import Outcome, Refusal
-from veltrix.domain.rules.changes import Since
+from veltrix.domain.rules_versions import Since
+from veltrix.domain.statement import statement_of
 from veltrix.door.sale_schemas import DoorSeatIn
 from veltrix.encoding.encryption import NONCE_BYTES, Person, encrypt_person
 from veltrix.formatting.email_addresses import cleaned_email

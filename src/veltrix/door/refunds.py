@@ -13,14 +13,14 @@ from veltrix.commands.holder_versions import verify_ticket
 from veltrix.commands.submitter import CommandSubmitter
 from veltrix.domain.accounts.account import DOOR_SOURCES, MoneySource, Pot
 from veltrix.domain.accounts.journal import EntryKind
-from veltrix.domain.accounts.statement import statement_of
 from veltrix.domain.commands import Cancel, RecordRefund
 from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.money.allocation import bookkeeper_of, settle
 from veltrix.domain.money.fees import charge_cancellation_fees, waive_called_off
 from veltrix.domain.orders.registration import ACTIVE, Registration, Ticket
 from veltrix.domain.outcomes import Outcome, Refusal
-from veltrix.domain.rules.changes import Fix, Since
+from veltrix.domain.rules_versions import Fix, Since
+from veltrix.domain.statement import statement_of
 from veltrix.door.access import DoorAccess
 from veltrix.door.commands import DoorCommands, registration_after
 from veltrix.door.rights import with_addons

@@ -13,7 +13,6 @@ from veltrix.commands.settings import LiveSettings
 from veltrix.commands.submitter import CommandSubmitter
 from veltrix.domain.accounts.account import DOOR_SOURCES, MoneySource
 from veltrix.domain.accounts.journal import EntryKind
-from veltrix.domain.accounts.statement import statement_of
 from veltrix.domain.commands import KIND_OF, JoinOccurrence, Register
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import EventSpec, EventStatus
@@ -21,7 +20,8 @@ from veltrix.domain.identifiers import REGISTRATION, is_id
 from veltrix.domain.money.pricing import seats_across_steps
 from veltrix.domain.orders.registration import SEATED, Arrangement, Registration
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.rules.changes import Since
+from veltrix.domain.rules_versions import Since
+from veltrix.domain.statement import statement_of
 from veltrix.door.access import DoorAccess
 from veltrix.door.commands import DoorCommands, ignoring, registration_after
 from veltrix.door.sale_schemas import DoorSaleIn, DoorSaleOut, DoorUndoIn

@@ -19,12 +19,12 @@ from veltrix.commands.booked_occurrences import BookingLookup, total_amount_due,
 from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.commands.feature_interfaces import SeriesReader
 from veltrix.domain import limits
-from veltrix.domain.accounts.statement import statement_of
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import Event
 from veltrix.domain.facts import FactKind, NumberedFact
 from veltrix.domain.orders.registration import ACTIVE, SEATED, Registration, RegistrationStatus, Ticket
 from veltrix.domain.rules.lookup import addon_seats
+from veltrix.domain.statement import statement_of
 from veltrix.encoding.encryption import PersonalData
 from veltrix.ports.access import Scope
 from veltrix.ports.queries import Filter, Queries

@@ -13,11 +13,11 @@ from veltrix.commands.gateway import DecidedCommand
 from veltrix.commands.settings import LiveSettings
 from veltrix.commands.submitter import CommandSubmitter
 from veltrix.domain import limits
-from veltrix.domain.accounts.statement import statement_of
 from veltrix.domain.events.event import EventSpec
 from veltrix.domain.money.pricing import price_steps
 from veltrix.domain.orders.registration import MoneySource
 from veltrix.domain.outcomes import Refusal
+from veltrix.domain.statement import statement_of
 from veltrix.door.access import DoorAccess
 from veltrix.door.commands import DoorCommands
 from veltrix.door.sale_schemas import DoorSeatIn

@@ -13,13 +13,13 @@ from typing import Final
 import msgspec
 from msgspec import UNSET, UnsetType
 
-from veltrix.domain.accounts.statement import recorded_amounts
 from veltrix.domain.draws.protocol import entry_id
 from veltrix.domain.events.event import Event
 from veltrix.domain.facts import Fact, FactKind, NumberedFact
 from veltrix.domain.identifiers import split_arrival
 from veltrix.domain.notices import fan_out
 from veltrix.domain.orders.registration import AddOnStatus, Registration, Ticket
+from veltrix.domain.statement import recorded_amounts
 from veltrix.encoding.wire import FACT_VERSION, rfc3339
 
 MEDIA_TYPE: Final = "application/cloudevents+json"

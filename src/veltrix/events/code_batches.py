@@ -14,7 +14,7 @@ from msgspec import Meta
 from veltrix.commands.code_lookup import AccessCodeLookup
 from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.commands.single_use_codes import derive_batch_codes
-from veltrix.domain.events.codes import locked_categories, times_used
+from veltrix.domain.codes import locked_categories, times_used
 from veltrix.domain.events.event import AccessCode, EventStatus
 from veltrix.domain.money.pricing import price_with
 from veltrix.domain.outcomes import Refusal

@@ -32,19 +32,19 @@ from veltrix.domain.commands import (
     OpenEvent,
 )
 from veltrix.domain.events.event import Event, EventSpec, EventStatus, FullRefund, OfSeries
-from veltrix.domain.events.rescheduling import with_following_slots
-from veltrix.domain.events.validation import (
+from veltrix.domain.identifiers import EVENT, command_id, is_id, partition_of
+from veltrix.domain.outcomes import Refusal
+from veltrix.domain.rescheduling import with_following_slots
+from veltrix.domain.rules_versions import Fix
+from veltrix.domain.seats.validation import check_taken_spots
+from veltrix.domain.slots.spanning import spanning, with_kept_slots
+from veltrix.domain.validation.event import (
     check_booked_slots,
     check_change,
     check_entered_draw,
     check_sold_days,
     check_spec,
 )
-from veltrix.domain.identifiers import EVENT, command_id, is_id, partition_of
-from veltrix.domain.outcomes import Refusal
-from veltrix.domain.rules.changes import Fix
-from veltrix.domain.seats.validation import check_taken_spots
-from veltrix.domain.slots.spanning import spanning, with_kept_slots
 from veltrix.encoding.encryption import KeyedHashes
 from veltrix.formatting.name_matching import fold_name
 from veltrix.formatting.sanitizing import sanitize_line

@@ -8,9 +8,9 @@ from typing import Final
 
 from msgspec import UNSET
 
-from veltrix.domain.accounts.statement import unpaid_minor
 from veltrix.domain.events.event import Event, EventSpec, EventStatus, Text
 from veltrix.domain.orders.registration import PaymentMethod, Registration, RegistrationStatus, Source
+from veltrix.domain.statement import unpaid_minor
 from veltrix.texts import texts
 
 _ONLINE: Final = re.compile(

@@ -26,7 +26,7 @@ from veltrix.domain.money.currencies import MINOR_DIGITS
 from veltrix.domain.orders.groups import seat_count
 from veltrix.domain.orders.registration import Arrangement, Registration, RegistrationStatus, Source
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.rules.changes import Since
+from veltrix.domain.rules_versions import Since
 from veltrix.domain.seats.hall import hall_of
 from veltrix.formatting.name_matching import name_key
 from veltrix.formatting.seat_labels import spots_label

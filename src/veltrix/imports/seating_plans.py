@@ -11,7 +11,7 @@ import msgspec
 from veltrix.commands.gateway import CommandGateway
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
-from veltrix.domain.rules.changes import Since
+from veltrix.domain.rules_versions import Since
 from veltrix.domain.seats.hall import DEFAULT_POOL, TABLE_MARK, HallError, parse_sections
 from veltrix.domain.seats.writing import write_hall
 from veltrix.formatting.name_matching import fold_with_umlauts

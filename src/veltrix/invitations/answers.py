@@ -10,9 +10,9 @@ from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.commands.gateway import DecidedCommand
 from veltrix.commands.submitter import CommandSubmitter, RequestIdentity
 from veltrix.domain import limits
+from veltrix.domain.codes import is_invitation_used
 from veltrix.domain.commands import Actor, Cancel
 from veltrix.domain.credentials import Signer
-from veltrix.domain.events.codes import is_invitation_used
 from veltrix.domain.orders.registration import ACTIVE, Registration, RegistrationStatus
 from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.invitations.schemas import InvitationAnswer, InvitationDelivery

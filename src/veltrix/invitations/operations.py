@@ -9,7 +9,7 @@ from veltrix.commands.feature_interfaces import SeriesReader
 from veltrix.commands.gateway import CommandGateway
 from veltrix.domain import limits
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.rules.changes import Since
+from veltrix.domain.rules_versions import Since
 from veltrix.events.operations import load_own_event
 from veltrix.formatting.sanitizing import has_encoding_error, sanitize_line, sanitize_multiline
 from veltrix.invitations.answers import InvitationAnswers

@@ -14,7 +14,7 @@ import msgspec
 
 from veltrix.commands.event_cache import EventCache
 from veltrix.domain import limits
-from veltrix.domain.events.codes import locked_categories
+from veltrix.domain.codes import locked_categories
 from veltrix.domain.events.event import Event, EventSpec, EventStatus, Window
 from veltrix.domain.mail.announcements import changes_since
 from veltrix.domain.mail.kinds import NoticeKind

@@ -17,7 +17,6 @@ from veltrix.domain.money.invoicing import (
     without_seats,
 )
 from veltrix.domain.money.orders import order_of, order_of_holder
-from veltrix.domain.orders.passes import service_time
 from veltrix.domain.orders.registration import (
     SEATED,
     EncryptedPayload,
@@ -26,6 +25,7 @@ from veltrix.domain.orders.registration import (
     Registration,
     RegistrationStatus,
 )
+from veltrix.domain.passes import service_time
 from veltrix.domain.rules.billing import (
     charged_to,
     invoiced_orders,

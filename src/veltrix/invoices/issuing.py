@@ -15,7 +15,6 @@ from veltrix.commands.feature_interfaces import OnlineSales
 from veltrix.commands.settings import LiveSettings
 from veltrix.commands.submitter import CommandSubmitter
 from veltrix.domain import limits
-from veltrix.domain.accounts.statement import order_statement
 from veltrix.domain.commands import IssueInvoice, Register
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import Event, EventSpec
@@ -31,6 +30,7 @@ from veltrix.domain.orders.registration import (
     RegistrationStatus,
 )
 from veltrix.domain.outcomes import Refusal
+from veltrix.domain.statement import order_statement
 from veltrix.encoding.encryption import NONCE_BYTES, Person, encrypt_content
 from veltrix.formatting.email_addresses import same_email
 from veltrix.formatting.formats import amount, language_of, local_day, written_languages

@@ -15,8 +15,8 @@ from veltrix.domain import limits
 from veltrix.domain.commands import MarkRestored
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import Event
-from veltrix.domain.rules.changes import Since
 from veltrix.domain.rules.restores import invoice_range
+from veltrix.domain.rules_versions import Since
 from veltrix.events.operations import load_own_event
 from veltrix.jobs.system_commands import SystemCommands
 from veltrix.ports.access import Scope

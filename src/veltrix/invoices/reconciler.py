@@ -25,7 +25,7 @@ from veltrix.domain.money.invoicing import box_of, is_rebooked, passed_seats
 from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.rules.billing import wished_order
-from veltrix.domain.rules.changes import Since
+from veltrix.domain.rules_versions import Since
 from veltrix.invoices.bills import Bill, Bills, orders_of
 from veltrix.invoices.number_prefixes import InvoicePrefixOperations
 from veltrix.jobs.due_work import DueWork, Retries

@@ -8,9 +8,9 @@ import msgspec
 
 from veltrix.domain.accounts.account import MoneySource, Pot, RefundStatus
 from veltrix.domain.accounts.journal import Charge, EntryKind
-from veltrix.domain.accounts.statement import order_statement
 from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.orders.registration import ACTIVE, Registration, RegistrationStatus
+from veltrix.domain.statement import order_statement
 from veltrix.ports.journal import JournalRow
 from veltrix.schemas.registration_responses import format_timestamp
 

@@ -13,7 +13,7 @@ from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.rules.changes import Since
+from veltrix.domain.rules_versions import Since
 from veltrix.messaging.bounce_inboxes import BounceInboxes
 from veltrix.messaging.direct_mail_rendering import DirectMail
 from veltrix.messaging.direct_mails import DirectMailer

@@ -17,7 +17,7 @@ from veltrix.commands.submitter import CommandSubmitter, canonical_json
 from veltrix.domain import limits
 from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.identifiers import REGISTRATION, is_id
-from veltrix.domain.rules.changes import Since
+from veltrix.domain.rules_versions import Since
 from veltrix.formatting.email_addresses import mailable_email
 from veltrix.messaging.mail_templates import send_test_mail
 from veltrix.messaging.message_schemas import (

@@ -12,7 +12,7 @@ from typing import Final
 
 import msgspec
 
-from veltrix.domain.rules.changes import Since
+from veltrix.domain.rules_versions import Since
 from veltrix.encoding.change_webhooks import ChangeData, ChangeKind, RecordChange
 from veltrix.ports.notification.admin_actions import AdminAction, AdminActionKind
 from veltrix.ports.queries import Queries

@@ -12,9 +12,7 @@ from msgspec import UNSET
 
 from veltrix.domain import limits
 from veltrix.domain.accounts.account import Buyer
-from veltrix.domain.accounts.statement import holder_statement, statement_of
 from veltrix.domain.events.event import Event, EventStatus
-from veltrix.domain.events.rescheduling import rescheduled_order
 from veltrix.domain.facts import ADDRESS_CORRECTED, Fact, FactKind, NumberedFact
 from veltrix.domain.identifiers import partition_of
 from veltrix.domain.mail.kinds import NoticeKind, spec_of
@@ -38,6 +36,8 @@ from veltrix.domain.orders.registration import (
     RegistrationStatus,
     Ticket,
 )
+from veltrix.domain.rescheduling import rescheduled_order
+from veltrix.domain.statement import holder_statement, statement_of
 from veltrix.encoding.encryption import DecryptionError, Person, decrypt_payload
 from veltrix.formatting.email_addresses import same_email
 from veltrix.notification.offer_limit import OfferLimit

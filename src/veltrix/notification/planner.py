@@ -34,7 +34,7 @@ from veltrix.domain.notices import (
     thread_of,
 )
 from veltrix.domain.orders.registration import Registration
-from veltrix.domain.rules.changes import Since
+from veltrix.domain.rules_versions import Since
 from veltrix.notification.mail.direct_mails import ids_of_erased_mails
 from veltrix.notification.mail_routing import MailRouter
 from veltrix.notification.metrics import NotificationMetrics

@@ -15,7 +15,7 @@ from veltrix.domain import limits
 from veltrix.domain.events.programme import is_slot_key
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.notices import addressees
-from veltrix.domain.rules.changes import Since
+from veltrix.domain.rules_versions import Since
 from veltrix.observability.logging import get_logger
 from veltrix.ports.coordinator import Coordinator, Grant
 from veltrix.ports.errors import PortError

@@ -8,7 +8,7 @@ from typing import Final
 from veltrix.config import Config
 from veltrix.config.runtime import overlaid
 from veltrix.domain.limits import NEWEST_RULES
-from veltrix.domain.rules.changes import Fix, Since
+from veltrix.domain.rules_versions import Fix, Since
 from veltrix.ops.findings import CheckResult, ok, skipped, warning
 from veltrix.ops.records import opened_records
 from veltrix.ports.errors import PortError

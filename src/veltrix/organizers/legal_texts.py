@@ -11,7 +11,7 @@ from msgspec import UNSET, Meta, UnsetType
 from veltrix.commands.gateway import CommandGateway
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
-from veltrix.domain.rules.changes import Since
+from veltrix.domain.rules_versions import Since
 from veltrix.formatting.sanitizing import sanitize_multiline
 from veltrix.organizers.branding import WebAddress, is_web_address
 from veltrix.ports.access import Scope

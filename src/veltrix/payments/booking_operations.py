@@ -17,7 +17,7 @@ from veltrix.domain.events.event import Text
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.orders.registration import MoneySource, Registration, RegistrationStatus
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.rules.changes import Since
+from veltrix.domain.rules_versions import Since
 from veltrix.payments.operations import (
     PaymentBody,
     TransferReopener,

@@ -10,8 +10,8 @@ from msgspec import UNSET, UnsetType
 from veltrix.commands.buyers import previous_holders
 from veltrix.domain import limits
 from veltrix.domain.accounts.journal import CASH_SIGNS, CHARGEBACK_KINDS, Entry, EntryKind
-from veltrix.domain.accounts.statement import statement_of
 from veltrix.domain.events.event import Event
+from veltrix.domain.statement import statement_of
 from veltrix.journal.journal import Journal
 from veltrix.journal.operations import catch_up
 from veltrix.ports.access import ApiKey, Scope

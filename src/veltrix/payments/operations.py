@@ -16,14 +16,14 @@ from veltrix.commands.event_cache import CachedEvent
 from veltrix.commands.gateway import CommandGateway
 from veltrix.commands.submitter import CommandSubmitter, RequestIdentity, fingerprint_content
 from veltrix.domain import limits
-from veltrix.domain.accounts.statement import PaymentLine, Statement, statement_of
 from veltrix.domain.commands import RecordPayment, RecordRefund, ReturnMoney, ReversePayment
 from veltrix.domain.events.event import Event
 from veltrix.domain.money.refunds import bought_ms
 from veltrix.domain.orders.registration import MoneySource, Registration
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.rules.bridge.versions import rules_for_refund
-from veltrix.domain.rules.changes import Since
+from veltrix.domain.rules_versions import Since
+from veltrix.domain.statement import PaymentLine, Statement, statement_of
 from veltrix.formatting.formats import local_day
 from veltrix.ports.access import Scope
 from veltrix.ports.system import Clock

@@ -7,10 +7,10 @@ from typing import Final
 
 from veltrix.commands.gateway import CommandGateway
 from veltrix.domain.accounts.account import MoneySource, Refund, RefundStatus
-from veltrix.domain.accounts.statement import PaymentLine, Statement, statement_of
 from veltrix.domain.commands import RecordRefund
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.rules.changes import Since
+from veltrix.domain.rules_versions import Since
+from veltrix.domain.statement import PaymentLine, Statement, statement_of
 from veltrix.payments.online.operations import OnlinePaymentOperations, PaymentShown, RefundBody, RefundOut
 from veltrix.payments.online.records import RefundReason, Stage
 from veltrix.payments.operations import check_refunded_seat

@@ -10,7 +10,7 @@ from typing import Final
 from msgspec import UNSET
 
 from veltrix.domain.accounts.account import MoneySource, ReceivedPayment, Refund, RefundStatus
-from veltrix.domain.accounts.statement import statement_of
+from veltrix.domain.statement import statement_of
 from veltrix.formatting.email_addresses import same_email
 from veltrix.organizers.privacy.data_subject import DataSubject, Presence
 from veltrix.organizers.privacy.export_schemas import (

@@ -9,7 +9,7 @@ from typing import Final
 
 from veltrix.domain import limits
 from veltrix.domain.events.event import Event
-from veltrix.domain.events.validation import allows_draw
+from veltrix.domain.validation.event import allows_draw
 from veltrix.planning.inputs import Arrival, DrawState, Payment, Situation
 from veltrix.ports.paging import registration_pages
 from veltrix.ports.queries import EventView, Filter, Queries

@@ -22,7 +22,7 @@ from veltrix.domain.facts import NumberedFact
 from veltrix.domain.identifiers import partition_of
 from veltrix.domain.outcomes import Decision, Refusal, split_keys
 from veltrix.domain.outcomes import Outcome as Decided
-from veltrix.domain.rules.changes import Since
+from veltrix.domain.rules_versions import Since
 from veltrix.domain.state import EventState, Needs, PartitionState, collect_needs, stays_loaded
 from veltrix.encoding.wire import WireError, decode_command, describe_invalid_value
 from veltrix.ports.errors import Unavailable

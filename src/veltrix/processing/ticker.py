@@ -25,7 +25,7 @@ from veltrix.domain.commands import (
 )
 from veltrix.domain.decider import NEWEST_RULES
 from veltrix.domain.identifiers import command_id
-from veltrix.domain.rules.changes import Since
+from veltrix.domain.rules_versions import Since
 from veltrix.encoding.wire import encode_command
 from veltrix.observability.diagnosis import Diagnosis
 from veltrix.observability.logging import get_logger

@@ -15,7 +15,7 @@ from typing import Protocol
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, CorrectHold, CorrectTime, Envelope
 from veltrix.domain.identifiers import command_id
-from veltrix.domain.rules.changes import Since
+from veltrix.domain.rules_versions import Since
 from veltrix.encoding.wire import WireError, decode_command, encode_command
 from veltrix.observability.diagnosis import Diagnosis
 from veltrix.observability.logging import get_logger

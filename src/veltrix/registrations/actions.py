@@ -47,8 +47,8 @@ from veltrix.domain.money.unpaid import is_provisional
 from veltrix.domain.orders.holder_versions import earlier_versions
 from veltrix.domain.orders.registration import ACTIVE, FormerHolder, Registration, RegistrationStatus
 from veltrix.domain.outcomes import ENTRY_REFUSALS, UNPAID_REFUSALS, Refusal
-from veltrix.domain.rules.changes import Since
 from veltrix.domain.rules.transfers import splits_off
+from veltrix.domain.rules_versions import Since
 from veltrix.encoding.encryption import NONCE_BYTES, Person, encrypt_person
 from veltrix.encoding.requested_files import RequestedFile, missing_answers
 from veltrix.formatting.email_addresses import canonical_email, cleaned_email

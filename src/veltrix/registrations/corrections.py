@@ -25,7 +25,7 @@ from veltrix.domain.events.questions import is_asked, skipped_questions
 from veltrix.domain.languages import tag_of
 from veltrix.domain.orders.registration import EncryptedPayload, Registration
 from veltrix.domain.outcomes import Refusal
-from veltrix.domain.rules.changes import Since
+from veltrix.domain.rules_versions import Since
 from veltrix.encoding.encryption import NONCE_BYTES, Attendee, Person, PersonalData, encrypt_person
 from veltrix.encoding.encryption import Answer as FormAnswer
 from veltrix.encoding.requested_files import requested_files

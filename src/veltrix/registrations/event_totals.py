@@ -10,8 +10,8 @@ from typing import Final
 
 from veltrix.domain.accounts.account import MoneySource, RefundStatus
 from veltrix.domain.accounts.journal import EntryKind
-from veltrix.domain.accounts.statement import Statement
 from veltrix.domain.orders.registration import ACTIVE, SEATED, PaymentMethod, Registration, RegistrationStatus
+from veltrix.domain.statement import Statement
 from veltrix.ports.people_search import Movement, Totals
 
 HOUR_MS: Final = 3_600_000

@@ -17,7 +17,6 @@ from msgspec import UNSET, UnsetType
 from veltrix.domain import limits
 from veltrix.domain.accounts.account import Pot
 from veltrix.domain.accounts.journal import EntryKind
-from veltrix.domain.accounts.statement import recorded_amounts
 from veltrix.domain.commands import Actor
 from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.facts import (
@@ -54,6 +53,7 @@ from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.money.bookings import awaits_payment
 from veltrix.domain.notices import has_days_to_pay
 from veltrix.domain.orders.registration import Registration
+from veltrix.domain.statement import recorded_amounts
 from veltrix.encoding.wire import WireError, decode_command
 from veltrix.ports.access import Scope
 from veltrix.ports.errors import PortError

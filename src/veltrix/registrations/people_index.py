@@ -20,7 +20,6 @@ from typing import Final
 from msgspec import UNSET
 
 from veltrix.domain import limits
-from veltrix.domain.accounts.statement import Statement, statement_of, without_test_money
 from veltrix.domain.events.event import Event
 from veltrix.domain.facts import ERASURE, FactKind, NumberedFact
 from veltrix.domain.identifiers import partition_of
@@ -28,6 +27,7 @@ from veltrix.domain.money.payment_reference import payment_references
 from veltrix.domain.orders.registration import ACTIVE, SEATED, PaymentState, Registration, RegistrationStatus
 from veltrix.domain.seats.hall import TABLE_MARK
 from veltrix.domain.slots.timetable import event_slots
+from veltrix.domain.statement import Statement, statement_of, without_test_money
 from veltrix.encoding.encryption import Answer, Person, PersonalData
 from veltrix.encoding.file_answers import file_name
 from veltrix.formatting.email_addresses import mailbox_of

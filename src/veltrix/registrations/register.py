@@ -25,7 +25,7 @@ from veltrix.domain.money.pricing import ordered_minor
 from veltrix.domain.money.transfer_calendar import offers_transfer
 from veltrix.domain.orders.registration import Arrangement, InvoiceWish, PaymentMethod, Source
 from veltrix.domain.outcomes import UNPAID_REFUSALS, Refusal
-from veltrix.domain.rules.changes import Since
+from veltrix.domain.rules_versions import Since
 from veltrix.domain.seats.hall import hall_of
 from veltrix.encoding.encryption import (
     NONCE_BYTES,

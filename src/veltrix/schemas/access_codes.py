@@ -12,7 +12,7 @@ import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
 from veltrix.domain import limits
-from veltrix.domain.events.codes import codes_used
+from veltrix.domain.codes import codes_used
 from veltrix.domain.events.event import AccessCode, CodeBatch, Discount, DiscountKind, EventSpec, Window
 from veltrix.encoding.encryption import KeyedHashes
 from veltrix.formatting.sanitizing import sanitize_line

@@ -15,7 +15,7 @@ from msgspec import Meta
 from veltrix.domain import limits
 from veltrix.domain.events.event import Day
 from veltrix.domain.events.local_times import existing_times
-from veltrix.domain.events.validation import is_time_zone
+from veltrix.domain.validation.event import is_time_zone
 from veltrix.formatting.time_parsing import parse_local_time
 from veltrix.schemas.access_codes import Key
 from veltrix.schemas.recurrence import (

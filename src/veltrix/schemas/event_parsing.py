@@ -32,9 +32,9 @@ from veltrix.domain.events.event import (
 )
 from veltrix.domain.events.programme import ProgrammeItem, SlotRow
 from veltrix.domain.events.questions import Condition
-from veltrix.domain.events.validation import Fault
 from veltrix.domain.languages import best_tag, tag_of
 from veltrix.domain.seats.validation import with_hall_capacities
+from veltrix.domain.validation.event import Fault
 from veltrix.encoding.encryption import KeyedHashes
 from veltrix.formatting.time_zones import resolve_time_zone
 from veltrix.formatting.venues import with_https

@@ -13,8 +13,8 @@ import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
 from veltrix.domain import limits
+from veltrix.domain.codes import locked_categories
 from veltrix.domain.events.change_aspects import ChangeAspect
-from veltrix.domain.events.codes import locked_categories
 from veltrix.domain.events.event import (
     SETTINGS,
     Change,

@@ -14,13 +14,6 @@ from typing import Final
 import msgspec
 from msgspec import UNSET, UnsetType
 
-from veltrix.domain.accounts.statement import (
-    PaymentLine,
-    Statement,
-    holder_statement,
-    recorded_amounts,
-    statement_of,
-)
 from veltrix.domain.credentials import Signer
 from veltrix.domain.draws.protocol import entry_id
 from veltrix.domain.events.event import Event, EventSpec, QuestionScope
@@ -29,7 +22,6 @@ from veltrix.domain.identifiers import split_arrival
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.money.payment_reference import payment_reference
 from veltrix.domain.money.unpaid import needs_mail_code
-from veltrix.domain.orders.passes import cards_of, valid_until_ms, visits_left, visits_of
 from veltrix.domain.orders.registration import (
     AddOnStatus,
     Arrangement,
@@ -38,7 +30,15 @@ from veltrix.domain.orders.registration import (
     Ticket,
 )
 from veltrix.domain.outcomes import Decision
+from veltrix.domain.passes import cards_of, valid_until_ms, visits_left, visits_of
 from veltrix.domain.seats.hall import hall_of
+from veltrix.domain.statement import (
+    PaymentLine,
+    Statement,
+    holder_statement,
+    recorded_amounts,
+    statement_of,
+)
 from veltrix.encoding.encryption import Answer, Person, PersonalData
 from veltrix.encoding.file_answers import shown_answers
 from veltrix.encoding.wire import rfc3339

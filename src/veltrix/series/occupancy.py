@@ -10,7 +10,7 @@ from veltrix.domain import limits
 from veltrix.domain.events.event import EventStatus, TicketType
 from veltrix.domain.money.pricing import all_steps, steps_with_room
 from veltrix.domain.slots.timetable import event_slots
-from veltrix.domain.waitlist.promotion import counted_pools
+from veltrix.domain.waitlist_promotion import counted_pools
 from veltrix.ports.queries import EventView
 from veltrix.series.records import Series
 

@@ -17,7 +17,7 @@ from veltrix.domain import limits
 from veltrix.domain.commands import CloseEvent
 from veltrix.domain.events.event import EventStatus
 from veltrix.domain.identifiers import EVENT, SERIES, command_id, is_id
-from veltrix.domain.rules.changes import Since
+from veltrix.domain.rules_versions import Since
 from veltrix.encoding.change_webhooks import ChangeKind
 from veltrix.events.copies import copy_request_body
 from veltrix.jobs.system_commands import SystemCommands

@@ -8,7 +8,7 @@ import msgspec
 from msgspec import UNSET
 
 from veltrix.commands.booked_occurrences import BookedOccurrence
-from veltrix.domain.accounts.statement import without_test_money
+from veltrix.domain.statement import without_test_money
 from veltrix.ports.access import Scope
 from veltrix.ports.paging import registration_pages
 from veltrix.ports.queries import Filter, Queries

@@ -9,12 +9,12 @@ from typing import NamedTuple
 
 from msgspec import UNSET
 
-from veltrix.domain.accounts.statement import statement_of
 from veltrix.domain.mail.announcements import OwnMove, changes_since, own_moves
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.money.refunds import full_refund_for
 from veltrix.domain.slots.schedule import party_schedule, slots_span
+from veltrix.domain.statement import statement_of
 from veltrix.formatting.event_changes import NO_CHANGE, ChangeText, change_text
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.mail_cards import EventCard, event_card, event_deadline

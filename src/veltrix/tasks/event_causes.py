@@ -8,10 +8,10 @@ from dataclasses import dataclass
 from veltrix.answer_files.downloads import active_files
 from veltrix.domain import limits
 from veltrix.domain.accounts.account import MoneySource
-from veltrix.domain.accounts.statement import statement_of
 from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.money.transfer_calendar import grace_end_ms
 from veltrix.domain.orders.registration import SEATED, PaymentState, RegistrationStatus
+from veltrix.domain.statement import statement_of
 from veltrix.invitations.answers import answer_of
 from veltrix.invitations.delivery import deliveries_of
 from veltrix.invitations.schemas import InvitationAnswer, InvitationDelivery

@@ -8,7 +8,7 @@ from zoneinfo import ZoneInfo
 import msgspec
 
 from veltrix.domain import limits
-from veltrix.domain.waitlist.promotion import counted_pools
+from veltrix.domain.waitlist_promotion import counted_pools
 from veltrix.ports.queries import EventView
 from veltrix.tasks.kinds import Notify, Task
 from veltrix.tasks.task_list import Listing

@@ -17,7 +17,7 @@ from veltrix.domain.commands import (
     RecordRefund,
     SettleAccount,
 )
-from veltrix.domain.rules.changes import NEW_COMMANDS, NEW_FIELDS
+from veltrix.domain.rules_versions import NEW_COMMANDS, NEW_FIELDS
 from veltrix.encoding.wire import decode_command
 from veltrix.web.problems import Problem
 

@@ -14,7 +14,6 @@ import pytest
 
 from tests.support.domain.partition import category, event_spec, sealed, text, under_rules
 from veltrix.domain import commands, limits
-from veltrix.domain.accounts.statement import if_moved, statement_of
 from veltrix.domain.commands import Actor, ChosenAddOn
 from veltrix.domain.draws import protocol
 from veltrix.domain.events.event import (
@@ -30,8 +29,9 @@ from veltrix.domain.events.event import (
 )
 from veltrix.domain.events.programme import ProgrammeItem, SlotRow
 from veltrix.domain.events.terms import QuantityDiscount
-from veltrix.domain.orders.lapses import Lapses
+from veltrix.domain.lapses import Lapses
 from veltrix.domain.orders.registration import SEATED, Arrangement
+from veltrix.domain.statement import if_moved, statement_of
 from veltrix.lab.invariants.usable_tickets import unusable_seats
 
 DAYS = [

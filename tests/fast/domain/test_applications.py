@@ -19,7 +19,6 @@ from veltrix.domain.events.event import (
     PoolSpec,
     Waitlist,
 )
-from veltrix.domain.events.validation import check_spec
 from veltrix.domain.facts import FactKind
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.notices import addressees, fan_out, payment_reminder_ms
@@ -32,6 +31,7 @@ from veltrix.domain.orders.registration import (
 )
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.rules.bridge.versions import oldest_rules_for
+from veltrix.domain.validation.event import check_spec
 
 ONLINE = PaymentTerms(online=OnlinePayment())
 BOTH = replace(ONLINE, transfer=BankTransfer("We", "DE02", 14))

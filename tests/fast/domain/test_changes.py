@@ -11,8 +11,8 @@ from tests.support.domain.partition import event_spec, under_rules
 from veltrix.domain import commands as ask
 from veltrix.domain.events.event import TicketType
 from veltrix.domain.rules.bridge.versions import oldest_rules_for
-from veltrix.domain.rules.changes import NEW_COMMANDS, NEW_FIELDS
 from veltrix.domain.rules.table import rules_of
+from veltrix.domain.rules_versions import NEW_COMMANDS, NEW_FIELDS
 
 
 def test_a_new_command_is_unknown_before_its_version(monkeypatch):

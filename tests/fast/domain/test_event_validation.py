@@ -15,7 +15,6 @@ import pytest
 from tests.support.domain.partition import category, event_spec, text
 from tests.support.wire.examples import SPEC
 from veltrix.domain import limits
-from veltrix.domain.events import validation
 from veltrix.domain.events.event import (
     AccessCode,
     BankTransfer,
@@ -46,9 +45,9 @@ from veltrix.domain.events.event import (
 )
 from veltrix.domain.events.programme import ProgrammeItem, SlotRow
 from veltrix.domain.events.questions import Condition
-from veltrix.domain.events.recorded_faults import recorded
 from veltrix.domain.events.terms import QuantityDiscount
-from veltrix.domain.events.validation import (
+from veltrix.domain.validation import event as validation
+from veltrix.domain.validation.event import (
     Fault,
     check_booked_slots,
     check_change,
@@ -56,6 +55,7 @@ from veltrix.domain.events.validation import (
     check_sold_days,
     check_spec,
 )
+from veltrix.domain.validation.recorded_faults import recorded
 
 SOUND = event_spec(form=Form(2, 1, (Question("meal", text("Meal")),)))
 LONG = "x" * (limits.TEXT_MAX_CHARS + 1)

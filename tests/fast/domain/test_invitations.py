@@ -17,9 +17,9 @@ from veltrix.domain.commands import (
     Transfer,
 )
 from veltrix.domain.events.event import OfSeries, OnlinePayment, PaymentTerms, Waitlist
-from veltrix.domain.events.validation import check_spec
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.rules.bridge.versions import oldest_rules_for
+from veltrix.domain.validation.event import check_spec
 
 ADA = Invited(50, companions=1)
 

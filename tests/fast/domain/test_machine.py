@@ -18,16 +18,16 @@ from tests.support.domain.naive_ticketing import NaiveTicketing, used, waiters
 from tests.support.domain.partition import under_rules
 from tests.support.rules_versions import TICKETING
 from veltrix.domain import limits
+from veltrix.domain.codes import times_used
 from veltrix.domain.commands import ChangeAnswers, CreateEvent, Envelope, OpenEvent, RecordPayment, Transfer
 from veltrix.domain.decider import Judgement
-from veltrix.domain.events.codes import times_used
 from veltrix.domain.events.event import EventStatus
 from veltrix.domain.facts import Fact, FactKind
 from veltrix.domain.orders.registration import Registration, RegistrationStatus
 from veltrix.domain.outcomes import Outcome
 from veltrix.domain.rules.legacy import limits as legacy_limits
 from veltrix.domain.state import EventState, PartitionState, evolve
-from veltrix.domain.waitlist.queue import addon_key
+from veltrix.domain.waitlist import addon_key
 
 NEWLY_SEATED = (FactKind.REGISTRATION_CONFIRMED, FactKind.REGISTRATION_HELD)
 

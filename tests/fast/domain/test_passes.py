@@ -9,16 +9,16 @@ from tests.support.domain.conference import by_contact, of_decision
 from tests.support.domain.partition import Partition, category, event_spec, under_rules
 from veltrix.domain import commands as ask
 from veltrix.domain import limits
-from veltrix.domain.accounts.statement import if_withdrawn, statement_of
 from veltrix.domain.commands import Actor
 from veltrix.domain.decider import NEWEST_RULES
 from veltrix.domain.events.event import PassTerms, PaymentTerms, RefundStep, Waitlist
 from veltrix.domain.facts import WITHDRAWN, FactKind
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.notices import addressees
-from veltrix.domain.orders.passes import has_visit, pass_ids, valid_until_ms, visits_left, withdrawal_ends_ms
 from veltrix.domain.orders.registration import MoneySource, PassVisit, PaymentState, RegistrationStatus
 from veltrix.domain.outcomes import Refusal
+from veltrix.domain.passes import has_visit, pass_ids, valid_until_ms, visits_left, withdrawal_ends_ms
+from veltrix.domain.statement import if_withdrawn, statement_of
 
 DAY_S = 24 * 3600
 SALE = event_spec(

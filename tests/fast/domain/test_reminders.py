@@ -15,14 +15,14 @@ from veltrix.domain import commands as ask
 from veltrix.domain import limits
 from veltrix.domain.commands import Actor, Command
 from veltrix.domain.events.event import EventSpec, EventStatus
-from veltrix.domain.events.validation import check_spec
 from veltrix.domain.facts import FactKind
 from veltrix.domain.mail.kinds import spec_of
 from veltrix.domain.notices import expires_ms, fan_out
 from veltrix.domain.orders.registration import RegistrationStatus
 from veltrix.domain.outcomes import Outcome, Refusal
-from veltrix.domain.rules.changes import Since
+from veltrix.domain.rules_versions import Since
 from veltrix.domain.state import evolve
+from veltrix.domain.validation.event import check_spec
 
 HOUR_MS = 3_600_000
 BEGIN = datetime.fromtimestamp(NOW_MS / 1000, UTC)

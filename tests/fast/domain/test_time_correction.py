@@ -22,7 +22,7 @@ from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.notices import addressees, had_part
 from veltrix.domain.orders.registration import RegistrationStatus
 from veltrix.domain.outcomes import Outcome, Refusal
-from veltrix.domain.rules.changes import Since
+from veltrix.domain.rules_versions import Since
 from veltrix.domain.state import PartitionState
 
 DAY_S = 24 * 3600

@@ -8,9 +8,9 @@ from tests.support.house import EVENT, a_house
 from veltrix.console.setup.event_patches import fields_of, patch_of
 from veltrix.domain.commands import CreateEvent
 from veltrix.domain.events.event import SETTINGS
-from veltrix.domain.events.validation import check_spec
 from veltrix.domain.limits import BASE_RULES
 from veltrix.domain.rules.bridge.versions import oldest_rules_for
+from veltrix.domain.validation.event import check_spec
 from veltrix.events.copies import copy_request_body
 from veltrix.schemas.events import EventIn
 

@@ -16,7 +16,6 @@ import icalendar
 import pytest
 
 from tests.support.notification.stage import NOW_MS, Stage, event_spec, person_of, text
-from veltrix.domain.accounts.statement import statement_of
 from veltrix.domain.commands import (
     Actor,
     AdoptRules,
@@ -47,6 +46,7 @@ from veltrix.domain.events.event import (
 )
 from veltrix.domain.events.programme import ProgrammeItem, SlotRow
 from veltrix.domain.limits import NEWEST_RULES
+from veltrix.domain.statement import statement_of
 from veltrix.encoding.public_facts import is_public
 from veltrix.formatting.formatter import Formatter
 from veltrix.site.common.payment_view import describe_cancellation, preview_cancellation

@@ -27,6 +27,7 @@ from tests.support.notification.stage import (
 from tests.support.rules_versions import TICKETING, VERSION_7, VERSION_8
 from veltrix.adapters.memory import MemoryNotificationSettings
 from veltrix.domain.accounts.account import RefundStatus
+from veltrix.domain.codes import find_code
 from veltrix.domain.commands import (
     Actor,
     AdoptRules,
@@ -49,7 +50,6 @@ from veltrix.domain.commands import (
     Transfer,
 )
 from veltrix.domain.decider import NEWEST_RULES
-from veltrix.domain.events.codes import find_code
 from veltrix.domain.events.event import (
     AccessCode,
     BankTransfer,

@@ -15,7 +15,7 @@ from veltrix.domain import limits
 from veltrix.domain.commands import Actor
 from veltrix.domain.events.event import Holds
 from veltrix.domain.orders.registration import RegistrationStatus
-from veltrix.domain.rules.changes import Since
+from veltrix.domain.rules_versions import Since
 from veltrix.encoding.wire import decode_command
 from veltrix.processing.ticker import Ticker
 

@@ -2,10 +2,10 @@
 
 from tests.support.domain.conference import conference, of_decision
 from veltrix.domain import commands as ask
-from veltrix.domain.accounts.statement import statement_of
 from veltrix.domain.commands import Actor
 from veltrix.domain.events.event import OnlinePayment, PaymentTerms, RefundStep
 from veltrix.domain.orders.registration import MoneySource
+from veltrix.domain.statement import statement_of
 
 STEPS = (RefundStep(30 * 24, 100), RefundStep(7 * 24, 50))
 DAY_S = 86_400

@@ -46,7 +46,7 @@ MUTANTS = (
         Law.PREVIEWS,
         48,
         Patch(
-            "veltrix.domain.accounts.statement",
+            "veltrix.domain.statement",
             "fees(event, registration, after, charged,",
             "fees(event, registration, after, set(),",
         ),
@@ -217,7 +217,7 @@ MUTANTS = (
         "a rebooking frees its code",
         Law.CODES,
         1338,
-        Patch("veltrix.domain.events.codes", "if seat.rebooked]", "if False]"),
+        Patch("veltrix.domain.codes", "if seat.rebooked]", "if False]"),
     ),
 )
 

@@ -23,7 +23,7 @@ from veltrix.console.common.whole_series import SERIES_WIDE_PAGES, SeriesAsEvent
 from veltrix.domain import limits
 from veltrix.domain.events.event import Text
 from veltrix.domain.identifiers import SERIES
-from veltrix.domain.rules.changes import Since
+from veltrix.domain.rules_versions import Since
 from veltrix.formatting.formats import (
     format_percent,
     language_of,

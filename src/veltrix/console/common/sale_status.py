@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from datetime import datetime
 from typing import NamedTuple
 
-from veltrix.domain.waitlist.promotion import counted_pools
+from veltrix.domain.waitlist_promotion import counted_pools
 from veltrix.schemas.events import CategoryOut, EventOut, Seats, WindowOut
 
 

@@ -30,7 +30,7 @@ from veltrix.console.setup.new_event import (
     missing,
 )
 from veltrix.domain import limits
-from veltrix.domain.events.validation import is_time_zone
+from veltrix.domain.validation.event import is_time_zone
 from veltrix.organizers.drafts import DraftOut
 from veltrix.ports.access import Scope
 from veltrix.schemas.events import EventPage

@@ -17,7 +17,7 @@ from veltrix.console.common.pages import Visitor
 from veltrix.console.common.provider_limits import refused_price_text
 from veltrix.console.common.sale_status import sale_of
 from veltrix.domain.events.event import EventStatus
-from veltrix.domain.waitlist.promotion import counted_pools
+from veltrix.domain.waitlist_promotion import counted_pools
 from veltrix.events.beacon_status import BeaconStatus
 from veltrix.kit.parts import Link
 from veltrix.ports.access import Scope

@@ -30,8 +30,8 @@ from veltrix.console.event.sales_chart import HOUR_MS, Chart, Curve, chart_of, c
 from veltrix.console.event.tasks import event_task_lines
 from veltrix.console.people.invitations import read_invited
 from veltrix.domain import limits
-from veltrix.domain.events.rescheduling import has_just_ended
-from veltrix.domain.rules.changes import Fix
+from veltrix.domain.rescheduling import has_just_ended
+from veltrix.domain.rules_versions import Fix
 from veltrix.formatting.name_matching import fold_name
 from veltrix.invitations.schemas import InvitationPage
 from veltrix.organizers.bulk.job_operations import JobOut

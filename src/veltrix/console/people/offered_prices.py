@@ -6,7 +6,7 @@ from veltrix.console.common.pages import Visitor
 from veltrix.domain.money.pricing import prorated
 from veltrix.domain.money.repricing import added_ticket_minor
 from veltrix.domain.policies import SalesChannel, is_offered
-from veltrix.domain.rules.changes import Fix
+from veltrix.domain.rules_versions import Fix
 from veltrix.ports.queries import Queries
 from veltrix.web.problems import Problem
 

@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 from veltrix.console.common.pages import Fields, Visitor
-from veltrix.domain.accounts.statement import Statement, if_moved, statement_of
 from veltrix.domain.events.event import Event
 from veltrix.domain.orders.registration import Registration
-from veltrix.domain.rules.changes import Fix
+from veltrix.domain.rules_versions import Fix
+from veltrix.domain.statement import Statement, if_moved, statement_of
 
 
 async def describe_change(visitor: Visitor, event: Event, registration: Registration, fields: Fields) -> str:

@@ -1,1 +1,1 @@
-"""The account of each order, its statement, and the rows of the journal."""
+"""The account of each order, and the rows of the journal."""

@@ -9,7 +9,7 @@ from typing import NamedTuple
 
 from veltrix.domain.draws import protocol
 from veltrix.domain.draws.model import DrawnPool, DrawProgress, Entry
-from veltrix.domain.waitlist.queue import Need
+from veltrix.domain.waitlist import Need
 
 
 class Turn(NamedTuple):

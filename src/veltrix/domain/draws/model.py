@@ -18,7 +18,7 @@ from veltrix.domain.draws.protocol import (
     Removal,
     round_time_ms,
 )
-from veltrix.domain.waitlist.queue import Need
+from veltrix.domain.waitlist import Need
 
 
 @dataclass(frozen=True, slots=True)

@@ -1,1 +1,1 @@
-"""The model of an event, and its validation."""
+"""The model of an event."""

@@ -12,8 +12,8 @@ from dataclasses import replace
 from itertools import pairwise
 from typing import NamedTuple
 
+from veltrix.domain.codes import find_code, locked_categories
 from veltrix.domain.commands import Register
-from veltrix.domain.events.codes import find_code, locked_categories
 from veltrix.domain.events.event import AccessCode, EventSpec, TicketType
 from veltrix.domain.events.terms import QuantityDiscount
 from veltrix.domain.money.refunds import part_minor, refund_minor

@@ -13,7 +13,7 @@ from dataclasses import replace
 from msgspec import UNSET
 
 from veltrix.domain.accounts.amounts import in_turn
-from veltrix.domain.events.codes import find_code
+from veltrix.domain.codes import find_code
 from veltrix.domain.events.event import AccessCode, Event, EventSpec, TicketType
 from veltrix.domain.money.day_refunds import less_refunded_days
 from veltrix.domain.money.pricing import counts_for_quantity, group_prices, price_with, prorated

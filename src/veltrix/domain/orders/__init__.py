@@ -1,1 +1,1 @@
-"""The model of an order, which is stored as a registration: tickets, passes and payment."""
+"""The model of an order, which is stored as a registration."""

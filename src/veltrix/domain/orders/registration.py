@@ -475,7 +475,7 @@ class Registration:
     corrected: tuple[int, ...] | UnsetType = UNSET
     from_booking: str | UnsetType = UNSET
     account: Account | UnsetType = UNSET
-    """Unset if it is free, or rules 10 or earlier changed it last. Read it through `domain/accounts/statement.py`."""
+    """Unset if it is free, or rules 10 or earlier changed it last. Read it through `domain/statement.py`."""
     former_holders: tuple[FormerHolder, ...] | UnsetType = UNSET
     holder_skips: HolderSkips = UNSET
     invitation: int | UnsetType = UNSET

@@ -33,8 +33,8 @@ from veltrix.domain.rules.lookup import (
 )
 from veltrix.domain.rules.slots.choosing import chosen_slot, ordered_slot, slot_conflict, ticket_kinds
 from veltrix.domain.slots.timetable import find_slot, is_on_days_of
-from veltrix.domain.waitlist.promotion import could_ever_fit, has_room, must_queue, seated_addon, take_seats
-from veltrix.domain.waitlist.queue import Need
+from veltrix.domain.waitlist import Need
+from veltrix.domain.waitlist_promotion import could_ever_fit, has_room, must_queue, seated_addon, take_seats
 
 
 def choose_addon(context: Context, body: ChooseAddOn) -> Decided:

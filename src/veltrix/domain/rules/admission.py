@@ -10,8 +10,8 @@ from collections.abc import Sequence
 from msgspec import UNSET
 
 from veltrix.domain import limits
+from veltrix.domain.codes import find_code, is_invitation_used, times_used
 from veltrix.domain.commands import Register
-from veltrix.domain.events.codes import find_code, is_invitation_used, times_used
 from veltrix.domain.events.event import AccessCode, EventSpec, EventStatus, TicketType
 from veltrix.domain.money.pricing import choices_of, code_uses, ordered_minor
 from veltrix.domain.money.transfer_calendar import offers_transfer
@@ -20,11 +20,11 @@ from veltrix.domain.orders.groups import missing_seats
 from veltrix.domain.orders.registration import Arrangement, Origin, PaymentMethod, Registration, Ticket
 from veltrix.domain.outcomes import Decided, Refusal
 from veltrix.domain.policies import Policy, SalesChannel, is_in_window
-from veltrix.domain.rules.changes import Fix
 from veltrix.domain.rules.context import Context, refused
 from veltrix.domain.rules.events import finished_refusal
+from veltrix.domain.rules_versions import Fix
 from veltrix.domain.slots.schedule import has_no_day_left
-from veltrix.domain.waitlist.promotion import could_ever_fit
+from veltrix.domain.waitlist_promotion import could_ever_fit
 
 
 def closed_refusal(context: Context) -> Decided | None:

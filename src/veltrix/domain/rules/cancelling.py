@@ -20,10 +20,9 @@ from veltrix.domain.money.course_fees import with_fee
 from veltrix.domain.money.fees import charge_cancellation_fees, promise_refunds, waive_called_off
 from veltrix.domain.money.paid_elsewhere import retain_fees_elsewhere
 from veltrix.domain.money.refunds import may_return
-from veltrix.domain.orders.passes import cards_of, is_late
 from veltrix.domain.orders.registration import ACTIVE, Registration, RegistrationStatus, Ticket
 from veltrix.domain.outcomes import Decided, Refusal
-from veltrix.domain.rules.changes import Fix
+from veltrix.domain.passes import cards_of, is_late
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.holds import ask_to_confirm
 from veltrix.domain.rules.lookup import (
@@ -34,6 +33,7 @@ from veltrix.domain.rules.lookup import (
     not_active,
 )
 from veltrix.domain.rules.settlement import confirm_if_paid, grant_paid_addons
+from veltrix.domain.rules_versions import Fix
 from veltrix.domain.slots.cancelled_days import called_off_reason
 from veltrix.domain.slots.schedule import has_begun_slot
 

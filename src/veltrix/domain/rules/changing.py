@@ -23,9 +23,9 @@ from veltrix.domain.money.repricing import (
 )
 from veltrix.domain.money.unpaid import unpaid_tickets
 from veltrix.domain.orders.groups import seat_count
-from veltrix.domain.orders.passes import cards_of
 from veltrix.domain.orders.registration import SEATED, UNDECIDED, Registration, RegistrationStatus, Ticket
 from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.passes import cards_of
 from veltrix.domain.rules.addons import move_conflict
 from veltrix.domain.rules.admission import (
     category_refusal,
@@ -36,14 +36,14 @@ from veltrix.domain.rules.admission import (
     person_limit_refusal,
     ticket_code,
 )
-from veltrix.domain.rules.changes import Fix
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.lookup import active_seat, find_active_registration, next_version, seats_with
 from veltrix.domain.rules.settlement import confirm_if_paid, grant_paid_addons
 from veltrix.domain.rules.slots.choosing import chosen_slot
 from veltrix.domain.rules.transfers import with_new_code
+from veltrix.domain.rules_versions import Fix
 from veltrix.domain.slots.timetable import find_slot
-from veltrix.domain.waitlist.promotion import can_seat, hold_s, seated_addon
+from veltrix.domain.waitlist_promotion import can_seat, hold_s, seated_addon
 
 
 def move(context: Context, body: Move) -> Decided:

@@ -11,10 +11,10 @@ from veltrix.domain.events.event import EventStatus
 from veltrix.domain.facts import FactKind
 from veltrix.domain.orders.registration import Registration, RegistrationStatus, Ticket, Visits
 from veltrix.domain.outcomes import Decided, Refusal
-from veltrix.domain.rules.changes import Fix
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.events import spanned
 from veltrix.domain.rules.lookup import next_version, seats_with
+from veltrix.domain.rules_versions import Fix
 from veltrix.domain.slots.schedule import admissions, ticket_schedule
 
 

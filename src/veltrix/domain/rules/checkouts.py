@@ -22,7 +22,7 @@ from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.deadlines import set_next_deadline
 from veltrix.domain.rules.lookup import find_for_bookkeeping, find_registration, next_version, payment_of
 from veltrix.domain.rules.test_mode import practice_refusal
-from veltrix.domain.waitlist.promotion import hold_end_ms
+from veltrix.domain.waitlist_promotion import hold_end_ms
 
 
 def open_payment(context: Context, body: OpenPayment) -> Decided:

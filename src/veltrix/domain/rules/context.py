@@ -12,7 +12,7 @@ from veltrix.domain.facts import Fact, FactKind
 from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import Decided, Refusal
 from veltrix.domain.policies import OVERRIDES, Policy, SalesChannel
-from veltrix.domain.rules.changes import Fix
+from veltrix.domain.rules_versions import Fix
 from veltrix.domain.state import EventState, PartitionState
 
 

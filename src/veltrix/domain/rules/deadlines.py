@@ -19,12 +19,12 @@ from veltrix.domain.money.transfer_calendar import grace_end_ms
 from veltrix.domain.money.unpaid import is_provisional
 from veltrix.domain.orders.registration import PaymentMethod, Registration, RegistrationStatus, Ticket
 from veltrix.domain.policies import SalesChannel
-from veltrix.domain.rules.changes import Fix
 from veltrix.domain.rules.context import Context
 from veltrix.domain.rules.lookup import payment_of, seats_with
 from veltrix.domain.rules.settlement import firm_total_minor
+from veltrix.domain.rules_versions import Fix
 from veltrix.domain.state import EventState
-from veltrix.domain.waitlist.promotion import hold_end_ms
+from veltrix.domain.waitlist_promotion import hold_end_ms
 
 
 def move_deadlines(after: Registration, new_deadline_ms: Callable[[int], int]) -> None:

@@ -25,9 +25,18 @@ from veltrix.domain.commands import (
 )
 from veltrix.domain.draws.model import Draw, DrawPhase
 from veltrix.domain.events.event import Day, DayRefund, Event, EventSpec, EventStatus, FullRefund, TicketType
-from veltrix.domain.events.recorded_faults import recorded
-from veltrix.domain.events.rescheduling import has_just_ended, with_following_slots
-from veltrix.domain.events.validation import (
+from veltrix.domain.facts import DRAW_TIME, MOVED_ROW, OPEN_APPLICATIONS, SILENT_CHANGE, FactKind
+from veltrix.domain.identifiers import EVENT, entity_id
+from veltrix.domain.mail.announcements import announced_changes, previous_times
+from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.rescheduling import has_just_ended, with_following_slots
+from veltrix.domain.rules.context import Context, accepted, refused
+from veltrix.domain.rules_versions import Fix
+from veltrix.domain.seats.validation import check_taken_spots
+from veltrix.domain.slots.cancelled_days import with_lifted_day_limits
+from veltrix.domain.slots.spanning import spanning, with_earlier_start
+from veltrix.domain.slots.timetable import moved_rows
+from veltrix.domain.validation.event import (
     Fault,
     check_booked_slots,
     check_change,
@@ -36,16 +45,7 @@ from veltrix.domain.events.validation import (
     check_sold_days,
     check_spec,
 )
-from veltrix.domain.facts import DRAW_TIME, MOVED_ROW, OPEN_APPLICATIONS, SILENT_CHANGE, FactKind
-from veltrix.domain.identifiers import EVENT, entity_id
-from veltrix.domain.mail.announcements import announced_changes, previous_times
-from veltrix.domain.outcomes import Decided, Refusal
-from veltrix.domain.rules.changes import Fix
-from veltrix.domain.rules.context import Context, accepted, refused
-from veltrix.domain.seats.validation import check_taken_spots
-from veltrix.domain.slots.cancelled_days import with_lifted_day_limits
-from veltrix.domain.slots.spanning import spanning, with_earlier_start
-from veltrix.domain.slots.timetable import moved_rows
+from veltrix.domain.validation.recorded_faults import recorded
 
 _DELETABLE: Final = frozenset({EventStatus.DRAFT, EventStatus.CANCELLED})
 

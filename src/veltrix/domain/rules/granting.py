@@ -12,7 +12,8 @@ from dataclasses import replace
 
 from msgspec import UNSET
 
-from veltrix.domain.events.codes import find_code, is_invitation_used, times_used
+from veltrix.domain import waitlist_promotion
+from veltrix.domain.codes import find_code, is_invitation_used, times_used
 from veltrix.domain.events.event import EventStatus
 from veltrix.domain.facts import LAPSED, Fact, FactKind
 from veltrix.domain.money.day_refunds import apply_missed_reductions
@@ -24,13 +25,12 @@ from veltrix.domain.outcomes import Decided, Refusal
 from veltrix.domain.policies import OVERRIDES, Policy, SalesChannel
 from veltrix.domain.rules.addons import redecide_addons
 from veltrix.domain.rules.admission import person_limit_refusal, waitlist_refusal
-from veltrix.domain.rules.changes import Fix
 from veltrix.domain.rules.context import Context, accepted, refused
+from veltrix.domain.rules_versions import Fix
 from veltrix.domain.slots.cancelled_days import called_off_reason, seats_on_cancelled_days
 from veltrix.domain.slots.schedule import closed_slots
 from veltrix.domain.state import EventState
-from veltrix.domain.waitlist import promotion
-from veltrix.domain.waitlist.promotion import can_seat, give_seats, take_seats
+from veltrix.domain.waitlist_promotion import can_seat, give_seats, take_seats
 
 
 def readmit(
@@ -113,7 +113,7 @@ def promotions(event: EventState, now_ms: int, most: int, *, offering: bool) -> 
     is_running = event.event.status in (EventStatus.OPEN, EventStatus.CLOSED)
     if is_running and event.lapses.are_possible and (order := event.first_lapsed(now_ms)):
         return [_leave_waitlist(event, order, now_ms)]
-    return promotion.promotions(
+    return waitlist_promotion.promotions(
         event,
         now_ms,
         most,

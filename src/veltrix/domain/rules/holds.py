@@ -39,7 +39,7 @@ from veltrix.domain.rules.deadlines import (
 )
 from veltrix.domain.rules.lookup import find_registration, next_version, payment_of
 from veltrix.domain.rules.settlement import expired_addon, granted_addon
-from veltrix.domain.waitlist.promotion import hold_end_ms, hold_s, new_deadline_ms
+from veltrix.domain.waitlist_promotion import hold_end_ms, hold_s, new_deadline_ms
 
 
 def confirm_hold(context: Context, body: ConfirmHold) -> Decided:

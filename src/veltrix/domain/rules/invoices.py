@@ -34,7 +34,6 @@ from veltrix.domain.money.invoicing import (
 )
 from veltrix.domain.money.orders import order_of, order_of_holder
 from veltrix.domain.orders.holder_versions import earlier_versions
-from veltrix.domain.orders.passes import service_time
 from veltrix.domain.orders.registration import (
     ACTIVE,
     EncryptedPayload,
@@ -46,11 +45,12 @@ from veltrix.domain.orders.registration import (
     RegistrationStatus,
 )
 from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.passes import service_time
 from veltrix.domain.rules.billing import charged_to, invoiced_orders, invoices_of, open_invoice, wished_order
-from veltrix.domain.rules.changes import Fix
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.lookup import find_any_registration, next_version
 from veltrix.domain.rules.restores import invoice_range
+from veltrix.domain.rules_versions import Fix
 from veltrix.domain.state import EventState
 
 

@@ -13,15 +13,6 @@ from msgspec import UNSET
 from veltrix.domain import limits
 from veltrix.domain.commands import CorrectPass, ReturnVisit, UsePass, Withdraw
 from veltrix.domain.facts import CARD_CORRECTED, CARD_USED, WITHDRAWN, FactKind
-from veltrix.domain.orders.passes import (
-    cards_of,
-    may_withdraw,
-    set_withdrawn,
-    state_of,
-    valid_until_ms,
-    visits_left,
-    with_used_visits_charged,
-)
 from veltrix.domain.orders.registration import (
     ACTIVE,
     Pass,
@@ -31,6 +22,15 @@ from veltrix.domain.orders.registration import (
     RegistrationStatus,
 )
 from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.passes import (
+    cards_of,
+    may_withdraw,
+    set_withdrawn,
+    state_of,
+    valid_until_ms,
+    visits_left,
+    with_used_visits_charged,
+)
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.lookup import (
     find_active_registration,

@@ -15,10 +15,10 @@ from veltrix.domain.facts import SPOTS_CHANGED, Fact
 from veltrix.domain.money.allocation import settle
 from veltrix.domain.orders.registration import RegistrationStatus
 from veltrix.domain.rules.bridge.accounts import account_of, open_account
-from veltrix.domain.rules.changes import Fix
 from veltrix.domain.rules.deadlines import limit_holds
 from veltrix.domain.rules.invoices import update_invoice
 from veltrix.domain.rules.seats.assigning import assign_spots
+from veltrix.domain.rules_versions import Fix
 from veltrix.domain.state import EventState
 
 _NOTHING: Final = Account("")

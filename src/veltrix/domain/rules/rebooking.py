@@ -21,11 +21,11 @@ from veltrix.domain.money.allocation import bookkeeper_of, rates_of, settle
 from veltrix.domain.money.bookkeeper import Bookkeeper, Claim, Position
 from veltrix.domain.orders.registration import SEATED, Registration, RegistrationStatus, Ticket
 from veltrix.domain.outcomes import Decided, Refusal
-from veltrix.domain.rules.changes import Fix
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.lookup import find_active_registration, find_for_payment, next_version, payment_of
 from veltrix.domain.rules.settlement import granted_addon, settle_payment
-from veltrix.domain.waitlist.promotion import hold_s
+from veltrix.domain.rules_versions import Fix
+from veltrix.domain.waitlist_promotion import hold_s
 
 
 def leave_occurrence(context: Context, body: LeaveOccurrence) -> Decided:

@@ -58,11 +58,11 @@ from veltrix.domain.money.paid_elsewhere import mark_refunded_elsewhere
 from veltrix.domain.money.refunds import percent_back, refund_minor
 from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import Decided, Refusal
-from veltrix.domain.rules.changes import Fix
 from veltrix.domain.rules.context import Context, accepted, by_device, refused
 from veltrix.domain.rules.deadlines import review_overdue_hold
 from veltrix.domain.rules.lookup import find_for_bookkeeping, find_for_payment, next_version
 from veltrix.domain.rules.settlement import confirm_if_paid, grant_paid_addons, waive_shortfall
+from veltrix.domain.rules_versions import Fix
 from veltrix.domain.state import EventState
 
 

@@ -10,9 +10,9 @@ from msgspec import UNSET, UnsetType
 from veltrix.domain import limits
 from veltrix.domain.accounts.account import Account, MoneySource, ReceivedPayment
 from veltrix.domain.accounts.amounts import in_turn, spread
+from veltrix.domain.codes import find_code, times_used
 from veltrix.domain.commands import Register
 from veltrix.domain.draws.model import DrawPhase, Entry
-from veltrix.domain.events.codes import find_code, times_used
 from veltrix.domain.events.event import AccessCode, EventStatus
 from veltrix.domain.facts import APPLICATION_REPLACED, FactKind
 from veltrix.domain.identifiers import REGISTRATION, entity_id
@@ -62,12 +62,12 @@ from veltrix.domain.rules.admission import (
     states_prices,
     waitlist_refusal,
 )
-from veltrix.domain.rules.changes import Fix
 from veltrix.domain.rules.context import Context, accepted, by_device, refused
 from veltrix.domain.rules.lookup import addon_seats, next_version, payment_of
 from veltrix.domain.rules.seats.assigning import note_wishes
 from veltrix.domain.rules.slots.choosing import ordered_slot, ticket_kinds, with_chosen_slots
-from veltrix.domain.waitlist.promotion import can_seat, could_ever_fit, give_seats
+from veltrix.domain.rules_versions import Fix
+from veltrix.domain.waitlist_promotion import can_seat, could_ever_fit, give_seats
 
 
 def register(context: Context, body: Register) -> Decided:

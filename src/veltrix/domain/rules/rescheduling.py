@@ -8,10 +8,10 @@ from __future__ import annotations
 from collections.abc import Sequence
 
 from veltrix.domain.commands import CheckIn, Command, FollowEvent
-from veltrix.domain.events.rescheduling import rescheduled_order
 from veltrix.domain.facts import RESCHEDULED, FactKind
 from veltrix.domain.orders.registration import SEATED
 from veltrix.domain.outcomes import Decided
+from veltrix.domain.rescheduling import rescheduled_order
 from veltrix.domain.rules.context import Context, accepted
 from veltrix.domain.rules.deadlines import set_next_deadline
 from veltrix.domain.rules.lookup import next_version

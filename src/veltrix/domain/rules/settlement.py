@@ -21,12 +21,12 @@ from veltrix.domain.orders.registration import SEATED, AddOnStatus, Registration
 from veltrix.domain.policies import SalesChannel
 from veltrix.domain.rules.addons import addon_conflict
 from veltrix.domain.rules.admission import has_lapsed
-from veltrix.domain.rules.changes import Fix
 from veltrix.domain.rules.context import Context
 from veltrix.domain.rules.granting import readmit
 from veltrix.domain.rules.lookup import is_addon_to, next_version
+from veltrix.domain.rules_versions import Fix
 from veltrix.domain.slots.cancelled_days import seats_on_cancelled_days
-from veltrix.domain.waitlist.promotion import can_seat, has_room, must_queue, take_seats
+from veltrix.domain.waitlist_promotion import can_seat, has_room, must_queue, take_seats
 
 
 class Settlement(NamedTuple):

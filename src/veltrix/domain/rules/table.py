@@ -5,7 +5,7 @@ from __future__ import annotations
 from functools import partial
 from typing import Final
 
-from veltrix.domain import commands, limits
+from veltrix.domain import commands, limits, waitlist_promotion
 from veltrix.domain.limits import BASE_RULES
 from veltrix.domain.outcomes import Decided
 from veltrix.domain.rules import (
@@ -32,12 +32,11 @@ from veltrix.domain.rules import (
     transfers,
 )
 from veltrix.domain.rules.bridge.commands import for_current_rules
-from veltrix.domain.rules.changes import NEW_COMMANDS, Fix
 from veltrix.domain.rules.context import Context
 from veltrix.domain.rules.draws import drawing, verification
 from veltrix.domain.rules.rule_set import RuleSet, Steps
 from veltrix.domain.rules.seats.changing import change_spots
-from veltrix.domain.waitlist import promotion
+from veltrix.domain.rules_versions import NEW_COMMANDS, Fix
 
 
 def _record_payment(context: Context, body: commands.RecordPayment) -> Decided:
@@ -115,7 +114,7 @@ def rules_of(version: int) -> RuleSet:
     ends_lapsed = version >= Fix.ONE_ADMISSION.since
     return RuleSet(
         steps,
-        granting.promotions if ends_lapsed else promotion.promotions,
+        granting.promotions if ends_lapsed else waitlist_promotion.promotions,
         partial(posting.complete_fact, version),
         limits,
         preceding=rescheduling.pending_commands,

@@ -22,7 +22,6 @@ from veltrix.domain.money.bookkeeper import Bookkeeper
 from veltrix.domain.money.orders import order_of, order_of_holder
 from veltrix.domain.money.refunds import bought_ms
 from veltrix.domain.orders.holder_versions import next_holder
-from veltrix.domain.orders.passes import split_passes
 from veltrix.domain.orders.registration import (
     SEATED,
     UNDECIDED,
@@ -33,9 +32,9 @@ from veltrix.domain.orders.registration import (
     Ticket,
 )
 from veltrix.domain.outcomes import Decided, Refusal
+from veltrix.domain.passes import split_passes
 from veltrix.domain.rules.admission import person_limit_refusal
 from veltrix.domain.rules.billing import is_invoiced
-from veltrix.domain.rules.changes import Fix
 from veltrix.domain.rules.context import Context, accepted, refused
 from veltrix.domain.rules.events import has_passed
 from veltrix.domain.rules.lookup import (
@@ -47,6 +46,7 @@ from veltrix.domain.rules.lookup import (
     seats_with,
 )
 from veltrix.domain.rules.settlement import confirm_if_paid, is_paid_hold
+from veltrix.domain.rules_versions import Fix
 
 _CORRECTED_FORMER_HOLDER: Final = 1 << 30
 """Corrected former holders get versions above this one, which no holder of the registration reaches."""

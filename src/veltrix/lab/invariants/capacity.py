@@ -33,7 +33,7 @@ from veltrix.domain.orders.registration import (
     RegistrationStatus,
     Ticket,
 )
-from veltrix.domain.rules.changes import Fix, Since
+from veltrix.domain.rules_versions import Fix, Since
 from veltrix.lab.invariants.slots import slot_capacities, wrong_slots
 from veltrix.lab.invariants.tickets import CodeUses, wrong_tickets
 from veltrix.lab.invariants.usable_tickets import unusable_seats

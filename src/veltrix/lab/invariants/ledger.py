@@ -12,7 +12,7 @@ from typing import Final
 from veltrix.domain.commands import KIND_OF, AdoptRules, ContinuePromotions, CorrectTime
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.outcomes import Decision, Outcome
-from veltrix.domain.rules.changes import Since
+from veltrix.domain.rules_versions import Since
 from veltrix.ports.ledger import Head, Term
 
 _ADOPT: Final = KIND_OF[AdoptRules]

@@ -18,7 +18,7 @@ from veltrix.domain.identifiers import received_id
 from veltrix.domain.money.refunds import bought_ms
 from veltrix.domain.orders.registration import SEATED, Registration, Source
 from veltrix.domain.rules.bridge.accounts import account_of
-from veltrix.domain.rules.changes import Since
+from veltrix.domain.rules_versions import Since
 
 KEEPS_SEATS: Final = 6
 """The rules version from which on an unclear payment keeps a seat, and an unpaid ticket can be passed on."""

@@ -7,8 +7,8 @@ from collections.abc import Iterable, Iterator
 
 from veltrix.domain.events.event import EventSpec, EventStatus
 from veltrix.domain.facts import NumberedFact
-from veltrix.domain.orders.passes import has_visit, pass_ids, state_of, visits_of
 from veltrix.domain.orders.registration import ACTIVE, Registration, RegistrationStatus
+from veltrix.domain.passes import has_visit, pass_ids, state_of, visits_of
 
 
 def check_cards(facts: Iterable[NumberedFact]) -> Iterator[str]:

@@ -29,7 +29,7 @@ from veltrix.domain.facts import FactKind, NumberedFact
 from veltrix.domain.identifiers import command_id, split_arrival
 from veltrix.domain.orders.registration import Registration, Source
 from veltrix.domain.outcomes import Decision
-from veltrix.domain.rules.changes import Since
+from veltrix.domain.rules_versions import Since
 from veltrix.encoding.encryption import DecryptionError, Person, decrypt_payload
 from veltrix.encoding.wire import decode_command
 from veltrix.journal.rebookings_legacy import LegacyRebookings

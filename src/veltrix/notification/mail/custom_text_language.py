@@ -16,7 +16,7 @@ from jinja2 import StrictUndefined, Template, TemplateError, TemplateSyntaxError
 from jinja2.sandbox import ImmutableSandboxedEnvironment
 
 from veltrix.domain import limits
-from veltrix.domain.events.validation import Fault
+from veltrix.domain.validation.event import Fault
 
 FILTERS: Final = frozenset({"upper", "lower", "title", "capitalize", "trim", "e", "escape"})
 _LOOP: Final = frozenset({"index", "index0", "first", "last", "length"})

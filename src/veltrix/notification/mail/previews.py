@@ -16,10 +16,10 @@ from veltrix.domain import limits
 from veltrix.domain.credentials import Signer
 from veltrix.domain.draws.protocol import entry_id
 from veltrix.domain.events.event import Event, EventSpec, EventStatus, PoolSpec, Text, TicketType
-from veltrix.domain.events.validation import Fault
 from veltrix.domain.facts import Fact, FactKind
 from veltrix.domain.mail.kinds import TEMPLATED, NoticeKind, spec_of
 from veltrix.domain.orders.registration import PaymentMethod, Registration, RegistrationStatus
+from veltrix.domain.validation.event import Fault
 from veltrix.encoding.encryption import Person
 from veltrix.formatting.email_addresses import mailable_email
 from veltrix.formatting.formats import format_instant

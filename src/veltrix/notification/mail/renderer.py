@@ -10,10 +10,9 @@ from msgspec import UNSET
 
 from veltrix.domain import limits
 from veltrix.domain.accounts.account import RefundStatus
-from veltrix.domain.accounts.statement import statement_of
+from veltrix.domain.codes import find_code
 from veltrix.domain.credentials import Signer
 from veltrix.domain.draws.protocol import entry_id
-from veltrix.domain.events.codes import find_code
 from veltrix.domain.events.event import Day, Event, EventSpec, EventStatus
 from veltrix.domain.events.programme import row_key_of
 from veltrix.domain.facts import (
@@ -36,7 +35,6 @@ from veltrix.domain.money.invoicing import other_lines
 from veltrix.domain.money.orders import buyer_link
 from veltrix.domain.money.unpaid import asks_for_mail_code, needs_mail_code, was_asked_to_confirm
 from veltrix.domain.notices import changes_only_join_url, day_of, drawn_place, only_moved_rows, with_new_codes
-from veltrix.domain.orders.passes import cards_of, has_visit
 from veltrix.domain.orders.registration import (
     ACTIVE,
     SEATED,
@@ -47,6 +45,7 @@ from veltrix.domain.orders.registration import (
     RegistrationStatus,
     Ticket,
 )
+from veltrix.domain.passes import cards_of, has_visit
 from veltrix.domain.slots.schedule import (
     ScheduleEntry,
     as_scheduled,
@@ -59,6 +58,7 @@ from veltrix.domain.slots.schedule import (
     stranded_tickets,
 )
 from veltrix.domain.slots.timetable import find_slot
+from veltrix.domain.statement import statement_of
 from veltrix.encoding.encryption import AddressHashes, PersonalData
 from veltrix.encoding.requested_files import missing_files_text
 from veltrix.formatting.email_addresses import canonical_email, mailable_email

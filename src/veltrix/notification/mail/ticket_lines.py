@@ -7,12 +7,6 @@ from collections.abc import Mapping, Sequence
 from functools import partial
 from typing import Final, NamedTuple
 
-from veltrix.domain.accounts.statement import (
-    Statement,
-    holder_statement,
-    order_statement,
-    refunds_previous_holder,
-)
 from veltrix.domain.events.event import BankTransfer, Event, EventStatus, TicketType
 from veltrix.domain.events.programme import split_seat_kind
 from veltrix.domain.mail.kinds import NoticeKind
@@ -20,6 +14,12 @@ from veltrix.domain.money.currencies import SEPA_CURRENCY
 from veltrix.domain.money.orders import BuyerContact
 from veltrix.domain.money.payment_reference import payment_reference, transfer_code
 from veltrix.domain.orders.registration import PaymentMethod, Registration
+from veltrix.domain.statement import (
+    Statement,
+    holder_statement,
+    order_statement,
+    refunds_previous_holder,
+)
 from veltrix.formatting.formats import NO_BREAK, format_percents
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.mail_cards import event_deadline

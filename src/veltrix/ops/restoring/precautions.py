@@ -21,8 +21,8 @@ from veltrix.domain.money.orders import order_of
 from veltrix.domain.money.payment_reference import find_payment_references
 from veltrix.domain.notices import has_days_to_pay
 from veltrix.domain.orders.registration import SEATED, PaymentState, Registration
-from veltrix.domain.rules.changes import Since
 from veltrix.domain.rules.restores import seats_to_skip
+from veltrix.domain.rules_versions import Since
 from veltrix.formatting.formats import local_day
 from veltrix.jobs.system_commands import named_command_id
 from veltrix.ops.open_items import OpenItem, ReadOnlyStores, printable

@@ -20,7 +20,6 @@ from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.commands.gateway import CommandGateway
 from veltrix.commands.registration_scan import scan_registrations
 from veltrix.domain import limits
-from veltrix.domain.accounts.statement import granted_refund_minor, remainder_refund_minor, statement_of
 from veltrix.domain.commands import Approve, ReturnMoney
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import Day, Event, EventStatus
@@ -28,7 +27,8 @@ from veltrix.domain.money.unpaid import can_be_asked_to_confirm, is_releasable
 from veltrix.domain.orders.registration import ACTIVE, UNDECIDED, Registration, RegistrationStatus
 from veltrix.domain.outcomes import Refusal
 from veltrix.domain.rules.bridge.versions import rules_for_refund
-from veltrix.domain.rules.changes import Since
+from veltrix.domain.rules_versions import Since
+from veltrix.domain.statement import granted_refund_minor, remainder_refund_minor, statement_of
 from veltrix.jobs.api_requests import JobApiClient
 from veltrix.jobs.runner import PREVIEWED, JobContext, JobKind, JobRunner
 from veltrix.messaging.message_schemas import Texts, validate_message_texts

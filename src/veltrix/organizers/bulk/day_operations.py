@@ -16,10 +16,8 @@ from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.commands.feature_interfaces import HelperLinks
 from veltrix.commands.submitter import CommandSubmitter, fingerprint_content
 from veltrix.domain import limits
-from veltrix.domain.accounts.statement import if_changed, remainder_refund_minor, statement_of
 from veltrix.domain.commands import CancelDay, MoveDay, RefundDay
 from veltrix.domain.events.event import Day, DayRefund, Event, EventSpec, EventStatus
-from veltrix.domain.events.validation import Fault
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.money.day_refunds import is_cancelled_midway, pending_reductions, reduced
 from veltrix.domain.money.paid_elsewhere import elsewhere_refund_minor
@@ -30,6 +28,8 @@ from veltrix.domain.rules.events import with_changed_day
 from veltrix.domain.slots.cancelled_days import seats_on_refunded_days
 from veltrix.domain.slots.schedule import attends_day, seats_in_slots
 from veltrix.domain.slots.timetable import find_slot
+from veltrix.domain.statement import if_changed, remainder_refund_minor, statement_of
+from veltrix.domain.validation.event import Fault
 from veltrix.events.operations import load_own_event
 from veltrix.jobs.runner import JobContext, JobKind, JobRunner
 from veltrix.jobs.system_commands import SystemCommands

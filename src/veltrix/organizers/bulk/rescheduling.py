@@ -15,26 +15,26 @@ from msgspec import UNSET
 from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.commands.feature_interfaces import HelperLinks
 from veltrix.commands.submitter import CommandSubmitter, fingerprint_content
-from veltrix.domain.accounts.statement import granted_refund_minor
 from veltrix.domain.commands import ChangeEvent, FollowEvent, Rescheduling
 from veltrix.domain.events.event import Day, Event, EventSpec, EventStatus, Moves
 from veltrix.domain.events.programme import row_key_of
-from veltrix.domain.events.rescheduling import (
+from veltrix.domain.mail.kinds import NoticeKind
+from veltrix.domain.notices import everyone
+from veltrix.domain.orders.registration import ACTIVE, SEATED, RegistrationStatus
+from veltrix.domain.outcomes import Refusal
+from veltrix.domain.rescheduling import (
     has_just_ended,
     rescheduled,
     rescheduled_order,
     shifted_times,
     time_between,
 )
-from veltrix.domain.events.validation import Fault, check_entered_draw, check_period, check_spec
-from veltrix.domain.mail.kinds import NoticeKind
-from veltrix.domain.notices import everyone
-from veltrix.domain.orders.registration import ACTIVE, SEATED, RegistrationStatus
-from veltrix.domain.outcomes import Refusal
-from veltrix.domain.rules.changes import Fix
 from veltrix.domain.rules.events import with_full_refund
+from veltrix.domain.rules_versions import Fix
 from veltrix.domain.slots.spanning import has_only_slots
 from veltrix.domain.slots.timetable import moved_rows
+from veltrix.domain.statement import granted_refund_minor
+from veltrix.domain.validation.event import Fault, check_entered_draw, check_period, check_spec
 from veltrix.events.operations import OccurrenceListener, edited_occurrence
 from veltrix.formatting.sanitizing import sanitize_line
 from veltrix.jobs.runner import JobContext, JobKind, JobRunner

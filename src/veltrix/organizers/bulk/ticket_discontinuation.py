@@ -14,10 +14,10 @@ from typing import Any, Final
 import msgspec
 from msgspec import UNSET
 
-from veltrix.domain.accounts.statement import if_changed, statement_of
 from veltrix.domain.events.event import Event, EventSpec
 from veltrix.domain.money.repricing import repriced
 from veltrix.domain.orders.registration import ACTIVE, Registration, Ticket
+from veltrix.domain.statement import if_changed, statement_of
 from veltrix.jobs.api_requests import JobApiClient
 from veltrix.jobs.runner import AnyJobContext, JobContext
 from veltrix.messaging.message_schemas import Texts

@@ -8,13 +8,13 @@ from typing import Final
 
 from veltrix.commands.buyers import BuyerContact, corrected_buyer
 from veltrix.commands.event_cache import CachedEvent
-from veltrix.domain.accounts.statement import Statement, orders_statement
 from veltrix.domain.commands import KIND_OF, AttributeKey
 from veltrix.domain.facts import NumberedFact
 from veltrix.domain.identifiers import REGISTRATION, is_id
 from veltrix.domain.money.orders import orders_of_person
 from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import Decision, split_keys
+from veltrix.domain.statement import Statement, orders_statement
 from veltrix.ports.paging import all_registrations, history_of
 from veltrix.ports.queries import Filter, Queries
 from veltrix.registrations.transfers import follow_transfers

@@ -29,7 +29,7 @@ from veltrix.domain.commands import (
 from veltrix.domain.identifiers import REGISTRATION, is_id
 from veltrix.domain.orders.registration import EncryptedPayload, Registration, RegistrationStatus
 from veltrix.domain.outcomes import Decision, split_keys
-from veltrix.domain.rules.changes import Since
+from veltrix.domain.rules_versions import Since
 from veltrix.encoding.encryption import NONCE_BYTES, Person, encrypt_person
 from veltrix.formatting.email_addresses import canonical_email, stored_email_forms
 from veltrix.jobs.system_commands import SystemCommands, system_command_id

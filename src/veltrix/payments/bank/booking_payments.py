@@ -8,11 +8,11 @@ from collections import Counter
 from msgspec import UNSET
 
 from veltrix.commands.booked_occurrences import BookedOccurrence, OrderOccurrences
-from veltrix.domain.accounts.statement import PaymentLine, payable_minor
 from veltrix.domain.commands import RecordPayment
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.orders.registration import MoneySource, Registration, RegistrationStatus
 from veltrix.domain.rules.bridge.accounts import is_converted
+from veltrix.domain.statement import PaymentLine, payable_minor
 from veltrix.payments.bank.booking_payments_legacy import possible_amounts
 from veltrix.ports.access import ApiKey
 from veltrix.ports.queries import Queries

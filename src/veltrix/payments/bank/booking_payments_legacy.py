@@ -7,7 +7,7 @@ from collections.abc import Iterable
 from itertools import accumulate, combinations
 from typing import Final
 
-from veltrix.domain.accounts.statement import PaymentLine
+from veltrix.domain.statement import PaymentLine
 
 _SHARES_APART_MS: Final = 60_000
 

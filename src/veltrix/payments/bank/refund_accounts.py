@@ -19,12 +19,12 @@ from veltrix.commands.buyers import BuyerContact, find_buyer, version_when_held
 from veltrix.commands.event_cache import EventCache
 from veltrix.commands.gateway import CommandGateway
 from veltrix.domain.accounts.account import MoneySource
-from veltrix.domain.accounts.statement import PaymentLine, statement_of
 from veltrix.domain.events.event import Event
 from veltrix.domain.money.currencies import SEPA_CURRENCY
 from veltrix.domain.money.orders import buyer_orders, order_of
 from veltrix.domain.orders.registration import Registration
 from veltrix.domain.rules.bridge.accounts import is_first_buyer
+from veltrix.domain.statement import PaymentLine, statement_of
 from veltrix.encoding.encryption import Person
 from veltrix.formatting.email_addresses import same_email
 from veltrix.formatting.name_matching import contains_name

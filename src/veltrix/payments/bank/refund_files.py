@@ -23,14 +23,14 @@ from veltrix.commands.event_cache import EventCache
 from veltrix.commands.gateway import CommandGateway, DecidedCommand
 from veltrix.domain import limits
 from veltrix.domain.accounts.account import MoneySource, RefundStatus
-from veltrix.domain.accounts.statement import PaymentLine
 from veltrix.domain.commands import Actor, BeginRefund, Command, EndRefund, Envelope, RecordRefund
 from veltrix.domain.events.event import Event
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.money.orders import order_of, refund_id
 from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import Outcome, Refusal
-from veltrix.domain.rules.changes import Since
+from veltrix.domain.rules_versions import Since
+from veltrix.domain.statement import PaymentLine
 from veltrix.jobs.due_work import DueWork, Retries
 from veltrix.jobs.stalls import WorkKind
 from veltrix.payments.bank.refund_accounts import transfer_lines

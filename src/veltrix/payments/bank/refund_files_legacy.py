@@ -8,7 +8,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 
-from veltrix.domain.accounts.statement import statement_of
+from veltrix.domain.statement import statement_of
 from veltrix.payments.bank.refund_list import BankRefund, RefundPart
 
 

@@ -2,8 +2,8 @@
 
 from __future__ import annotations
 
-from veltrix.domain.accounts.statement import PaymentLine
 from veltrix.domain.events.event import Event
+from veltrix.domain.statement import PaymentLine
 from veltrix.formatting.formats import local_day
 from veltrix.payments.bank.statement_scope import currency_of
 from veltrix.payments.bank.unmatched_payments import (

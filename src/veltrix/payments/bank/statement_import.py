@@ -12,8 +12,8 @@ import msgspec
 
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
-from veltrix.domain.accounts.statement import statement_of
 from veltrix.domain.outcomes import Refusal
+from veltrix.domain.statement import statement_of
 from veltrix.observability.logging import get_logger
 from veltrix.payments.bank.organizer_accounts import organizer_iban
 from veltrix.payments.bank.statement_history import SeenPaymentStore

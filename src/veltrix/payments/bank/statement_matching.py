@@ -12,11 +12,11 @@ from typing import Final
 from veltrix.commands.booked_occurrences import BookedOccurrence, BookingLookup, OrderOccurrences
 from veltrix.commands.event_cache import EventCache
 from veltrix.domain import limits
-from veltrix.domain.accounts.statement import payable_minor, statement_of
 from veltrix.domain.events.event import EventStatus
 from veltrix.domain.money.orders import only_payer
 from veltrix.domain.money.payment_reference import payers_by_number
 from veltrix.domain.orders.registration import PaymentState, Registration, RegistrationStatus
+from veltrix.domain.statement import payable_minor, statement_of
 from veltrix.formatting.name_matching import phonetic_key
 from veltrix.payments.bank.booking_payments import BookingTransferAllocator, amounts_by_hand, payable_amounts
 from veltrix.payments.bank.match_suggestions import Debtor, DebtorIndex

@@ -13,13 +13,13 @@ from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.commands.gateway import CommandGateway, DecidedCommand, QueuedCommand
 from veltrix.commands.submitter import CommandSubmitter
 from veltrix.domain import limits
-from veltrix.domain.accounts.statement import statement_of
 from veltrix.domain.commands import Actor, Command, Envelope, QuestionPayment, RecordPayment, ReleaseHold
 from veltrix.domain.events.event import Event
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.money.orders import only_payer
 from veltrix.domain.orders.registration import MoneySource, Registration
 from veltrix.domain.outcomes import Outcome
+from veltrix.domain.statement import statement_of
 from veltrix.payments.bank.booking_payments import BookingTransferAllocator
 from veltrix.payments.bank.refund_accounts import RefundAccounts
 from veltrix.payments.bank.statement_plan import Plan

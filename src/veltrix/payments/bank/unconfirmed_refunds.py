@@ -10,10 +10,10 @@ from __future__ import annotations
 from collections.abc import AsyncIterator, Iterable, Sequence
 
 from veltrix.commands.booked_occurrences import BookedOccurrence
-from veltrix.domain.accounts.statement import PaymentLine
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import Event
 from veltrix.domain.orders.registration import PaymentState
+from veltrix.domain.statement import PaymentLine
 from veltrix.formatting.formats import local_day
 from veltrix.payments.bank.refund_accounts import transfer_lines
 from veltrix.payments.bank.refund_file_records import FileState, RefundFile, RefundFileStore

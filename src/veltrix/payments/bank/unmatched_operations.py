@@ -14,12 +14,12 @@ from msgspec import UNSET, Meta
 from veltrix.commands.booked_occurrences import BookingLookup
 from veltrix.commands.event_cache import EventCache
 from veltrix.domain import limits
-from veltrix.domain.accounts.statement import payable_minor, statement_of
 from veltrix.domain.events.event import Event
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.money.orders import only_payer
 from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import Outcome, Refusal
+from veltrix.domain.statement import payable_minor, statement_of
 from veltrix.payments.bank.booking_payments import BookingTransferAllocator, payable_amounts
 from veltrix.payments.bank.match_suggestions import still_suggested
 from veltrix.payments.bank.returned_refunds import ReturnedRefunds

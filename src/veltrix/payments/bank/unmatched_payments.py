@@ -17,10 +17,10 @@ from typing import Final
 import msgspec
 
 from veltrix.domain import limits
-from veltrix.domain.accounts.statement import statement_of_all
 from veltrix.domain.credentials import Signer
 from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import Outcome
+from veltrix.domain.statement import statement_of_all
 from veltrix.encoding.encryption import NONCE_BYTES, encrypt_secret
 from veltrix.payments.operations import imported_reference
 from veltrix.ports.documents import Documents

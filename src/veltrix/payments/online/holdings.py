@@ -10,10 +10,10 @@ from msgspec import UNSET
 from veltrix.commands.event_cache import EventCache
 from veltrix.domain import limits
 from veltrix.domain.accounts.account import MoneySource, ReceivedPayment, Refund, RefundStatus
-from veltrix.domain.accounts.statement import PaymentLine, statement_of
 from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.money.orders import order_of, transferred_registration_ids
 from veltrix.domain.orders.registration import ACTIVE, Registration
+from veltrix.domain.statement import PaymentLine, statement_of
 from veltrix.ports.queries import Queries
 
 

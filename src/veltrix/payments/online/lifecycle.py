@@ -19,7 +19,6 @@ from veltrix.commands.event_cache import EventCache
 from veltrix.commands.gateway import CommandGateway
 from veltrix.domain import limits
 from veltrix.domain.accounts.account import MoneySource
-from veltrix.domain.accounts.statement import statement_of
 from veltrix.domain.commands import OpenPayment
 from veltrix.domain.events.event import EventStatus
 from veltrix.domain.facts import FactKind, NumberedFact
@@ -30,6 +29,7 @@ from veltrix.domain.orders.registration import (
     Registration,
 )
 from veltrix.domain.outcomes import Outcome
+from veltrix.domain.statement import statement_of
 from veltrix.encoding.change_webhooks import ChangeData, ChangeKind, PublicRefund
 from veltrix.encoding.public_facts import public_registration
 from veltrix.jobs.due_work import DueWork, Retries, is_due_or_leased

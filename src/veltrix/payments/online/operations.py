@@ -14,10 +14,10 @@ from msgspec import UNSET, Meta, UnsetType
 
 from veltrix.commands.gateway import CommandGateway
 from veltrix.domain import limits
-from veltrix.domain.accounts.statement import statement_of
 from veltrix.domain.events.event import Event
 from veltrix.domain.orders.registration import MoneySource
 from veltrix.domain.outcomes import Refusal
+from veltrix.domain.statement import statement_of
 from veltrix.organizers.websites import WebsiteOperations, origin_of
 from veltrix.payments.online.accounts import SecretCheck, StoredProviderAccount
 from veltrix.payments.online.check.operations import AccountChecks

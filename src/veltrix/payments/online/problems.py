@@ -12,12 +12,12 @@ import msgspec
 from msgspec.structs import replace as replace_fields
 
 from veltrix.domain.accounts.account import MoneySource
-from veltrix.domain.accounts.statement import if_decided, statement_of
 from veltrix.domain.commands import RecordRefund
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.orders.registration import Registration
 from veltrix.domain.outcomes import Outcome
+from veltrix.domain.statement import if_decided, statement_of
 from veltrix.observability.logging import get_logger
 from veltrix.payments.online.failed_refunds import FailedRefund, FailedRefunds
 from veltrix.payments.online.holdings import holding_of

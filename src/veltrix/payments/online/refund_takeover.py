@@ -15,9 +15,9 @@ from typing import Final
 
 from veltrix.domain.accounts.account import MoneySource, Refund, RefundStatus
 from veltrix.domain.accounts.amounts import in_turn
-from veltrix.domain.accounts.statement import if_cancelled
 from veltrix.domain.commands import Command, QuestionPayment
 from veltrix.domain.outcomes import Outcome
+from veltrix.domain.statement import if_cancelled
 from veltrix.observability.logging import get_logger
 from veltrix.payments.online.holdings import Holding, holding_of
 from veltrix.payments.online.records import (

@@ -9,11 +9,11 @@ from typing import Final
 import msgspec
 
 from veltrix.domain import limits
-from veltrix.domain.accounts.statement import statement_of
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.orders.registration import SEATED, Registration
+from veltrix.domain.statement import statement_of
 from veltrix.payments.online.records import PAYMENT, TEST_SUFFIX, PaymentRecord, Stage
 from veltrix.ports.documents import Documents
 from veltrix.ports.payment_books import KnownPayment

@@ -11,9 +11,9 @@ from dataclasses import dataclass
 from typing import Protocol
 
 from veltrix.domain.events.event import Event
-from veltrix.domain.events.validation import Fault
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.orders.registration import Registration
+from veltrix.domain.validation.event import Fault
 from veltrix.ports.branding import NO_BRANDING, Branding
 from veltrix.ports.notification.settings import NoticeTemplate
 

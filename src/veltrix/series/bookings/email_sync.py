@@ -21,7 +21,6 @@ from veltrix.commands.event_cache import EventCache
 from veltrix.commands.gateway import DecidedCommand
 from veltrix.commands.submitter import CommandSubmitter, RequestIdentity, fingerprint_content
 from veltrix.domain import limits
-from veltrix.domain.accounts.statement import order_statement
 from veltrix.domain.commands import Actor, Command, Transfer
 from veltrix.domain.identifiers import partition_of
 from veltrix.domain.mail.kinds import NoticeKind
@@ -30,6 +29,7 @@ from veltrix.domain.orders.registration import Registration, RegistrationStatus
 from veltrix.domain.outcomes import Outcome
 from veltrix.domain.rules.billing import open_invoice
 from veltrix.domain.rules.events import has_passed
+from veltrix.domain.statement import order_statement
 from veltrix.encoding.encryption import NONCE_BYTES, Person, encrypt_person
 from veltrix.formatting.email_addresses import canonical_email, same_email
 from veltrix.jobs.runner import JobContext, JobKind, JobRunner

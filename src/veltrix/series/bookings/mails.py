@@ -26,8 +26,8 @@ from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.money.bookings import is_held_until_paid
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.notices import was_paid
-from veltrix.domain.orders.passes import cards_of
 from veltrix.domain.orders.registration import ACTIVE, PaymentMethod, Registration, RegistrationStatus
+from veltrix.domain.passes import cards_of
 from veltrix.domain.slots.schedule import party_schedule, scheduled_for
 from veltrix.encoding.requested_files import missing_files_text
 from veltrix.formatting.formatter import Formatter

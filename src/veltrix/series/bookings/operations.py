@@ -28,7 +28,7 @@ from veltrix.domain.money.transfer_calendar import offers_transfer
 from veltrix.domain.orders.groups import first_seats
 from veltrix.domain.orders.registration import PaymentMethod, RegistrationStatus, Source
 from veltrix.domain.outcomes import UNPAID_REFUSALS, Refusal
-from veltrix.domain.rules.changes import Fix
+from veltrix.domain.rules_versions import Fix
 from veltrix.events.seat_availability import SeatAvailability
 from veltrix.formatting.formats import format_local_datetime
 from veltrix.jobs.system_commands import FENCED

@@ -8,8 +8,8 @@ from collections.abc import Iterable, Mapping
 from typing import Final
 
 from veltrix.commands.booked_occurrences import BookedOccurrence
-from veltrix.domain.accounts.statement import holder_statement
 from veltrix.domain.orders.registration import MoneySource
+from veltrix.domain.statement import holder_statement
 from veltrix.formatting.formatter import Formatter
 from veltrix.texts import texts
 

@@ -17,8 +17,8 @@ from veltrix.commands.event_cache import EventCache
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import Event
 from veltrix.domain.money.orders import order_of
-from veltrix.domain.orders.passes import cards_of
 from veltrix.domain.orders.registration import Registration, Source
+from veltrix.domain.passes import cards_of
 from veltrix.ports.registration import Ports
 from veltrix.records.bookings import rebooking_records
 

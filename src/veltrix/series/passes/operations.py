@@ -13,7 +13,9 @@ from veltrix.commands.submitter import CommandSubmitter, RequestIdentity
 from veltrix.domain import limits
 from veltrix.domain.commands import CorrectPass, Withdraw
 from veltrix.domain.identifiers import EVENT, is_id
-from veltrix.domain.orders.passes import (
+from veltrix.domain.orders.registration import Registration, RegistrationStatus
+from veltrix.domain.outcomes import Refusal
+from veltrix.domain.passes import (
     cards_of,
     may_withdraw,
     state_of,
@@ -22,8 +24,6 @@ from veltrix.domain.orders.passes import (
     visits_of,
     withdrawal_ends_ms,
 )
-from veltrix.domain.orders.registration import Registration, RegistrationStatus
-from veltrix.domain.outcomes import Refusal
 from veltrix.domain.seats.hall import hall_of
 from veltrix.jobs.system_commands import FENCED
 from veltrix.ports.access import Scope

@@ -16,8 +16,8 @@ from msgspec import UNSET, Meta, UnsetType
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
 from veltrix.domain.events.event import Event, EventStatus, OfSeries
-from veltrix.domain.orders.passes import cards_of, state_of, valid_until_ms, visits_left, visits_of
 from veltrix.domain.orders.registration import RegistrationStatus
+from veltrix.domain.passes import cards_of, state_of, valid_until_ms, visits_left, visits_of
 from veltrix.jobs.api_requests import JobApiClient
 from veltrix.jobs.runner import JobContext, JobKind, JobRunner, JobStatus, NoProgress
 from veltrix.ports.access import ApiKey, Scope

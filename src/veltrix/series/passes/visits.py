@@ -27,7 +27,6 @@ from veltrix.domain.events.event import EventSpec, EventStatus
 from veltrix.domain.facts import FactKind, NumberedFact
 from veltrix.domain.identifiers import REGISTRATION, command_id, received_id
 from veltrix.domain.money.orders import transferred_registration_ids
-from veltrix.domain.orders.passes import cards_of, has_visit, is_late, pass_ids, state_of
 from veltrix.domain.orders.registration import (
     ACTIVE,
     PassVisit,
@@ -37,6 +36,7 @@ from veltrix.domain.orders.registration import (
     Source,
 )
 from veltrix.domain.outcomes import Decision, Outcome, Refusal
+from veltrix.domain.passes import cards_of, has_visit, is_late, pass_ids, state_of
 from veltrix.jobs.due_work import DueWork, Retries
 from veltrix.jobs.stalls import WorkKind
 from veltrix.jobs.system_commands import FENCED, SystemCommands

@@ -18,6 +18,7 @@ from veltrix.commands.code_lookup import resolve_code_name
 from veltrix.commands.event_cache import CachedEvent, EventCache
 from veltrix.commands.gateway import CommandGateway, DecidedCommand
 from veltrix.domain import limits
+from veltrix.domain.codes import MOVED, find_code
 from veltrix.domain.commands import (
     Actor,
     Command,
@@ -26,7 +27,6 @@ from veltrix.domain.commands import (
     LeaveOccurrence,
     ReleaseHold,
 )
-from veltrix.domain.events.codes import MOVED, find_code
 from veltrix.domain.events.event import EventStatus
 from veltrix.domain.identifiers import command_id
 from veltrix.domain.money.moved_terms import moved_terms
@@ -39,8 +39,8 @@ from veltrix.domain.orders.registration import (
     Ticket,
 )
 from veltrix.domain.outcomes import Decision, Outcome, Refusal
-from veltrix.domain.rules.changes import Fix
 from veltrix.domain.rules.lookup import addon_seats
+from veltrix.domain.rules_versions import Fix
 from veltrix.jobs.runner import Abandoned, JobContext, JobKind, Postponed
 from veltrix.jobs.system_commands import SystemCommands
 from veltrix.observability.logging import get_logger

@@ -18,7 +18,7 @@ from veltrix.domain.orders.registration import (
     ACTIVE,
     Registration,
 )
-from veltrix.domain.rules.changes import Fix
+from veltrix.domain.rules_versions import Fix
 from veltrix.domain.slots.timetable import Slot, event_slots, find_slot
 from veltrix.formatting.email_addresses import canonical_email
 from veltrix.jobs.runner import Job, JobKind, JobRunner, JobStatus

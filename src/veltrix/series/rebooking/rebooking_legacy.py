@@ -13,7 +13,6 @@ import msgspec
 from msgspec import UNSET, UnsetType
 
 from veltrix.commands.event_cache import EventCache
-from veltrix.domain.accounts.statement import statement_of
 from veltrix.domain.commands import (
     Cancel,
     Command,
@@ -34,6 +33,7 @@ from veltrix.domain.orders.registration import (
     RegistrationStatus,
 )
 from veltrix.domain.outcomes import Outcome
+from veltrix.domain.statement import statement_of
 from veltrix.formatting.formats import local_day
 from veltrix.jobs.runner import JobContext, JobKind
 from veltrix.jobs.system_commands import SystemCommands

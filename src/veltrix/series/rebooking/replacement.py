@@ -15,7 +15,6 @@ from veltrix.commands.gateway import DecidedCommand
 from veltrix.commands.origins import origin_of
 from veltrix.commands.submitter import CommandSubmitter, RequestIdentity
 from veltrix.domain import limits
-from veltrix.domain.accounts.statement import if_rebooked, statement_of
 from veltrix.domain.commands import (
     Actor,
     Envelope,
@@ -32,8 +31,9 @@ from veltrix.domain.orders.registration import (
     Source,
 )
 from veltrix.domain.outcomes import UNPAID_REFUSALS, Outcome, Refusal
-from veltrix.domain.rules.changes import Since
 from veltrix.domain.rules.lookup import addon_seats
+from veltrix.domain.rules_versions import Since
+from veltrix.domain.statement import if_rebooked, statement_of
 from veltrix.encoding.encryption import DateBefore, EntryBefore, Person, PersonalData
 from veltrix.jobs.runner import AnyJobContext
 from veltrix.ports.registration import Ports

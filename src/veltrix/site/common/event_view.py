@@ -16,7 +16,7 @@ from typing import Final, NamedTuple
 from markupsafe import Markup
 
 from veltrix.domain import limits
-from veltrix.domain.events.codes import locked_categories
+from veltrix.domain.codes import locked_categories
 from veltrix.domain.events.event import (
     Event,
     EventSpec,

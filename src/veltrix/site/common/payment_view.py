@@ -1,4 +1,4 @@
-"""Puts a statement (`domain/accounts/statement.py`) into words for an attendee's page: its sums, how to pay, how and
+"""Puts a statement (`domain/statement.py`) into words for an attendee's page: its sums, how to pay, how and
 when money is refunded, and what cancelling would refund."""
 
 from __future__ import annotations
@@ -10,11 +10,11 @@ from typing import Final, NamedTuple
 from markupsafe import Markup
 
 from veltrix.domain.accounts.account import MoneySource
-from veltrix.domain.accounts.statement import Statement, holder_statement, if_cancelled, statement_of
 from veltrix.domain.events.event import BankTransfer, Event, EventSpec
 from veltrix.domain.money.currencies import SEPA_CURRENCY
 from veltrix.domain.money.payment_reference import payment_reference, transfer_code
 from veltrix.domain.orders.registration import Registration
+from veltrix.domain.statement import Statement, holder_statement, if_cancelled, statement_of
 from veltrix.formatting.formats import format_iban
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.qr_codes import qr_code

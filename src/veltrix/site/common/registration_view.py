@@ -12,17 +12,15 @@ from msgspec import UNSET
 
 from veltrix.commands.booked_occurrences import BookedOccurrence
 from veltrix.domain import limits
-from veltrix.domain.accounts.statement import holder_statement, refunds_previous_holder
+from veltrix.domain.codes import find_code
 from veltrix.domain.credentials import Signer
 from veltrix.domain.draws.model import DrawPhase
-from veltrix.domain.events.codes import find_code
 from veltrix.domain.events.event import Event, EventStatus, QuestionKind, QuestionScope, Window
 from veltrix.domain.money.currencies import SEPA_CURRENCY
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.money.pricing import AppliedCode
 from veltrix.domain.money.refunds import may_return
 from veltrix.domain.money.unpaid import needs_mail_code
-from veltrix.domain.orders.passes import is_late, visit_returns_until_ms
 from veltrix.domain.orders.registration import (
     ACTIVE,
     SEATED,
@@ -32,9 +30,11 @@ from veltrix.domain.orders.registration import (
     RegistrationStatus,
     Ticket,
 )
+from veltrix.domain.passes import is_late, visit_returns_until_ms
 from veltrix.domain.rules.transfers import may_transfer
 from veltrix.domain.slots.schedule import has_begun_slot, in_order_of_time
 from veltrix.domain.slots.spanning import spanning
+from veltrix.domain.statement import holder_statement, refunds_previous_holder
 from veltrix.encoding.encryption import Person, PersonalData
 from veltrix.encoding.requested_files import missing_answers, requested_files
 from veltrix.formatting.formatter import Formatter

@@ -12,7 +12,7 @@ from enum import StrEnum
 from typing import Final, NamedTuple
 
 from veltrix.domain import limits
-from veltrix.domain.events.codes import locked_categories
+from veltrix.domain.codes import locked_categories
 from veltrix.domain.events.event import EventSpec, EventStatus, TicketType, WaitlistMode, Window
 from veltrix.domain.money.pricing import (
     AppliedCode,

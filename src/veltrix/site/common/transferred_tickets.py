@@ -11,11 +11,11 @@ from msgspec import UNSET
 from veltrix.commands.booked_occurrences import BookingLookup
 from veltrix.commands.event_cache import EventCache
 from veltrix.domain import limits
-from veltrix.domain.accounts.statement import orders_statement
 from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.money.orders import order_of, transferred_registration_ids
 from veltrix.domain.orders.registration import Registration
 from veltrix.domain.rules.bridge.accounts import is_first_buyer, previous_order
+from veltrix.domain.statement import orders_statement
 from veltrix.formatting.formatter import Formatter
 from veltrix.ports.queries import Queries
 from veltrix.registrations.actions import RegistrationAccess

@@ -6,7 +6,7 @@ from typing import Final, NamedTuple
 
 from veltrix.commands.code_lookup import AccessCodeLookup
 from veltrix.commands.event_cache import EventCache
-from veltrix.domain.events.codes import times_used
+from veltrix.domain.codes import times_used
 from veltrix.domain.money.pricing import (
     AppliedCode,
 )

@@ -16,8 +16,8 @@ from veltrix.commands.event_cache import EventCache
 from veltrix.commands.submitter import RandomBytes
 from veltrix.domain import limits
 from veltrix.domain.events.event import Event, EventStatus
-from veltrix.domain.events.validation import check_spec
 from veltrix.domain.identifiers import EVENT, is_id
+from veltrix.domain.validation.event import check_spec
 from veltrix.encoding.encryption import KeyedHashes
 from veltrix.ports.access import ApiKey, Scope
 from veltrix.ports.queries import EventView, PoolView

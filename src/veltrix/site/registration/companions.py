@@ -5,8 +5,8 @@ from __future__ import annotations
 from veltrix.commands.gateway import CommandGateway
 from veltrix.domain.money.repricing import added_ticket_minor
 from veltrix.domain.orders.registration import ACTIVE
-from veltrix.domain.rules.changes import Fix
 from veltrix.domain.rules.changing import party_size
+from veltrix.domain.rules_versions import Fix
 from veltrix.ports.queries import Queries
 from veltrix.registrations.actions import RegistrationAccess
 from veltrix.registrations.invitation_links import InvitationLinks

@@ -5,9 +5,9 @@ from __future__ import annotations
 
 from veltrix.commands.consistent_reads import ConsistentReads
 from veltrix.commands.feature_interfaces import OnlineSales
-from veltrix.domain.accounts.statement import statement_of
 from veltrix.domain.credentials import Signer
 from veltrix.domain.orders.registration import RegistrationStatus
+from veltrix.domain.statement import statement_of
 from veltrix.payments.online.lifecycle import OnlinePayments
 from veltrix.ports.queries import Queries
 from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations

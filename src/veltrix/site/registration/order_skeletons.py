@@ -15,10 +15,10 @@ from msgspec import UNSET, defstruct
 
 from veltrix.domain import limits
 from veltrix.domain.accounts.account import Account, Funds, ReceivedPayment, TicketCharge
-from veltrix.domain.accounts.statement import holder_statement
 from veltrix.domain.events.event import Event, QuestionKind
 from veltrix.domain.money.payment_reference import payment_reference
 from veltrix.domain.orders.registration import AddOn, Origin, Registration, Ticket
+from veltrix.domain.statement import holder_statement
 from veltrix.encoding.encryption import Consent, Person
 from veltrix.formatting.seat_labels import ticket_spots_label
 from veltrix.registrations.actions import RegistrationAccess

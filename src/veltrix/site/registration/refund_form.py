@@ -10,9 +10,9 @@ from typing import NamedTuple
 from msgspec import UNSET
 
 from veltrix.commands.booked_occurrences import BookingLookup
-from veltrix.domain.accounts.statement import order_statement
 from veltrix.domain.money.currencies import SEPA_CURRENCY
 from veltrix.domain.orders.registration import Registration
+from veltrix.domain.statement import order_statement
 from veltrix.formatting.formats import mask_iban
 from veltrix.formatting.formatter import Formatter
 from veltrix.payments.bank.refund_accounts import RefundAccounts, RefundAccountView, transfer_lines

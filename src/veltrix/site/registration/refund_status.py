@@ -6,8 +6,8 @@ from collections import Counter
 from collections.abc import Iterable
 
 from veltrix.commands.booked_occurrences import BookingLookup
-from veltrix.domain.accounts.statement import PaymentLine, has_payments, holder_statement, statement_of
 from veltrix.domain.orders.registration import MoneySource
+from veltrix.domain.statement import PaymentLine, has_payments, holder_statement, statement_of
 from veltrix.payments.online.records import PaymentRecord
 from veltrix.records.store import RecordStore
 from veltrix.registrations.actions import RegistrationAccess

@@ -21,15 +21,15 @@ from veltrix.commands.gateway import CommandGateway
 from veltrix.commands.settings import LiveSettings
 from veltrix.commands.waitlist_positions import WaitlistPositions
 from veltrix.domain import limits
-from veltrix.domain.accounts.statement import holder_statement
 from veltrix.domain.commands import AddTicket, Cancel, ChooseAddOn, Command, ConfirmHold
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.money.repricing import prorate_waiting_tickets
 from veltrix.domain.money.unpaid import needs_mail_code
 from veltrix.domain.orders.registration import SEATED, FormerHolder, Registration, RegistrationStatus, Ticket
-from veltrix.domain.rules.changes import Fix
+from veltrix.domain.rules_versions import Fix
 from veltrix.domain.slots.schedule import as_scheduled, missed_slots, party_schedule
+from veltrix.domain.statement import holder_statement
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.slot_labels import seat_label
 from veltrix.formatting.venues import join_url_for

@@ -14,7 +14,6 @@ from veltrix.commands.gateway import DecidedCommand
 from veltrix.commands.settings import LiveSettings
 from veltrix.commands.submitter import CommandSubmitter, RequestIdentity, canonical_json, fingerprint_content
 from veltrix.domain import limits
-from veltrix.domain.accounts.statement import unpaid_minor
 from veltrix.domain.commands import Actor
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import QuestionScope
@@ -22,6 +21,7 @@ from veltrix.domain.orders.registration import PaymentMethod, Registration, Regi
 from veltrix.domain.outcomes import Outcome
 from veltrix.domain.rules.lookup import addon_seats
 from veltrix.domain.slots.schedule import as_scheduled, party_schedule
+from veltrix.domain.statement import unpaid_minor
 from veltrix.formatting.slot_labels import seat_label
 from veltrix.ports.queries import Queries
 from veltrix.ports.system import Clock

@@ -15,13 +15,13 @@ from veltrix.commands.booked_occurrences import (
     total_amount_due,
 )
 from veltrix.commands.feature_interfaces import SeriesReader
-from veltrix.domain.accounts.statement import holder_statement
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import Event
 from veltrix.domain.money.bookings import is_incomplete
 from veltrix.domain.money.refunds import may_return_moved
 from veltrix.domain.orders.registration import ACTIVE, Registration, RegistrationStatus
 from veltrix.domain.slots.schedule import scheduled_for
+from veltrix.domain.statement import holder_statement
 from veltrix.formatting.formatter import Formatter
 from veltrix.formatting.seat_labels import ticket_spots_label
 from veltrix.payments.online.purchases import Purchases

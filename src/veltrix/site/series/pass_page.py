@@ -16,11 +16,11 @@ from veltrix.commands.event_cache import EventCache
 from veltrix.commands.mail_limit import Allowance, MailLimit
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain import limits
-from veltrix.domain.accounts.statement import holder_statement, if_withdrawn, refunds_previous_holder
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import EventStatus
 from veltrix.domain.mail.kinds import NoticeKind
-from veltrix.domain.orders.passes import (
+from veltrix.domain.orders.registration import PaymentState, Registration, RegistrationStatus
+from veltrix.domain.passes import (
     cards_of,
     has_visit,
     may_withdraw,
@@ -30,8 +30,8 @@ from veltrix.domain.orders.passes import (
     visits_of,
     withdrawal_ends_ms,
 )
-from veltrix.domain.orders.registration import PaymentState, Registration, RegistrationStatus
 from veltrix.domain.slots.timetable import find_slot
+from veltrix.domain.statement import holder_statement, if_withdrawn, refunds_previous_holder
 from veltrix.formatting.email_addresses import canonical_email
 from veltrix.formatting.formats import (
     format_iso_local,

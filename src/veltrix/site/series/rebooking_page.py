@@ -11,11 +11,11 @@ from msgspec import UNSET
 from veltrix.commands.booked_occurrences import BookingLookup, is_same_person
 from veltrix.commands.event_cache import EventCache
 from veltrix.commands.submitter import CommandSubmitter
-from veltrix.domain.accounts.statement import if_decided, statement_of
 from veltrix.domain.commands import ReturnMoney
 from veltrix.domain.credentials import Signer
 from veltrix.domain.events.event import EventStatus
 from veltrix.domain.orders.registration import ACTIVE
+from veltrix.domain.statement import if_decided, statement_of
 from veltrix.formatting.slot_labels import slot_label
 from veltrix.jobs.system_commands import SystemCommands
 from veltrix.ports.vault import Vault

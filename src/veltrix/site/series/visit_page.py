@@ -5,7 +5,7 @@ from __future__ import annotations
 from msgspec import UNSET
 
 from veltrix.domain import limits
-from veltrix.domain.orders.passes import cards_of
+from veltrix.domain.passes import cards_of
 from veltrix.events.seat_availability import SeatAvailability
 from veltrix.ports.queries import EventView
 from veltrix.registrations.actions import RegistrationAccess, RegistrationOperations

@@ -9,13 +9,13 @@ from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from veltrix.domain import limits
-from veltrix.domain.accounts.statement import orders_statement
 from veltrix.domain.events.event import Event, EventStatus
 from veltrix.domain.facts import FactKind
 from veltrix.domain.identifiers import REGISTRATION, is_id, received_id
 from veltrix.domain.money.orders import BuyerContact, buyer_in, buyer_link, orders_of_person
 from veltrix.domain.orders.registration import ACTIVE, PaymentState, Registration, RegistrationStatus
 from veltrix.domain.rules.billing import invoices_of
+from veltrix.domain.statement import orders_statement
 from veltrix.encoding.encryption import KeyedHashes
 from veltrix.ports.paging import event_pages
 from veltrix.ports.queries import Filter, Queries

@@ -7,8 +7,8 @@ from typing import Final
 
 from veltrix.commands.settings import LiveSettings
 from veltrix.domain.events.event import Day, Event, EventStatus
-from veltrix.domain.orders.passes import cards_of
 from veltrix.domain.orders.registration import RegistrationStatus
+from veltrix.domain.passes import cards_of
 from veltrix.domain.slots.schedule import as_scheduled
 from veltrix.domain.slots.spanning import spanning
 from veltrix.formatting.formats import format_iso_local

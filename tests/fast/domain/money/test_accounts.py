@@ -15,7 +15,6 @@ from tests.support.domain.partition import sealed, under_rules
 from tests.support.domain.refunds import STEPS, paid_conference
 from veltrix.domain import commands as ask
 from veltrix.domain.accounts.account import MoneySource, Pot, RefundStatus
-from veltrix.domain.accounts.statement import statement_of
 from veltrix.domain.commands import Actor
 from veltrix.domain.events.event import OnlinePayment, PaymentTerms
 from veltrix.domain.limits import NEWEST_RULES
@@ -23,6 +22,7 @@ from veltrix.domain.money.orders import order_of, payment_id
 from veltrix.domain.orders.registration import PaymentMethod
 from veltrix.domain.rules.bridge.accounts import account_of
 from veltrix.domain.rules.bridge.commands import for_old_rules
+from veltrix.domain.statement import statement_of
 
 TICKETS, ADDONS = ("std", "student"), ("rust", "dinner")
 

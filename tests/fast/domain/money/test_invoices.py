@@ -22,7 +22,6 @@ from tests.support.domain.partition import Partition, category, event_spec, seal
 from tests.support.rules_versions import VERSION_7, VERSION_8, VERSION_9
 from veltrix.domain import commands as ask
 from veltrix.domain import limits
-from veltrix.domain.accounts.statement import statement_of
 from veltrix.domain.commands import Actor
 from veltrix.domain.decider import NEWEST_RULES, Judgement
 from veltrix.domain.events.event import OnlinePayment, PaymentTerms, PoolSpec, TaxPart, Waitlist
@@ -49,6 +48,7 @@ from veltrix.domain.orders.registration import (
 )
 from veltrix.domain.outcomes import Outcome, Refusal
 from veltrix.domain.rules.billing import invoiced_orders, invoices_of, open_invoice
+from veltrix.domain.statement import statement_of
 from veltrix.invoices.content import title_of
 
 BOX = sealed("cmd_" + "7" * 32)

@@ -8,12 +8,12 @@ from tests.support.domain.conference import TRANSFER, of_decision
 from tests.support.domain.partition import category, event_spec, sealed, under_rules
 from veltrix.domain import commands as ask
 from veltrix.domain.accounts.account import MoneySource
-from veltrix.domain.accounts.statement import payable_minor, statement_of
 from veltrix.domain.commands import Actor
 from veltrix.domain.events.event import OnlinePayment, PaymentTerms
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.orders.registration import InvoiceWish, PaymentMethod, RegistrationStatus
 from veltrix.domain.rules.billing import open_invoice
+from veltrix.domain.statement import payable_minor, statement_of
 
 BOX = sealed("cmd_" + "7" * 32)
 CHECKOUT = "pay_" + "1" * 32

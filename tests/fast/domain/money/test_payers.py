@@ -24,7 +24,6 @@ from tests.support.domain.refunds import (
 )
 from tests.support.wire.examples import BOX
 from veltrix.domain import commands as ask
-from veltrix.domain.accounts.statement import holder_statement, order_statement
 from veltrix.domain.commands import Actor
 from veltrix.domain.events.event import FullRefund
 from veltrix.domain.identifiers import received_id
@@ -32,6 +31,7 @@ from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.money.orders import order_of
 from veltrix.domain.orders.registration import MoneySource
 from veltrix.domain.outcomes import Refusal
+from veltrix.domain.statement import holder_statement, order_statement
 
 
 @pytest.fixture(params=[10, NEWEST_RULES])

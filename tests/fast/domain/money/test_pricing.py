@@ -8,8 +8,8 @@ from dataclasses import replace
 import pytest
 
 from tests.support.domain.partition import NOW_MS, category, event_spec, sealed, under_rules
+from veltrix.domain.codes import times_used
 from veltrix.domain.commands import Actor, ChosenAddOn, OpenEvent, Register
-from veltrix.domain.events.codes import times_used
 from veltrix.domain.events.event import (
     AccessCode,
     Discount,

@@ -5,11 +5,11 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from tests.support.domain.partition import category, event_spec, sealed, under_rules
-from veltrix.domain.accounts.statement import if_cancelled, statement_of
 from veltrix.domain.commands import Actor, AddTicket, Cancel, Move, RecordPayment, Transfer
 from veltrix.domain.events.event import AccessCode, Discount, DiscountKind, PaymentTerms, RefundStep
 from veltrix.domain.events.terms import QuantityDiscount
 from veltrix.domain.money.pricing import TicketChoice, marginal_prices, quote
+from veltrix.domain.statement import if_cancelled, statement_of
 
 PRICES = {"kid": 10000, "teen": 15000, "adult": 3333, "baby": 0}
 SIBLINGS = QuantityDiscount(2, 20, categories=("kid", "teen"))

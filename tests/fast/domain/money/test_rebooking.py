@@ -10,7 +10,6 @@ from tests.support.domain.conference import by_contact, of_decision
 from tests.support.domain.partition import category, event_spec, sealed, under_rules
 from veltrix.domain import commands as ask
 from veltrix.domain.accounts.account import MoneySource, RefundStatus
-from veltrix.domain.accounts.statement import if_rebooked, statement_of
 from veltrix.domain.commands import Actor
 from veltrix.domain.decider import NEWEST_RULES, judge
 from veltrix.domain.events.event import OnlinePayment, PaymentTerms, RefundStep
@@ -19,6 +18,7 @@ from veltrix.domain.money.orders import order_of
 from veltrix.domain.notices import addressees
 from veltrix.domain.orders.registration import RegistrationStatus
 from veltrix.domain.outcomes import Refusal
+from veltrix.domain.statement import if_rebooked, statement_of
 
 EVENING = event_spec(
     categories=(category("std", price_minor=4_000), category("meal", price_minor=1_500, addon_to=())),

@@ -24,16 +24,16 @@ from tests.support.domain.refunds import (
 )
 from veltrix.domain import commands as ask
 from veltrix.domain.accounts.account import RefundStatus
-from veltrix.domain.accounts.statement import granted_refund_minor, if_cancelled, if_decided, statement_of
 from veltrix.domain.commands import Actor
 from veltrix.domain.events.event import FullRefund, PaymentTerms, RefundStep
-from veltrix.domain.events.validation import check_spec
 from veltrix.domain.facts import REFUND, REFUND_FAILED
 from veltrix.domain.mail.kinds import NoticeKind
 from veltrix.domain.money.refunds import refund_minor
 from veltrix.domain.notices import addressees
 from veltrix.domain.orders.registration import MoneySource, PaymentMethod, PaymentState
 from veltrix.domain.outcomes import Refusal
+from veltrix.domain.statement import granted_refund_minor, if_cancelled, if_decided, statement_of
+from veltrix.domain.validation.event import check_spec
 
 
 @pytest.fixture

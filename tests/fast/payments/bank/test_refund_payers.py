@@ -16,9 +16,9 @@ from tests.support.series import courses
 from tests.support.series.bookings import book, booking
 from tests.support.series.date_changes import a_course, take, told
 from tests.support.series.date_changes import registration as shown
-from veltrix.domain.accounts.statement import statement_of
 from veltrix.domain.commands import BeginRefund, EndRefund
 from veltrix.domain.identifiers import received_id
+from veltrix.domain.statement import statement_of
 from veltrix.encoding.encryption import decrypt_secret
 from veltrix.ports.documents import Selection
 from veltrix.records.store import RecordStore

@@ -19,7 +19,7 @@ from tests.support.series.course_transfers import a_school, booked, reference_on
 from tests.support.series.date_changes import a_course
 from tests.support.series.priced_dates import PRICED, balances
 from veltrix.domain import limits
-from veltrix.domain.accounts.statement import statement_of
+from veltrix.domain.statement import statement_of
 from veltrix.ports.errors import Unavailable
 from veltrix.records.refund_accounts import RefundAccountStore
 

@@ -13,9 +13,9 @@ from tests.support.series.bookings import book, booking, open_dates
 from tests.support.series.priced_dates import PRICED
 from tests.support.series.processes import simulate
 from tests.support.site.order_page import read
-from veltrix.domain.accounts.statement import statement_of
 from veltrix.domain.limits import NEWEST_RULES
 from veltrix.domain.money.payment_reference import payment_reference
+from veltrix.domain.statement import statement_of
 from veltrix.ports.errors import Unavailable
 
 both_rules = pytest.mark.parametrize("rules", [10, NEWEST_RULES])

@@ -54,7 +54,7 @@ from veltrix.domain.facts import FactKind
 from veltrix.domain.identifiers import first_offset, split_arrival
 from veltrix.domain.orders.registration import ACTIVE, Origin, RegistrationStatus
 from veltrix.domain.outcomes import Outcome
-from veltrix.domain.rules.changes import Fix, Since
+from veltrix.domain.rules_versions import Fix, Since
 from veltrix.domain.state import Needs, Person
 from veltrix.encoding.wire import PENDING_DRAW
 from veltrix.lab.invariants.draws import check_draws

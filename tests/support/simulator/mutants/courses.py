@@ -168,7 +168,7 @@ MUTANTS = (
         "the organizer's guests keep their seats",
         "a guest of the organizer",
         Patch(
-            "veltrix.domain.waitlist.promotion",
+            "veltrix.domain.waitlist_promotion",
             "if not extra_minor and _is_arranged(registration):",
             "if False:",
         ),

@@ -7,7 +7,7 @@ from tests.support.simulator.mutants.planting import CALM, Mutant, Patch
 
 _DECIDER = "veltrix.domain.decider"
 _STATE = "veltrix.domain.state"
-_SEATING = "veltrix.domain.waitlist.promotion"
+_SEATING = "veltrix.domain.waitlist_promotion"
 _ADMISSION = "veltrix.domain.rules.admission"
 _CANCELLING = "veltrix.domain.rules.cancelling"
 _CHECK_IN = "veltrix.domain.rules.check_in"

@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from veltrix.domain.events.event import Event
 from veltrix.domain.orders.registration import InvoiceLine, Registration
-from veltrix.domain.rules.changes import Since
 from veltrix.domain.rules.legacy import invoicing
+from veltrix.domain.rules_versions import Since
 
 
 def lines_by_old_rules(event: Event, registration: Registration, language: str) -> tuple[InvoiceLine, ...]:

@@ -27,8 +27,8 @@ from veltrix.domain.commands import (
 from veltrix.domain.events.event import SETTINGS, Event, EventSpec, EventStatus, QuestionKind
 from veltrix.domain.limits import BASE_RULES, NEWEST_RULES
 from veltrix.domain.rules.bridge.commands import for_old_rules, needs_translation
-from veltrix.domain.rules.changes import NEW_COMMANDS, NEW_QUESTION_KINDS, Fix, Since, as_read_by
 from veltrix.domain.rules.legacy.table import LEGACY_RULES
+from veltrix.domain.rules_versions import NEW_COMMANDS, NEW_QUESTION_KINDS, Fix, Since, as_read_by
 from veltrix.domain.seats.hall import has_tables
 
 _KIND_VERSIONS: Final[dict[type[Command], int]] = {

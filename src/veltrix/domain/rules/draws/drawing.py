@@ -33,7 +33,7 @@ from veltrix.domain.rules.events import finished_refusal, next_event_version
 from veltrix.domain.rules.granting import join_waitlist, seat_winner
 from veltrix.domain.rules.lookup import next_version
 from veltrix.domain.state import EventState
-from veltrix.domain.waitlist.promotion import wins_seats
+from veltrix.domain.waitlist_promotion import wins_seats
 
 _SECRET: Final = re.compile(r"[0-9a-f]{64}")
 _SIGNATURE: Final = re.compile(r"(?:[0-9a-f]{2})+")

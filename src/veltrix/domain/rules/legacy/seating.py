@@ -20,7 +20,7 @@ from veltrix.domain.orders.registration import (
 )
 from veltrix.domain.rules.legacy import limits, methods
 from veltrix.domain.state import EventState
-from veltrix.domain.waitlist.queue import Need, split_key
+from veltrix.domain.waitlist import Need, split_key
 
 HOLDS_END_WITH_EVENT: Final = 3
 """From this rules version on, holds end with their event at the latest, and nobody is promoted after its

@@ -15,12 +15,12 @@ from msgspec import UNSET
 from veltrix.commands.gateway import CommandGateway
 from veltrix.domain.accounts.account import Dispute, MoneySource, Pot, RefundStatus
 from veltrix.domain.accounts.amounts import in_turn
-from veltrix.domain.accounts.statement import payable_minor, statement_of
 from veltrix.domain.commands import RecordDispute
 from veltrix.domain.identifiers import partition_of
 from veltrix.domain.money.day_refunds import is_cancelled_midway
 from veltrix.domain.orders.registration import SEATED
-from veltrix.domain.rules.changes import Since
+from veltrix.domain.rules_versions import Since
+from veltrix.domain.statement import payable_minor, statement_of
 from veltrix.encoding.change_webhooks import ChangeData, ChangeKind, PublicDispute
 from veltrix.messaging.record_webhooks import RecordWebhooks
 from veltrix.payments.online.holdings import Holding

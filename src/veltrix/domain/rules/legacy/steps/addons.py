@@ -13,7 +13,7 @@ from veltrix.domain.rules.context import Context, refused
 from veltrix.domain.rules.legacy import limits
 from veltrix.domain.rules.legacy.seating import could_ever_fit, has_room, must_queue_where_short
 from veltrix.domain.rules.legacy.steps.admission import on_sale
-from veltrix.domain.waitlist.queue import Need
+from veltrix.domain.waitlist import Need
 
 
 def addons_of(body: Register) -> tuple[ChosenAddOn, ...]:

@@ -33,8 +33,8 @@ from veltrix.domain.money.day_refunds import apply_missed_reductions, pending_da
 from veltrix.domain.money.fees import charge_cancellation_fees, waive_called_off
 from veltrix.domain.money.orders import refund_recipient
 from veltrix.domain.money.repricing import repriced, share_quantity_discount
-from veltrix.domain.orders.passes import set_withdrawn
 from veltrix.domain.orders.registration import SEATED, PaymentState, Registration, RegistrationStatus, Ticket
+from veltrix.domain.passes import set_withdrawn
 from veltrix.domain.rules.admission import ticket_code_at
 from veltrix.domain.rules.bridge.accounts import account_of, open_account, unrecorded_promises
 from veltrix.domain.rules.lookup import seats_with

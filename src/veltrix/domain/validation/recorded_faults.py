@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Final
 
-from veltrix.domain.events.validation import Fault
+from veltrix.domain.validation.event import Fault
 
 _RECORDED: Final[Mapping[str, str]] = {
     "form_version_low": "must not fall",

@@ -35,12 +35,12 @@ from veltrix.domain.events.event import (
     Window,
 )
 from veltrix.domain.events.faults import Fault as Fault
-from veltrix.domain.events.group_validation import check_admits
 from veltrix.domain.events.local_times import instant_ms
 from veltrix.domain.events.programme import SlotRow
 from veltrix.domain.money.refunds import check_steps
 from veltrix.domain.seats.validation import check_hall
 from veltrix.domain.slots.timetable import event_slots
+from veltrix.domain.validation.groups import check_admits
 
 _KEY = re.compile(r"[a-z0-9](?:[a-z0-9_-]{0,62}[a-z0-9])?")
 _TAG = re.compile(r"[a-zA-Z]{2,8}(?:-[a-zA-Z0-9]{1,8})*")

@@ -25,7 +25,7 @@ from veltrix.domain.orders.registration import (
 from veltrix.domain.slots.cancelled_days import seats_on_cancelled_days
 from veltrix.domain.slots.timetable import find_slot
 from veltrix.domain.state import EventState
-from veltrix.domain.waitlist.queue import Need, split_key
+from veltrix.domain.waitlist import Need, split_key
 
 _Readmit = Callable[[Registration], object]
 """Prices the new version of a party before it is seated."""

@@ -1,0 +1,1 @@
+"""Validation of an event and of changes to it."""

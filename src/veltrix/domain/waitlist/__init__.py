@@ -1,1 +1,0 @@
-"""The order of the waitlist, and promotion from it."""
