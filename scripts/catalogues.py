@@ -29,6 +29,7 @@ msgstr ""
 """
 LINE = re.compile(r'\s*(#.*|(msg(ctxt|id|id_plural|str|str\[\d+\])\s+)?"([^"\\]|\\.)*")?\s*')
 """Babel accepts a line whose closing quote is missing, and drops its last character."""
+PLACEHOLDER = re.compile(r"{\w+}")
 
 Messages = dict[str, Message]
 
@@ -119,6 +120,16 @@ def update(folder: Path, changes: dict[str, dict[str, list[str]]]) -> None:
         write(path, source, translations)
 
 
+def follow_sources(root: Path) -> None:
+    """Rewrite each language from both of its files, so that a translation moves with its text."""
+    sources = {root / name: by_key(read(root / name / SOURCE)) for name in CATALOGUES}
+    for name in {path.name for path in root.glob("*/*.po")}:
+        paths = sorted(root.glob(f"*/{name}"))
+        translations = {key: message for path in paths for key, message in by_key(read(path)).items()}
+        for path in paths:
+            write(path, sources[path.parent], translations)
+
+
 def create(folder: Path, language: str) -> Path:
     """Start a language's catalogue, unless it exists."""
     name = language.replace("-", "_")
@@ -137,6 +148,11 @@ def faults(folder: Path) -> Iterator[str]:
     for message in template:
         if message.id and source[message.context] is not message:
             yield f"{SOURCE}: {message.context} has two texts: remove one"
+        for placeholder in unexplained_placeholders(message):
+            yield (
+                f"{SOURCE}: {message.context} does not explain {placeholder}: "
+                f'add a comment such as "{placeholder} is the title of the event."'
+            )
     for path in sorted(folder.glob("*.po")):
         try:
             catalog = read(path)
@@ -161,6 +177,12 @@ def faults(folder: Path) -> Iterator[str]:
                 yield f"{path.name}:{message.lineno}: {key} is not usable: {remedy(entry)}"
 
 
+def unexplained_placeholders(message: Message) -> list[str]:
+    """The placeholders of an English text that its comment for translators does not mention."""
+    used = PLACEHOLDER.findall(" ".join(forms(message.id)))
+    return sorted(set(used).difference(PLACEHOLDER.findall(" ".join(message.auto_comments))))
+
+
 def remedy(entry: Entry) -> str:
     """For the first form that is not usable. Quoting it reveals invisible characters."""
     form = next(form for form in entry.forms if not is_usable(entry._replace(forms=[form])))
@@ -179,13 +201,13 @@ def arguments() -> argparse.Namespace:
     change.add_argument("key", help="such as console/audit/title")
     for language in STANDARD_LANGUAGES:
         change.add_argument(f"--{language}", nargs="+", required=True, metavar="TEXT")
-    change.add_argument("--comment", nargs=1, help="for translators")
+    change.add_argument("--comment", nargs="+", help="for translators; must say what each placeholder holds")
     commands.add_parser("remove", help="remove texts").add_argument("keys", nargs="+")
     commands.add_parser("update", help=f"make all languages follow {SOURCE}").set_defaults(keys=())
     new = commands.add_parser("new", help="start a language")
     new.add_argument("catalogue", choices=CATALOGUES)
     new.add_argument("language", help="such as pl or pt_BR")
-    commands.add_parser("check", help="find missing texts and wrong placeholders")
+    commands.add_parser("check", help="find missing texts and wrong or unexplained placeholders")
     return parser.parse_args()
 
 
@@ -201,6 +223,7 @@ def main() -> str | None:
         except (UnknownLocaleError, ValueError):
             return f"{options.language!r} is not a known language: use a code such as pl or pt_BR"
     else:
+        follow_sources(FOLDER)
         for name in CATALOGUES:
             update(FOLDER / name, {key: {} for key in options.keys})
     return None

@@ -7,7 +7,7 @@ A text's key is a path whose first name is its part: `console/audit/title` is
 from __future__ import annotations
 
 import re
-from collections.abc import Iterator, Mapping
+from collections.abc import Iterator, Mapping, Sequence
 from functools import cache
 from pathlib import Path
 from typing import Any, Final
@@ -75,45 +75,35 @@ def texts(language: str, part: str) -> Mapping[str, Any]:
     """The texts of a part. English replaces each translation that is missing, outdated or not usable."""
     if language not in LANGUAGES:  # it has a region
         return texts(best_tag((language,), LANGUAGES) or DEFAULT, part)
+    translations = dict(_translations(language, part))
     tree: dict[str, Any] = {}
     for catalogue in CATALOGUES:
-        for key, text in _translated(catalogue, language, part):
+        for key, source, _ in _sources(catalogue, part):
             _, *groups, name = key.split("/")
             branch = tree
             for group in groups:
                 branch = branch.setdefault(group, {})
-            branch[name] = text
+            branch[name] = translations.get((key, *source)) or _english(source)
     return {name: _with_lists(branch) for name, branch in tree.items()}
 
 
-def _translated(catalogue: str, language: str, part: str) -> Iterator[tuple[str, str | PluralText]]:
-    sources = _sources(catalogue, part)
-    if not sources:
-        return
-    content = _read(catalogue, f"{language.replace('-', '_')}.po")
-    translations = {(entry.key, *entry.source): entry for entry in entries(content, part) if is_usable(entry)}
-    formula = plural_formula(content)
-    for key, source, _ in sources:
-        translation = translations.get((key, *source))
-        forms = translation.forms if translation else ()
-        if len(source) == 1:
-            yield key, with_no_break_spaces((forms or source)[0])
-        elif forms and (indexes := form_indexes(language, formula, len(forms))):
-            yield (
-                key,
-                PluralText(
-                    language,
-                    {category: with_no_break_spaces(forms[index]) for category, index in indexes.items()},
-                ),
-            )
-        else:
-            yield (
-                key,
-                PluralText(
-                    DEFAULT,
-                    {"one": with_no_break_spaces(source[0]), "other": with_no_break_spaces(source[1])},
-                ),
-            )
+def _translations(language: str, part: str) -> Iterator[tuple[tuple[str, ...], str | PluralText]]:
+    """The usable translations of a part, by key and English text. Either catalogue may supply one, so that a
+    translator's files keep working when a release moves a text to the other catalogue."""
+    for catalogue in CATALOGUES:
+        content = _read(catalogue, f"{language.replace('-', '_')}.po")
+        formula = plural_formula(content)
+        for key, source, forms in filter(is_usable, entries(content, part)):
+            if len(source) == 1:
+                yield (key, *source), with_no_break_spaces(forms[0])
+            elif indexes := form_indexes(language, formula, len(forms)):
+                plurals = {name: with_no_break_spaces(forms[index]) for name, index in indexes.items()}
+                yield (key, *source), PluralText(language, plurals)
+
+
+def _english(source: Sequence[str]) -> str | PluralText:
+    singular, *plural = map(with_no_break_spaces, source)
+    return PluralText(DEFAULT, {"one": singular, "other": plural[0]}) if plural else singular
 
 
 @cache

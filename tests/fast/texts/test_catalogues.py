@@ -8,7 +8,7 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 import veltrix.texts
-from scripts.catalogues import FOLDER, SOURCE, by_key, faults, forms, read, update
+from scripts.catalogues import FOLDER, SOURCE, by_key, faults, follow_sources, forms, read, update
 from tests.support.languages import round_trip, translate
 from veltrix.texts import CATALOGUES, LANGUAGES, as_message_template, texts
 from veltrix.texts.catalogues import Entry, entries, is_usable
@@ -16,10 +16,12 @@ from veltrix.texts.catalogues import Entry, entries, is_usable
 TEMPLATE = r"""msgid ""
 msgstr "Content-Type: text/plain; charset=UTF-8\n"
 
+#. {name} is a person's name.
 msgctxt "pages/hello"
 msgid "Hello {name}"
 msgstr ""
 
+#. {count} is a number of tickets.
 msgctxt "pages/tickets"
 msgid "One ticket"
 msgid_plural "{count} tickets"
@@ -154,6 +156,33 @@ def test_a_changed_english_text_needs_a_new_translation(folder, load):
     message = by_key(read(path))["pages/hello"]
     assert (message.fuzzy, message.string) == (True, "Cześć {name}")
     assert (load("pl")["hello"], load("pl")["tickets"].format(count=1)) == ("Goodbye {name}", "Bilet")
+
+
+@pytest.mark.parametrize(
+    ("comment", "unexplained"),
+    [([], ["{count}", "{day}"]), (["{day} is a date."], ["{count}"]), (["{day}: date", "{count}: 2"], [])],
+)
+def test_a_placeholder_that_no_comment_explains_is_reported(folder, comment, unexplained):
+    """Also one that only the plural has."""
+    update(folder, {"pages/left": {"en": ["One left on {day}", "{count} left on {day}"], "comment": comment}})
+    assert [fault.split(": ")[1] for fault in faults(folder)] == [
+        f"pages/left does not explain {placeholder}" for placeholder in unexplained
+    ]
+
+
+def test_a_text_that_moves_to_the_other_catalogue_keeps_its_translation(folder, load):
+    """Files from an earlier release work as they are, and after the script has updated them."""
+    header, hello, tickets = TEMPLATE.split("\n\n")
+    organizers = folder.with_name("organizers")
+    organizers.mkdir()
+    (organizers / SOURCE).write_text(header, "utf-8")
+    paths = polish(folder), polish(organizers)
+    (folder / SOURCE).write_text(f"{header}\n\n{hello}", "utf-8")
+    (organizers / SOURCE).write_text(f"{header}\n\n{tickets}", "utf-8")
+    assert load("pl")["tickets"].format(count=5) == "5 biletów"
+    follow_sources(folder.parent)
+    assert [list(by_key(read(path))) for path in paths] == [["pages/hello"], ["pages/tickets"]]
+    assert load("pl")["tickets"].format(count=5) == "5 biletów"
 
 
 def test_texts_are_added_to_their_group_and_removed(folder, load):
